@@ -19,7 +19,7 @@ from textual.command import CommandPalette
 from textual.screen import Screen
 
 from hbcore.api.client.public import ControlError, UnknownHostKey, list_ssh_hosts
-from hbcore.api.schema import Action, Role
+from hbcore.api.schema import HOOKS_RESOURCE, Action, Role
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui import keymap, settings, theme
@@ -578,7 +578,7 @@ class HbApp(TypeaheadApp):
         if group is None:
             self.notify(format_message("tui-select-group"), markup=False)
         else:
-            names = [resource] if resource else [member.name for member in group.resources]
+            names = [resource] if resource else [*(member.name for member in group.resources), HOOKS_RESOURCE]
             self.open_page(OutputPage(self.model, group.name, names))
 
     def action_servers(self) -> None:

@@ -124,11 +124,13 @@ class OutputRecord(Struct, frozen=True):
     """The result and output of one finished operation.
 
     Attributes:
-        operation: "start", "stop" or "status".
+        operation: "start", "stop" or "status". A hook counts as a start.
         exit_code: The script's exit code, or None if there was none.
         detail: The message that describes the outcome.
         finished_s: The Unix time at which the operation ended.
         raw: The last 64 KiB of the output, in UTF-8, with only the known secrets masked.
+        event: For a hook, its event.
+        position: For a hook, the index of the command among those of its event.
     """
 
     group: str
@@ -140,6 +142,8 @@ class OutputRecord(Struct, frozen=True):
     finished_s: float
     duration_ns: int
     raw: bytes
+    event: str = ""
+    position: int = 0
 
     @property
     def text(self) -> str:
@@ -153,11 +157,11 @@ class OutputStore:
     def __init__(self, max_bytes: int = MAX_STORE_BYTES) -> None:
         self._max_bytes = max_bytes
         self._used_bytes = 0
-        self._records: dict[tuple[str, str, str], OutputRecord] = {}  # by (group, resource, operation), oldest first
+        self._records: dict[tuple[str, str, str, str, int], OutputRecord] = {}  # oldest first
 
     def put(self, record: OutputRecord) -> None:
         """Store a record in place of the same operation's previous one, and evict the oldest records if necessary."""
-        key = (record.group, record.resource, record.operation)
+        key = (record.group, record.resource, record.operation, record.event, record.position)
         if previous := self._records.pop(key, None):
             self._used_bytes -= len(previous.raw) + _ENTRY_OVERHEAD_BYTES
         self._records[key] = record

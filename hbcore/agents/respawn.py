@@ -183,7 +183,7 @@ class RespawnSupervisor:
         warned = False
         while True:
             try:
-                return await asyncio.to_thread(_lookup_user, name)
+                return await asyncio.to_thread(lookup_user, name)
             except KeyError:
                 if not warned:
                     self._log("respawn-no-user-yet", base_args, "warning")
@@ -211,7 +211,7 @@ class RespawnSupervisor:
         )
 
 
-def _lookup_user(name: str) -> tuple[pwd.struct_passwd, list[int]]:
+def lookup_user(name: str) -> tuple[pwd.struct_passwd, list[int]]:
     """Return a user's passwd entry and group IDs. Raise KeyError if the user does not exist."""
     user = pwd.getpwnam(name)
     return user, os.getgrouplist(user.pw_name, user.pw_gid)

@@ -88,6 +88,7 @@ class ResourceRunner:
 
     Attributes:
         outputs: The latest output of each operation on each resource.
+        pid_dir: Where running scripts are registered; see `kill_orphans`.
         scratch_dir: The directory for the state files of OCF agents (HA_RSCTMP).
     """
 
@@ -128,8 +129,8 @@ class ResourceRunner:
         self._now_ns = now_ns
         self._format_message = format_message
         self._output_dir = output_dir
-        self._pid_dir = output_dir.with_name("scripts")
-        self._pid_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
+        self.pid_dir = output_dir.with_name("scripts")
+        self.pid_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
         self.scratch_dir = output_dir.with_name("rsctmp")
         self.scratch_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._environment = build_environment(node, paths.config_dir, logs or {})
@@ -275,7 +276,7 @@ class ResourceRunner:
 
         Scripts that survive SIGKILL block further operations on their service until they exit.
         """
-        killed = orphans.kill_all(self._pid_dir)
+        killed = orphans.kill_all(self.pid_dir)
         for orphan in killed:
             if orphan.survivors and orphan.labels:
                 operation, *service = orphan.labels
@@ -325,7 +326,7 @@ class ResourceRunner:
             result = await run.execute(
                 timeout_ns,
                 output.build_path(self._output_dir, resource.name),
-                self._pid_dir,
+                self.pid_dir,
                 (operation, *_get_service_key(resource)),
             )
         finally:

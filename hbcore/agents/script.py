@@ -61,6 +61,14 @@ class ScriptResult(Struct, frozen=True):
     hung: HungOperation | None = None
 
 
+class Credentials(Struct, frozen=True):
+    """The user and the groups with which a command runs."""
+
+    uid: int
+    gid: int
+    groups: Sequence[int]
+
+
 def build_environment(node: str, config_dir: Path, logs: Mapping[str, str | None]) -> dict[str, str]:
     """Return the environment that heartbeat gives to its resource scripts.
 
@@ -109,6 +117,15 @@ class ScriptRun:
         self._env = dict(env)
         self._process: subprocess.Popen[bytes] | None = None
         self._killed = False
+        self._credentials: Credentials | None = None
+
+    @classmethod
+    def for_command(cls, argv: Sequence[str], env: Mapping[str, str], credentials: Credentials | None) -> ScriptRun:
+        """Prepare a command that takes no operation. It is treated like a start, which may leave processes running."""
+        run = cls(Path(argv[0]), AgentClass.HEARTBEAT, (), "start", env)
+        run._argv = list(argv)
+        run._credentials = credentials if credentials is not None and credentials.uid != os.geteuid() else None
+        return run
 
     def kill(self) -> None:
         """Kill the script's process group. `execute` then reports UNKNOWN."""
@@ -171,6 +188,8 @@ class ScriptRun:
             out.close()
 
     def _spawn(self, out: int, err: int) -> subprocess.Popen[bytes]:
+        credentials = self._credentials
+
         def start(argv: list[str]) -> subprocess.Popen[bytes]:
             return subprocess.Popen(
                 argv,
@@ -181,6 +200,9 @@ class ScriptRun:
                 env=self._env,
                 start_new_session=True,
                 umask=0o022,
+                user=credentials.uid if credentials else None,
+                group=credentials.gid if credentials else None,
+                extra_groups=credentials.groups if credentials else None,
             )
 
         try:

@@ -29,6 +29,7 @@ from msgspec.structs import force_setattr
 from hbcore.messages.coded_text import CodedText, MessageRef, is_within_limits, with_ref
 
 API_VERSION = "1.0"
+HOOKS_RESOURCE = "hooks"  # as `OutputParams.resource`, selects the hooks of a group
 MAX_PIN_DURATION_S = 365 * 86400
 
 NodeState = Literal["online", "standby", "maintenance", "offline", "joining", "unclean", "fencing"]
@@ -842,7 +843,7 @@ class OutputParams(ApiStruct, frozen=True, kw_only=True):
     """Parameters of "output", which returns the output of a resource's latest operations.
 
     Attributes:
-        resource: The name of a resource in `group`.
+        resource: The name of a resource in `group`, or "hooks" for its hooks.
         operation: The operation of interest; null for all.
     """
 
@@ -863,6 +864,7 @@ class OperationOutput(TextStruct, frozen=True, kw_only=True):
         duration_ms: Its duration.
         lines: The last 64 KiB of its output. A very long line is split into several entries.
         node: The node on which it ran.
+        event: For a command of a hook, its event, such as "active"; `operation` is then "start". Otherwise "".
     """
 
     TEXT_FIELD: ClassVar[str] = "detail"
@@ -878,6 +880,7 @@ class OperationOutput(TextStruct, frozen=True, kw_only=True):
     duration_ms: float
     lines: list[str]
     node: str = ""
+    event: str = ""
 
 
 class AgentsParams(ApiStruct, frozen=True, kw_only=True):

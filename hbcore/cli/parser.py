@@ -20,6 +20,7 @@ from hbcore.messages.i18n import _
 
 SCOPES = ("all", "local", "foreign", "failback")
 OPERATIONS = ("start", "stop", "status")
+HOOK_EVENTS = ("active", "standby", "fault", "stop")
 AGENT_CLASSES = ("script", "lsb", "ocf", "systemd", "stonith")
 ROLES = ("viewer", "operator", "admin")
 PACEMAKER_ACTIONS = ("ban", "promote", "unmanage", "manage")  # group actions that require Pacemaker
@@ -153,9 +154,10 @@ def build_parser() -> HbctlParser:
     cleanup.add_argument("resource", metavar="RESOURCE", help=format_message("help-resource"))
     cleanup.add_argument("--group", metavar="GROUP", help=format_message("help-resource-group"))
     output = add_command("output")
-    output.add_argument("resource", metavar="RESOURCE", help=format_message("help-resource"))
+    output.add_argument("resource", metavar="RESOURCE", help=format_message("help-output-resource"))
     output.add_argument("--group", metavar="GROUP", help=format_message("help-resource-group"))
     output.add_argument("--operation", choices=OPERATIONS, help=format_message("help-operation"))
+    output.add_argument("--event", choices=HOOK_EVENTS, help=format_message("help-output-event"))
     agents = add_command("agents")
     agents.add_argument("act", nargs="?", choices=("show",), metavar="show", help=format_message("help-agents-show"))
     agents.add_argument("agent", nargs="?", metavar="AGENT", help=format_message("help-agent"))

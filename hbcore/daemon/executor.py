@@ -13,6 +13,7 @@ from typing import Any, Protocol
 
 from msgspec.structs import replace
 
+from hbcore.agents.hooks import HookRunner
 from hbcore.agents.runner import ResourceRunner
 from hbcore.daemon.drivers.fencing import Fencer
 from hbcore.daemon.drivers.guard import GateManager
@@ -27,6 +28,7 @@ from hbcore.model.effects import (
     PersistState,
     PublishReport,
     ReportEvidence,
+    RunHook,
     RunOperation,
     SendProbe,
     SetLeases,
@@ -48,13 +50,14 @@ class EffectExecutor:
     """The daemon's implementation of `hbcore.engine.effect_dispatch.EffectHandler`.
 
     Attributes:
-        active_operations: The number of starts and stops in progress. A batch of addresses counts as one.
+        active_operations: The number of starts, stops and hooks in progress. A batch of addresses counts as one.
     """
 
     def __init__(
         self,
         *,
         runner: ResourceRunner,
+        hooks: HookRunner,
         addresses: VipManager,
         gates: GateManager,
         mounts: NetworkMountMonitor,
@@ -72,6 +75,7 @@ class EffectExecutor:
 
         Args:
             runner: Runs resource operations.
+            hooks: Runs hooks.
             addresses: Lists the neighbors to probe.
             gates: Provides the lifetime of each group's addresses.
             mounts: Detects hung network mounts.
@@ -90,6 +94,7 @@ class EffectExecutor:
         self.shut_down = shut_down
         self.announce = arp.announce
         self.fence, self.cancel_fence = fencer.fence, fencer.cancel
+        self._hooks, self.cancel_hook = hooks, hooks.cancel
         self._log = log
         self._runner, self._addresses, self._gates, self._mounts = runner, addresses, gates, mounts
         self._arp, self._disk = arp, disk
@@ -108,6 +113,10 @@ class EffectExecutor:
         self._address_starts += runs[0].operation == "start"
         self._spawn(self._run_addresses(runs))
 
+    def run_hook(self, run: RunHook) -> None:
+        self.active_operations += 1  # at once, so that no hot restart begins between the commands of a hook
+        self._spawn(self._run_hook(run))
+
     def probe(self, probes: Sequence[SendProbe]) -> None:
         self._spawn(self._probe(probes))
 
@@ -121,6 +130,11 @@ class EffectExecutor:
         )
         self.active_operations -= run.operation != "status"
         self._step(*await self._mark_hung_mounts([run], [result]))
+
+    async def _run_hook(self, run: RunHook) -> None:
+        result = await self._hooks.run(run)
+        self.active_operations -= 1
+        self._step(result)
 
     async def _run_addresses(self, runs: Sequence[RunOperation]) -> None:
         valid_s = {group: self._gates.get_lifetime_s(group) for group in {run.group for run in runs}}

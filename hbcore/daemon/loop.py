@@ -16,12 +16,13 @@ from msgspec.structs import replace
 
 from hbcore import __version__
 from hbcore.agents.catalog import AgentCatalog
+from hbcore.agents.hooks import HookRunner
 from hbcore.agents.lookup import AgentPaths
 from hbcore.agents.respawn import RespawnSupervisor
 from hbcore.agents.runner import ResourceRunner
 from hbcore.agents.script import build_environment
 from hbcore.alerts.dispatcher import AlertDispatcher
-from hbcore.api.schema import ClusterEvent, ClusterStatus
+from hbcore.api.schema import HOOKS_RESOURCE, ClusterEvent, ClusterStatus
 from hbcore.api.server.server import ApiServer
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 from hbcore.daemon.api.backend import DaemonBackend
@@ -171,8 +172,20 @@ class DaemonLoop:
             self._on_scsi_key_changed,
             lambda disk: self._log("disk-fenced", {"disk": disk, "node": hello.node}, "error"),
         )
+        hooks = HookRunner(
+            node=hello.node,
+            display_names=config.display_names,
+            environment=env,
+            output_dir=self._make_output_dir(),
+            pid_dir=self._runner.pid_dir,
+            outputs=self._runner.outputs,
+            output_name=HOOKS_RESOURCE,
+            now_ns=clock.now_ns,
+            format_message=coded,
+        )
         self._executor = EffectExecutor(
             runner=self._runner,
+            hooks=hooks,
             addresses=addresses,
             gates=self._network.gates,
             mounts=self._mounts,
@@ -525,7 +538,7 @@ class DaemonLoop:
         self._tasks.finish(0 if clean else 1)
 
     def _hand_over_if_idle(self) -> None:
-        """Answer a new hbcored's pending request for a hot restart, unless a start or stop is in progress."""
+        """Answer a new hbcored's pending request for a hot restart, unless a start, stop or hook is running."""
         if self._executor.active_operations:
             return
         due = self._handover.take_due(clock.now_ns())

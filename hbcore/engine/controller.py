@@ -32,7 +32,7 @@ from hbcore.engine.policy.interface import HandOver, Keep, Lose, OwnershipPolicy
 from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement
 from hbcore.engine.state import ABSENT_PEER_BLOCKERS, MOVED_OVERRIDE, EngineState
 from hbcore.model.config import SECOND
-from hbcore.model.heartbeat import NodeMode
+from hbcore.model.heartbeat import CheckHealth, NodeMode
 
 STOPPABLE_PHASES = (*ACTIVE_PHASES, GroupPhase.SUSPENDED)
 INACTIVE_PHASES = (GroupPhase.PROBING, GroupPhase.IDLE, GroupPhase.CLAIMING)
@@ -48,6 +48,7 @@ def select_policy(state: EngineState) -> OwnershipPolicy:
 def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
     """Make the transitions that are due for one group."""
     _evaluate_phase(state, group, now_ns)
+    queue_hooks(state, group)
     if group.restart or restart.is_unanswered(state, group):
         restart.advance_restart(state, group, now_ns, may_start=can_start_resources(state, group, now_ns))
 
@@ -70,6 +71,7 @@ def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
     _conclude_move(state, group, now_ns)
     _escalate_failed_stop(state, group, now_ns)
     _finish_stop(state, group, now_ns)
+    queue_hooks(state, group)  # the group may leave IDLE again below
     if state.membership.leaving:
         _shut_down(state, group, now_ns)
         return
@@ -382,6 +384,30 @@ def _release(state: EngineState, group: Group, now_ns: int) -> None:
     assert group.lifecycle.stopped, "a group must be stopped before it is released"
     select_policy(state).release(state, group, now_ns)
     group.failback.record_release()
+
+
+# -- Hooks -------------------------------------------------------------------------------------------------------------
+
+
+def queue_hooks(state: EngineState, group: Group) -> None:
+    """Queue the hooks for the group's current state on this node, unless that has been done."""
+    if group.configured.hooks and not state.is_witness:
+        group.hooks.follow(
+            group.lifecycle, group.configured.hooks, fault=_has_fault(group), leaving=state.membership.leaving
+        )
+
+
+def _has_fault(group: Group) -> bool | None:
+    """True if a fault of this node keeps it from running the group, or None if a first result is still missing.
+
+    These are the causes of the local blockers. The blockers themselves also depend on whether a peer could do better.
+    """
+    problem, checks = group.environment.problem, group.checks.health
+    if group.lifecycle.failed or group.carrier_lost_ns or checks is CheckHealth.FAILING:
+        return True
+    if problem and problem != Blocker.HOST_NOT_INSPECTED:
+        return True
+    return None if problem or checks is CheckHealth.UNKNOWN else False
 
 
 # -- Events ------------------------------------------------------------------------------------------------------------

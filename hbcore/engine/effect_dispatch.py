@@ -13,12 +13,14 @@ from typing import Protocol, assert_never
 from hbcore.model.effects import (
     AnnounceAddress,
     CancelFence,
+    CancelHook,
     Effect,
     FenceNode,
     LogEvent,
     PersistState,
     PublishReport,
     ReportEvidence,
+    RunHook,
     RunOperation,
     SendProbe,
     SetLeases,
@@ -35,6 +37,10 @@ class EffectHandler(Protocol):
 
     def run_addresses(self, runs: Sequence[RunOperation]) -> None:
         """Run the same operation on several address resources."""
+
+    def run_hook(self, run: RunHook) -> None: ...
+
+    def cancel_hook(self, op: int) -> None: ...
 
     def probe(self, probes: Sequence[SendProbe]) -> None:
         """Send probes that share an interface and options. Each one gets its own ProbeFinished event."""
@@ -64,6 +70,10 @@ def dispatch_effects(effects: Iterable[Effect], handler: EffectHandler) -> None:
                 handler.run_addresses([item for item in batch if isinstance(item, RunOperation)])
             case RunOperation():
                 handler.run_script(effect)
+            case RunHook():
+                handler.run_hook(effect)
+            case CancelHook(op):
+                handler.cancel_hook(op)
             case SendProbe():
                 handler.probe([item for item in batch if isinstance(item, SendProbe)])
             case PersistState():

@@ -285,12 +285,13 @@ class Engine:
         forced_quorum.update(self.state, now_ns)
         grace.update_timers(self.state, now_ns)
         awake, to_evaluate = self._select_groups(events, affected, now_ns)
-        if self.state.pulse.is_stalled(now_ns, self.state.lease.lease_ns):
+        if stalled := self.state.pulse.is_stalled(now_ns, self.state.lease.lease_ns):
             event_handlers.extend_timeouts(self.state, self.state.pulse.drained_ns, now_ns)
         else:
             self._evaluate_groups(awake, to_evaluate, now_ns, effects)
             effects += fencing.request_due_fences(self.state, now_ns)
         self._update_pulse(awake, now_ns, effects)
+        self._advance_hooks(awake, now_ns, effects, stalled=stalled)
         self._finish_shutdown(now_ns, effects)
         self._log_peer_changes(now_ns)
         self._flush_log(effects)
@@ -355,7 +356,7 @@ class Engine:
                 return {
                     name
                     for name, group in groups.items()
-                    if any(resource.op == op for resource in group.lifecycle.resources)
+                    if group.hooks.op == op or any(resource.op == op for resource in group.lifecycle.resources)
                 }
             case AddressObserved(_, ip):
                 return {name for name, group in groups.items() if ip in group.address_probe.ips}
@@ -440,6 +441,23 @@ class Engine:
             if group.name in self.state.pending_announcements:
                 self.state.pending_announcements.discard(group.name)
                 out.extend(AnnounceAddress(group.environment.device_of(ip), ip) for ip in group.address_probe.ips)
+
+    def _advance_hooks(self, awake: list[Group], now_ns: int, out: list[Effect], *, stalled: bool) -> None:
+        """Run or cancel the hooks that are due. An `active` hook must pass the same gate as a start."""
+        for group in awake:
+            controller.queue_hooks(self.state, group)  # an event may have changed the phase without an evaluation
+            if not group.hooks.pending:
+                continue
+            is_running = group.phase is GroupPhase.RUNNING and not stalled
+            if effect := group.hooks.advance(
+                group.name,
+                group.configured.hooks,
+                self._operation_seq + 1,
+                may_activate=is_running and controller.can_start_resources(self.state, group, now_ns),
+                not_after_ns=now_ns + self.state.lease.lease_ns,
+            ):
+                self._operation_seq += 1
+                out.append(effect)
 
     def _schedule_probe(self, group: Group, cycle_ns: int, now_ns: int, out: list[Effect]) -> int:
         """Emit an address probe for the group if one is due.
@@ -589,10 +607,12 @@ class Engine:
     def _finish_shutdown(self, now_ns: int, out: list[Effect]) -> None:
         """During a shutdown, emit `Shutdown` once every group is stopped and released, or blocked by a failed stop.
 
-        The shutdown is reported as clean only if no group is blocked.
+        The shutdown is reported as clean only if no group is blocked. It also waits for the hooks.
         """
         state = self.state
         if not state.membership.leaving or self._shutdown_emitted:
+            return
+        if any(group.hooks.pending for group in state.groups.values()):
             return
         groups = [group for group in state.groups.values() if not _is_blocked(state, group)]
         if any(

@@ -56,6 +56,8 @@ def idle_until_ns(state: EngineState, group: Group, now_ns: int, probe_due_ns: i
         or not _is_idle(state, group, now_ns)
     ):
         return 0
+    if group.hooks.pending and not group.hooks.op:
+        return 0
     due_times = [due_ns for due_ns in (group.lifecycle.next_due_ns(), probe_due_ns) if due_ns]
     return min([(now_ns // RECHECK_INTERVAL_NS + 1) * RECHECK_INTERVAL_NS, *due_times])
 

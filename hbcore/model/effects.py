@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from hbcore.model.config import GroupDef, Resource
+from hbcore.model.config import GroupDef, Hook, HookEvent, Resource
 from hbcore.model.events import Actor
 from hbcore.model.heartbeat import NodeReport, Override
 
@@ -94,6 +94,8 @@ class StoredGroup(Struct, frozen=True):
     vote_incarnation: int = 0  # the incarnation of that node which received the vote
     failed_earlier: bool = False  # see GroupLifecycle.failed_earlier
     located_resources: tuple[str, ...] = ()  # see Group.located_resources; ignored after a restart of hbcored
+    hook_state: str = ""  # see GroupHooks.state; ignored after a restart of hbcored, like the next field
+    failed_hooks: tuple[HookEvent, ...] = ()
 
 
 class StoredConfirmation(Struct, frozen=True):
@@ -135,6 +137,22 @@ class RunOperation(Struct, frozen=True, tag="run-operation"):
     operation: str  # start | stop | status
     timeout_ns: int
     not_after_ns: int = 0  # do not begin after this time; 0 means no deadline
+
+
+class RunHook(Struct, frozen=True, tag="run-hook"):
+    """Run one command of a hook. Answered by `OperationFinished` with the same `op`."""
+
+    op: int  # operation ID
+    group: str
+    hook: Hook
+    position: int  # its index among the commands of its event
+    not_after_ns: int = 0  # do not begin after this time; 0 means no deadline
+
+
+class CancelHook(Struct, frozen=True, tag="cancel-hook"):
+    """Kill the command of a `RunHook`, or keep it from starting. That request is still answered."""
+
+    op: int
 
 
 class SendProbe(Struct, frozen=True, tag="send-probe"):
@@ -194,6 +212,8 @@ Effect = (
     | ReportEvidence
     | PersistState
     | RunOperation
+    | RunHook
+    | CancelHook
     | SendProbe
     | FenceNode
     | CancelFence

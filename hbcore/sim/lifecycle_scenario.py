@@ -29,6 +29,7 @@ from hbcore.sim.majority_scenario import (
     print_run,
     repair_all,
     with_fence_devices,
+    with_hooks,
     with_ping_node,
 )
 from hbcore.sim.rng import RandomStream
@@ -82,7 +83,7 @@ class LifecycleScenario:
             address = Resource(ip, "address", ip, (), Address(ip, 24, DEVICE))
             scripts = (Resource(service, "script", service) for service in services)
             groups.append(GroupDef(name, servers[first:] + servers[:first], (address, *scripts)))
-        return replace(self._base, groups=tuple(groups))
+        return with_hooks(replace(self._base, groups=tuple(groups)))
 
     def roll_out(self, machine: SimMachine) -> None:
         """Keep reloading the machine until it has the desired configuration.
@@ -260,6 +261,7 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
     for machine in world.machines:
         stop_ns = rng.duration_ns(20, 2_000)
         machine.agents |= {(group, "mysqld"): AgentBehavior(stop_ns=stop_ns) for group in GROUPS}
+        machine.hook_duration_ns = RandomStream(seed, f"hooks {machine.name}").duration_ns(5, 1_500)
         machine.boot()
         scenario.roll_out(machine)
     if rng.chance(0.3):  # the database was started by hand, before the cluster

@@ -26,6 +26,8 @@ from hbcore.model.config import (
     ClusterConfig,
     FenceDevice,
     GroupDef,
+    Hook,
+    HookEvent,
     LinkConfig,
     Media,
     Resource,
@@ -103,6 +105,12 @@ def with_takeover_delay(config: ClusterConfig, delay_ns: int = MANUAL_TAKEOVER) 
 def with_watchdog(config: ClusterConfig) -> ClusterConfig:
     """Return the configuration with a watchdog on every node."""
     return replace(config, watchdog="/dev/watchdog")
+
+
+def with_hooks(config: ClusterConfig) -> ClusterConfig:
+    """Give every group a hook for each event, whose command is the name of the event."""
+    hooks = tuple(Hook(event, event.value) for event in HookEvent)
+    return replace(config, groups=tuple(replace(group, hooks=hooks) for group in config.groups))
 
 
 def with_fence_devices(config: ClusterConfig) -> ClusterConfig:

@@ -113,7 +113,7 @@ def render_output(outputs: Sequence[OperationOutput], shorten: Callable[[str], s
     for output in sorted(outputs, key=lambda run: -run.at):
         exit_text = format_message("tui-output-exit", exit=output.exit_code) if output.exit_code is not None else ""
         tone = "bad" if output.outcome in ("failed", "unknown") else "strong"
-        operation, outcome = f"{output.operation} {output.resource}", _(output.outcome)
+        operation, outcome = f"{output.event or output.operation} {output.resource}", _(output.outcome)
         summary = (
             format_message("tui-output-header", operation=operation, node=shorten(output.node), outcome=outcome)
             + exit_text

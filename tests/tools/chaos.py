@@ -21,6 +21,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from typing import Any
 
+from hbcore.model.config import HookEvent
 from tests.support.cluster.database import TOPOLOGIES, DatabaseCluster
 from tests.support.cluster.harness import VIP, LabError
 from tests.support.cluster.ledger import find_overlaps
@@ -32,6 +33,9 @@ PAGE = ROOT / "docs/internals/measurements/chaos.md"
 FULL_RUN_MINUTES = 120
 FAULTS_PER_ROUND, RECOVERY_LIMIT_S = 5, 120
 SECOND_VIP, RENAMED_VIP = "192.168.100.101", "192.168.100.102"
+# Each hook logs its event. After the round, the last entry on the node that runs the database must be "active".
+LOG_EVENT = "sh -c 'echo $HBCORE_EVENT >> /var/log/hooks'"
+HOOKS_YAML = f"groups:\n  {VIP}:\n    hooks:\n" + "".join(f"      {event}: {LOG_EVENT}\n" for event in HookEvent)
 Result = dict[str, Any]
 HEADER = """# Random faults against real daemons
 
@@ -75,6 +79,17 @@ class Round:
         while time.monotonic() < deadline:
             if self.cluster.sole_writer(records=60):
                 return True
+        return False
+
+    def wait_for_active_hook(self) -> bool:
+        """True once the latest hook on the writer's node is `active`."""
+        deadline = time.monotonic() + RECOVERY_LIMIT_S
+        while time.monotonic() < deadline:
+            node = self.cluster.ledger.records()[-1].partition("/")[0]
+            path = self.cluster.directory(node, "log") / "hooks"
+            if path.exists() and path.read_text().split()[-1:] == [HookEvent.ACTIVE]:
+                return True
+            time.sleep(0.5)
         return False
 
     # -- Faults --------------------------------------------------------------------------------------------------------
@@ -181,7 +196,7 @@ def run_round(seed: int) -> Result:
     rng, started = random.Random(seed), time.monotonic()
     topology = TOPOLOGIES[seed % len(TOPOLOGIES)]
     faults, refused, problems = [], [], []
-    with DatabaseCluster(topology) as cluster:
+    with DatabaseCluster(topology, yaml=HOOKS_YAML) as cluster:
         current = Round(cluster, rng)
         if rng.random() < 0.3:
             node = rng.choice(cluster.servers)
@@ -205,6 +220,8 @@ def run_round(seed: int) -> Result:
         cluster.repair()
         if not current.wait_for_writer():
             problems.append("the database did not come back")
+        elif not current.wait_for_active_hook():
+            problems.append("the last hook on the database's node was not `active`")
         records, fences = cluster.ledger.records(), cluster.fence_count()
         logs = "".join(f"--- {node}\n{cluster.read_logs('hbcored.err', [node])}" for node in cluster.nodes)
     problems += [f"{older} wrote after {newer} had started" for older, newer in sorted(find_overlaps(records))]

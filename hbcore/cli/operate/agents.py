@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from hbcore.admin import name_matching
 from hbcore.api.client.public import ConnectionTarget, ControlError, connect
 from hbcore.api.client.transport import HostKeyPrompt
-from hbcore.api.schema import AgentDetails, AgentParameter, OperationOutput
+from hbcore.api.schema import HOOKS_RESOURCE, AgentDetails, AgentParameter, OperationOutput
 from hbcore.cli import render
 from hbcore.cli.operate.status import print_json, print_lines
 from hbcore.messages import format_message
@@ -22,14 +22,20 @@ from hbcore.messages.time_format import format_datetime
 
 
 async def run_output(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
-    """Print the stored output of a resource's operations and return 0.
+    """Print the stored output of a resource's operations, or of hooks, and return 0.
 
     If there is none, return 1 with --json, and otherwise raise ControlError.
     """
     async with connect(target, tool=args.tool, host_key_prompt=host_key_prompt) as client:
         status = await client.get_status()
-        group, resource = name_matching.resolve_resource(args.resource, args.group, status)
-        outputs = await client.get_output(group, resource, args.operation)
+        if args.resource != HOOKS_RESOURCE:
+            group, resource = name_matching.resolve_resource(args.resource, args.group, status)
+            groups = [group]
+        else:
+            resource, all_groups = HOOKS_RESOURCE, [item.name for item in status.groups]
+            groups = [name_matching.resolve_cluster_group(args.group, status)] if args.group else all_groups
+        outputs = [output for name in groups for output in await client.get_output(name, resource, args.operation)]
+    outputs = [output for output in outputs if args.event in (None, output.event)]
     if args.json:
         print_json(outputs)
     elif not outputs:
@@ -45,14 +51,17 @@ def format_output(output: OperationOutput, node: str) -> Iterator[str]:
     yield format_message(
         code,
         at=format_datetime(output.at),
-        operation=output.operation,
+        operation=output.event or output.operation,
         resource=output.resource,
         node=node,
         outcome=_(output.outcome),
         exit=output.exit_code,
         duration=render.format_ms(output.duration_ms),
     )
-    yield from (f"  {line}" for line in output.lines or [output.detail])
+    is_hook = bool(output.event)  # only the detail names its command
+    yield from (
+        f"  {line}" for line in ([output.detail, *output.lines] if is_hook else output.lines or [output.detail])
+    )
 
 
 async def run_agents(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:

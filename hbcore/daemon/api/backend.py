@@ -106,6 +106,7 @@ class DaemonBackend:
                 "group": output.group,
                 "resource": output.resource,
                 "operation": output.operation,
+                "event": output.event,
                 "outcome": output.outcome.value,
                 "exit_code": output.exit_code,
                 "detail": output.detail,

@@ -764,6 +764,8 @@ def _add_group_alarms(
     state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: Callable[..., None]
 ) -> None:
     name, display_name = group.name, group.definition.display_name
+    if events := ", ".join(group.hooks.failed):
+        alarm("alarm-hook-failed", name, "warning", group=display_name, events=events, node=state.node_name)
     code = "" if group.is_owner else _explain_not_running(state, group, now_ns)
     # This applies even while a peer runs the group, because this node could not take it over.
     if group.environment.problem in SEVERITY_BY_BLOCKER:

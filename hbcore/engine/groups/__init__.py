@@ -8,6 +8,7 @@ decides when a group is claimed, and `hbcore.engine.controller` when it is start
 - `lifecycle`: the group's phase and the ordered start and stop of its resources.
 - `resource_state`: the state and monitor history of one resource.
 - `address_probe`: which hosts answer ARP or Neighbor Discovery for the group's addresses.
+- `hooks`: the commands that are due because the group has changed its state.
 - `checks`: the results of the group's health checks.
 - `failback`: the limit on automatic failbacks.
 - `log_buffer`: log events waiting to be emitted.

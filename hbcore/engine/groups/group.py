@@ -12,6 +12,7 @@ from hbcore.engine.groups.address_probe import AddressProbe
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.checks import GroupChecks
 from hbcore.engine.groups.failback import FailbackLimiter
+from hbcore.engine.groups.hooks import GroupHooks
 from hbcore.engine.groups.lifecycle import GroupLifecycle, GroupPhase
 from hbcore.engine.groups.log_buffer import GroupLog, abbreviate_names
 from hbcore.engine.groups.ownership import Ownership, TakeoverClaim
@@ -55,6 +56,7 @@ class Group:
     ownership: Ownership = field(default_factory=Ownership)
     failback: FailbackLimiter = field(default_factory=FailbackLimiter)
     checks: GroupChecks = field(default_factory=GroupChecks)
+    hooks: GroupHooks = field(default_factory=GroupHooks)  # always those of `configured`
     claim: TakeoverClaim = field(default_factory=TakeoverClaim)
     election: ElectionState = field(default_factory=ElectionState)  # used only where a majority decides ownership
     conflict: AddressConflict = field(default_factory=AddressConflict)
@@ -196,6 +198,8 @@ class Group:
             self.election.incarnation if self.exclusive else 0,
             self.lifecycle.failed_earlier,
             self.located_resources,
+            hook_state=self.hooks.stored_state,
+            failed_hooks=self.hooks.failed,
         )
 
     def restore(self, stored: StoredGroup, *, resumed: bool) -> None:
@@ -212,6 +216,8 @@ class Group:
         if self.exclusive:
             self.election.vote, self.election.incarnation = stored.vote, stored.vote_incarnation
         self.lifecycle.failed_earlier = stored.failed_earlier or (stored.failed and not resumed)
+        if self.configured.hooks:
+            self.hooks.restore(stored, self.log, resumed=resumed)
         if resumed:
             self.lifecycle.resume(failed=stored.failed)
             # Running resources must be monitored and stopped with the definition that started them.
@@ -236,7 +242,9 @@ class Group:
     # -- Events --------------------------------------------------------------------------------------------------------
 
     def record_result(self, now_ns: int, event: OperationFinished) -> bool:
-        """Record the result of a resource operation. Return False if the operation is not pending in this group."""
+        """Record the result of a resource operation or hook. Return False if it is not pending in this group."""
+        if self.hooks.record_result(event, self.log):
+            return True
         if not self.lifecycle.record_result(now_ns, event):
             return False
         if event.outcome is OperationOutcome.NOT_READY:

@@ -120,6 +120,7 @@ def _clear_failures(group: Group, now_ns: int) -> None:
     if group.phase is GroupPhase.BLOCKED:
         group.ownership.revoke_confirmation()
     group.failback.reset()
+    group.hooks.failed = ()
     group.election.unlisted_node = ""
     group.lifecycle.clear_failures(now_ns)
 
@@ -622,7 +623,7 @@ def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPla
             PlanStep("override", group.name, pinned_node, "", -1, "plan-pin-removed", (("node", pinned_node),))
         )
     reports = state.peer_reports(group)
-    if _has_failed_locally(group) or any(entry.failures for entry in group.lifecycle.resources):
+    if _has_failed_locally(group) or group.hooks.failed or any(entry.failures for entry in group.lifecycle.resources):
         steps.append(PlanStep("override", group.name, state.node_name, "", -1, "plan-failures-cleared"))
     for node, report in reports.items():
         if report.failed or report.state is GroupRunState.BLOCKED:

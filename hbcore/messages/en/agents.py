@@ -64,6 +64,10 @@ MESSAGES: dict[str, str] = {
     "unknown. Output: {output}",
     "resource-hangs": "{resource}: {operation} was not run because process {pids} from the previous "
     "{previous_operation} operation hangs in the kernel. The state is unknown",
+    "hook-exited": "{path}: exit code {exit}. Output: {output}",
+    "hook-timeout": "{path} was killed after {seconds} s; raise its `timeout` in hbcore.yaml. Output: {output}",
+    "hook-killed": "{path} was killed, because the group left the node. Output: {output}",
+    "hook-unknown-user": "{path} could not be run: user {user} was not found",
     "script-not-run": "{path} could not be run: {reason}",
     "unit-job": "{unit}: {operation} {result}",
     "unit-failed": "{output} ({unit}: {operation} {result}; see `journalctl -u {unit}`)",

@@ -86,6 +86,10 @@ MESSAGES: dict[str, str] = {
     "failure-expired": "{group}: the failure on {node} has expired, so failback is allowed again",
     "restarting": "{group}: restarting {resource} and the services after it on {node}",
     "move-canceled": "{group}: move to {to} canceled, because that node is no longer available",
+    "hook-failed": "{group}: {event} hook failed on {node}: {detail}",
+    "hook-skipped": "{group}: {event} hook skipped or cut short on {node}, because the group's state has changed again",
+    "hooks-interrupted": "{group}: a restart of the daemon interrupted hooks on {node}. Those for the current state "
+    "will run",
     "pin-removed": "{group}: no longer pinned to {node}, because it failed there",
     "status-unknown": "{group}: state of {resource} is unknown: {detail}",
     "address-gone": "{group}: {ip} was removed externally; adding it again",
@@ -355,6 +359,8 @@ MESSAGES: dict[str, str] = {
     "group clear {group}`",
     "alarm-failed-earlier": "{group} failed on {nodes} recently, so a failover there may not succeed. `hbctl events` "
     "shows the cause. Fix it, then run `hbctl group clear {group}`",
+    "alarm-hook-failed": "{group}: hook failed on {node} ({events}). `hbctl output hooks --group {group}` shows the "
+    "cause. Fix it, then run `hbctl group clear {group}` on {node}",
     "alarm-unmanaged": "hbcored on {node} died. Its services are still running but are unmanaged: start hbcored there",
     "alarm-config": "configuration of {node} differs ({differences}). Until it matches, failover uses each group's "
     "last common settings, and new groups do not start. If a node has not reloaded yet, run `hbctl restart` on it. "

@@ -24,6 +24,7 @@ from hbcore.model.effects import (
     PersistState,
     PublishReport,
     ReportEvidence,
+    RunHook,
     RunOperation,
     SendProbe,
     SetLeases,
@@ -50,6 +51,7 @@ from hbcore.model.events import (
 from hbcore.model.heartbeat import InterfaceInfo
 from hbcore.sim.cluster.health_checks import SimHealthChecks
 from hbcore.sim.cluster.pulse import SimPulse
+from hbcore.sim.invariants.hooks import HookChecker
 
 if TYPE_CHECKING:
     from hbcore.sim.cluster.machine import SimMachine
@@ -109,6 +111,7 @@ class SimDaemon:
         self.pulse_messages: deque[PublishReport | SetLeases | ReportEvidence] = deque()
         self._command_id = 0
         self._canceled_fences: set[str] = set()  # nodes whose fencing was canceled
+        self._hooks = HookChecker()
         core = pulse.core
         self.engine = Engine(
             machine.config,
@@ -166,6 +169,9 @@ class SimDaemon:
             if not self.alive:
                 return
             dispatch_effects(effects[crash_index:], self)
+        if self._hooks.running:
+            violations = self._hooks.check_step(self.engine.state, shut_down=machine.clean_exit is not None)
+            machine.world.checker.record_hook_violations(machine, violations)
         self.due_ns = machine.to_world_time(self.engine.next_deadline()) + 1
         self._health_checks.update(self.engine)
         if self._inspected_groups != self.engine.definitions:
@@ -340,6 +346,28 @@ class SimDaemon:
         self, delay_ns: int, run: RunOperation, outcome: OperationOutcome, duration_ns: int = MS
     ) -> None:
         self._schedule(delay_ns, partial(self.send_events, OperationFinished(run.op, outcome, "", duration_ns)))
+
+    # -- Hooks ---------------------------------------------------------------------------------------------------------
+
+    def run_hook(self, run: RunHook) -> None:
+        """Run a hook, which ends with this daemon. The command "false" fails, and any other succeeds."""
+        machine = self.machine
+        machine.world.checker.count(f"hook {run.hook.event}")
+        machine.world.checker.record_hook_violations(machine, self._hooks.check_start(self.engine.state, run))
+
+        def finish() -> None:
+            if run.op in self._hooks.running:
+                self._hooks.record_end(run.op, killed=False)
+                machine.finished_hooks.append(run.hook.command)
+                outcome = OperationOutcome.FAILED if run.hook.command == "false" else OperationOutcome.OK
+                self.send_events(OperationFinished(run.op, outcome))
+
+        self._schedule(min(machine.hook_duration_ns, run.hook.timeout_ns), finish)
+
+    def cancel_hook(self, op: int) -> None:
+        if op in self._hooks.running:
+            self._hooks.record_end(op, killed=True)
+            self._schedule(STATUS_CHECK_NS, partial(self.send_events, OperationFinished(op, OperationOutcome.FAILED)))
 
     # -- Probes --------------------------------------------------------------------------------------------------------
 

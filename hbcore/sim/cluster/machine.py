@@ -82,6 +82,8 @@ class SimMachine:
         self.daemon: SimDaemon | None = None
         self.crash_point: CrashPoint | None = None
         self.leaving = False
+        self.hook_duration_ns = 20 * MS
+        self.finished_hooks: list[str] = []  # the commands that ran to their end, in order
         self.clean_exit: bool | None = None  # whether hbcored shut down cleanly; None until it has shut down
         self.daemon_starts = 0
         self._daemon_starting = False
@@ -181,7 +183,7 @@ class SimMachine:
         pulse, engine = self.pulse, self.engine
         if pulse is None or engine is None or not self.awake or self.daemon_hung or self.pulse_suspended:
             return "no-daemon"
-        if any(group.lifecycle.busy for group in engine.state.groups.values()):
+        if any(group.lifecycle.busy or group.hooks.op for group in engine.state.groups.values()):
             return "busy"
         if find_lost_exclusion(engine.state, config.groups, config.digest(), self.now):
             return "reload-exclusive-resource-moved"
@@ -358,7 +360,7 @@ class SimMachine:
         state = engine.state
         if (
             self.disk_idle_at_ns > self.world.now
-            or any(group.lifecycle.busy for group in state.groups.values())
+            or any(group.lifecycle.busy or group.hooks.op for group in state.groups.values())
             or any(peer.fence_attempt.started_ns for peer in state.peers.values())
         ):
             return None

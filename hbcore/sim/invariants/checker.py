@@ -8,6 +8,7 @@
     L1  A group that a healthy node could serve is served within a time limit.
     L2  Nothing moves in a stable cluster, and failback does not happen too early.
     L3  A live peer is not declared lost.
+    K   Hooks run in a valid sequence (see `hooks`).
     G   A gate closes with its lease, and a flushed guard is rebuilt.
 
 Only a protection gap from safety.md 4 excuses a second owner, and only while its conditions really hold or shortly
@@ -17,6 +18,7 @@ after. The decision table's rows have similar names (S3, S5, S8), but are unrela
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -118,6 +120,10 @@ class InvariantChecker:
         if len(self.violations) < 100:
             self.violations.append(Violation(self.world.now, invariant, group, text))
         self.world.log_event("", "sim-violation", "error", ("invariant", invariant), ("group", group), ("text", text))
+
+    def record_hook_violations(self, machine: SimMachine, violations: Iterable[tuple[str, str]]) -> None:
+        for group, text in violations:
+            self._record_violation("K", group, f"{machine.name} {text}")
 
     # -- S1: single owner ----------------------------------------------------------------------------------------------
 

@@ -15,6 +15,7 @@ from msgspec import Struct
 from hbcore.engine.groups.address_probe import AddressProbe
 from hbcore.engine.groups.failback import FailbackLimiter
 from hbcore.engine.groups.group import AddressConflict, Group
+from hbcore.engine.groups.hooks import GroupHooks
 from hbcore.engine.groups.lifecycle import GroupLifecycle
 from hbcore.engine.groups.log_buffer import GroupLog
 from hbcore.engine.groups.ownership import Ownership, TakeoverClaim
@@ -210,6 +211,7 @@ FIELDS: dict[type, FieldSpec] = {
         custom="ownership failback claim lifecycle address_probe log last_shared isolated_since_ns",
         reset={
             "restart": lambda: None,
+            "hooks": GroupHooks,
             "cleared_version": int,
             "located_resources": tuple,
             "decision": str,

@@ -57,6 +57,7 @@ from hbcore.model.effects import (
     PersistState,
     PublishReport,
     ReportEvidence,
+    RunHook,
     RunOperation,
     SendProbe,
     SetLeases,
@@ -421,6 +422,12 @@ class ModelNode:
 
     def log_event(self, event: LogEvent) -> None:
         self.log.append(event)
+
+    def run_hook(self, run: RunHook) -> None:
+        raise AssertionError("the model has no hooks")
+
+    def cancel_hook(self, op: int) -> None:
+        raise AssertionError("the model has no hooks")
 
     def cancel_fence(self, node: str) -> None:
         raise AssertionError("the model has no fence devices")

@@ -59,6 +59,9 @@ taken-over              warning  move     group peer
 takeover-delayed        error    failure  group peer
 moving                  info     move     group to why
 pin-removed             warning  move     group
+hook-failed             error    failure  group event detail
+hook-skipped            warning  other    group event
+hooks-interrupted       warning  failure  group
 move-canceled           warning  move     group to
 restarting              info     stop     group resource
 handed-over             info     move     group to why

@@ -1,0 +1,136 @@
+"""Run the commands of hooks, and report their results as engine events.
+
+A hook runs like a resource script (see `script`), but is given no operation and may run as another user. The engine
+decides on the order.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import shlex
+import time
+from collections.abc import Callable, Mapping
+from pathlib import Path
+
+from hbcore.agents import output
+from hbcore.agents.output import OutputRecord, OutputStore
+from hbcore.agents.respawn import lookup_user
+from hbcore.agents.script import Credentials, ScriptResult, ScriptRun
+from hbcore.model.effects import RunHook
+from hbcore.model.events import OperationFinished, OperationOutcome
+from hbcore.redact import redact_secrets
+
+# Starting a process blocks the event loop briefly. The pause keeps the hooks of many groups from delaying a failover.
+SPAWN_INTERVAL_S = 0.005
+NOT_RUN = ScriptResult(OperationOutcome.LATE, None, 0, "")
+
+
+class HookRunner:
+    """The executor of all hooks.
+
+    Args:
+        node: This node's name.
+        display_names: The display name of each group.
+        environment: The environment of resource scripts, which hooks get too.
+        output_dir: The directory for output files.
+        pid_dir: Where running commands are registered, so that the next daemon can kill them.
+        outputs: Receives the output of each command.
+        output_name: The resource name under which it is stored.
+        now_ns: The clock for `RunHook.not_after_ns`.
+        format_message: Formats `OperationFinished.detail`.
+    """
+
+    def __init__(
+        self,
+        *,
+        node: str,
+        display_names: Mapping[str, str],
+        environment: Mapping[str, str],
+        output_dir: Path,
+        pid_dir: Path,
+        outputs: OutputStore,
+        output_name: str,
+        now_ns: Callable[[], int],
+        format_message: Callable[..., str],
+    ) -> None:
+        self._node, self._display_names, self._environment = node, display_names, environment
+        self._output_dir, self._pid_dir, self._outputs = output_dir, pid_dir, outputs
+        self._output_name, self._now_ns, self._format_message = output_name, now_ns, format_message
+        self._spawn_lock = asyncio.Lock()
+        self._running: dict[int, ScriptRun] = {}  # by operation ID
+        self._canceled: set[int] = set()
+
+    def cancel(self, op: int) -> None:
+        """Kill the command of an unfinished `run`, or keep it from starting."""
+        self._canceled.add(op)
+        if script := self._running.get(op):
+            script.kill()
+
+    async def run(self, run: RunHook) -> OperationFinished:
+        """Run one command. The outcome is OK, FAILED, or LATE if it missed its deadline or was canceled first."""
+        try:
+            result = await self._execute(run)
+        finally:
+            self._running.pop(run.op, None)
+            self._canceled.discard(run.op)
+        if result is NOT_RUN:
+            return OperationFinished(run.op, OperationOutcome.LATE)
+        outcome = OperationOutcome.OK if result.exit_code == 0 else OperationOutcome.FAILED
+        detail, raw = self._describe(run, result), output.encode_tail(result.output)
+        self._outputs.put(
+            OutputRecord(
+                run.group,
+                self._output_name,
+                "start",
+                outcome,
+                result.exit_code,
+                detail,
+                time.time(),
+                result.duration_ns,
+                raw,
+                run.hook.event.value,
+                run.position,
+            )
+        )
+        return OperationFinished(run.op, outcome, detail, result.duration_ns)
+
+    async def _execute(self, run: RunHook) -> ScriptResult:
+        hook, credentials = run.hook, None
+        env = {
+            **self._environment,
+            "HBCORE_GROUP": self._display_names.get(run.group, run.group),
+            "HBCORE_GROUP_ID": run.group,
+            "HBCORE_NODE": self._node,
+            "HBCORE_EVENT": hook.event.value,
+        }
+        if hook.user:
+            try:  # a directory service may hang
+                user, groups = await asyncio.wait_for(asyncio.to_thread(lookup_user, hook.user), hook.timeout_ns / 1e9)
+            except (KeyError, TimeoutError):
+                return ScriptResult(OperationOutcome.FAILED, None, 0, "", "no-user")
+            credentials = Credentials(user.pw_uid, user.pw_gid, groups)
+            env |= {"HOME": user.pw_dir, "USER": user.pw_name, "LOGNAME": user.pw_name}
+        async with self._spawn_lock:
+            if not self._is_obsolete(run):
+                await asyncio.sleep(SPAWN_INTERVAL_S)
+        if self._is_obsolete(run):
+            return NOT_RUN
+        script = self._running[run.op] = ScriptRun.for_command(shlex.split(hook.command), env, credentials)
+        path = output.build_path(self._output_dir, f"{run.group} {self._output_name}")
+        return await script.execute(hook.timeout_ns, path, self._pid_dir)
+
+    def _is_obsolete(self, run: RunHook) -> bool:
+        return run.op in self._canceled or 0 < run.not_after_ns < self._now_ns()
+
+    def _describe(self, run: RunHook, result: ScriptResult) -> str:
+        """Describe a result. The command's arguments are left out, because they may contain secrets."""
+        codes = {"": "hook-exited", "timeout": "hook-timeout", "hung": "hook-timeout", "killed": "hook-killed"}
+        return self._format_message(
+            "hook-unknown-user" if result.reason == "no-user" else codes.get(result.reason, "script-not-run"),
+            path=shlex.split(run.hook.command)[0],
+            user=run.hook.user,
+            exit=str(result.exit_code),
+            reason=result.reason,
+            seconds=f"{run.hook.timeout_ns / 1e9:g}",
+            output=redact_secrets(output.summarize_output(result.output)) or "-",
+        )

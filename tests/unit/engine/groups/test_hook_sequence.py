@@ -1,0 +1,142 @@
+"""The hooks that run on the simulated hosts, on every topology. The simulator also checks invariant K throughout."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.engine.groups.hooks import MAX_WAITING_EVENTS
+from hbcore.model.config import SECOND, CheckDef, CheckKind, ClusterConfig, Hook, HookEvent
+from hbcore.model.events import CheckChanged
+from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.sim.majority_scenario import with_hooks
+from tests.support.engine.majority import DB, PROXY, MajoritySim, database_config, nodes_running
+
+every_topology = pytest.mark.parametrize(("nodes", "witnesses"), [(2, 0), (3, 1), (3, 0)])
+GROUP = "mysqld0"
+
+
+def start(nodes: int = 2, witnesses: int = 0) -> MajoritySim:
+    """Return a cluster that runs the database on node1, with the hooks of its cold start forgotten."""
+    sim = MajoritySim(with_hooks(database_config(nodes, witnesses=witnesses)))
+    take_hooks(sim)
+    return sim
+
+
+def take_hooks(sim: MajoritySim) -> list[str]:
+    """Return the commands that node1 and node2 have completed since the last call."""
+    commands = [" ".join(sim.node(number).finished_hooks) for number in (1, 2)]
+    for machine in sim.world.machines:
+        machine.finished_hooks.clear()
+    return commands
+
+
+def command(sim: MajoritySim, verb: str, node: str = "", seconds: float = 1.5) -> None:
+    assert sim.node(1).run_command(verb, node, GROUP) == ""
+    sim.run(seconds)
+
+
+def with_group(config: ClusterConfig, **changes: object) -> ClusterConfig:
+    return replace(config, groups=(replace(config.groups[0], **changes),))
+
+
+@every_topology
+def test_cold_start_move_and_shutdown(nodes: int, witnesses: int) -> None:
+    sim = MajoritySim(with_hooks(database_config(nodes, witnesses=witnesses)))
+    if nodes == 3:
+        assert sim.node(3).finished_hooks == ([] if witnesses else ["standby"])
+    assert take_hooks(sim) == ["standby active", "standby"]
+    command(sim, "group-move", "node2")
+    assert take_hooks(sim) == ["standby", "active"]
+    sim.node(2).hook_duration_ns = 2 * SECOND
+    sim.node(2).request_shutdown()
+    sim.run(1)
+    assert (nodes_running(sim), sim.node(2).clean_exit) == (["node1"], None), "only the exit waits for the hook"
+    sim.run(1.5)
+    assert (take_hooks(sim), sim.node(2).clean_exit) == (["active", "stop"], True)
+
+
+@every_topology
+def test_restarts_and_adoption_run_no_hook(nodes: int, witnesses: int) -> None:
+    sim = start(nodes, witnesses)
+    command(sim, "group-restart", seconds=0.5)
+    for machine in map(sim.node, (1, 2)):
+        assert machine.hot_restart(machine.config) == ""
+        sim.run(0.5)
+        machine.kill_daemon()
+        sim.run(0.7)
+    sim.node(1).kill_hbcored()
+    sim.node(1).start_hbcored()
+    sim.run(2)
+    assert (take_hooks(sim), nodes_running(sim), sim.checker.counts["group-stopped"]) == (["", ""], ["node1"], 0)
+
+
+def test_hooks_that_a_reload_adds_wait_for_the_next_transition() -> None:
+    sim = MajoritySim(database_config(2))
+    for machine in sim.world.machines:
+        assert machine.hot_restart(with_hooks(machine.config)) == ""
+    sim.run(1)
+    assert take_hooks(sim) == ["", ""]
+    command(sim, "group-move", "node2")
+    assert take_hooks(sim) == ["standby", "active"]
+
+
+@every_topology
+def test_hook_that_a_daemon_crash_interrupts_runs_again(nodes: int, witnesses: int) -> None:
+    sim = start(nodes, witnesses)
+    sim.node(2).hook_duration_ns = 2 * SECOND
+    command(sim, "group-move", "node2", 1)
+    sim.node(2).kill_daemon()
+    sim.run(3)
+    assert (take_hooks(sim), sim.checker.counts["hooks-interrupted"]) == (["standby", "active"], 1)
+
+
+@every_topology
+def test_active_hook_is_killed_or_dropped_once_the_group_has_left(nodes: int, witnesses: int) -> None:
+    sim = start(nodes, witnesses)
+    for machine in sim.world.machines:
+        machine.hook_duration_ns = 5 * SECOND
+    for target in ("node2", "node1", "node2"):
+        command(sim, "group-move", target)
+        assert nodes_running(sim) == [target], "a slow hook must not delay a move"
+    command(sim, "group-stop", seconds=7.5)
+    assert take_hooks(sim) == ["standby standby", "standby standby"]
+
+
+@every_topology
+def test_failed_start_is_a_fault_until_it_is_cleared(nodes: int, witnesses: int) -> None:
+    sim = start(nodes, witnesses)
+    sim.node(2).agents[PROXY] = AgentBehavior(failing=frozenset({"start"}))
+    command(sim, "group-move", "node2", 2.5)
+    assert take_hooks(sim)[1] == "fault"
+    command(sim, "group-clear", seconds=0.5)
+    assert take_hooks(sim) == ["", "standby"]
+
+
+def test_only_a_failed_check_is_a_fault_and_the_queue_is_bounded() -> None:
+    config = with_group(with_hooks(database_config(2)), checks=(CheckDef("web", CheckKind.RUN, "true"),))
+    sim = MajoritySim(config)
+    sim.run(4)
+    assert take_hooks(sim)[1] == "standby"
+    for passing, expected in ((None, ""), (False, "fault"), (None, ""), (True, "standby")):
+        sim.node(2).send_event(CheckChanged(GROUP, "web", passing))
+        sim.run(0.1)
+        assert take_hooks(sim)[1] == expected
+    sim.node(2).hook_duration_ns = SECOND // 5
+    for passing in (False, True) * 10:
+        sim.node(2).send_event(CheckChanged(GROUP, "web", passing))
+    sim.run(1.5)
+    assert take_hooks(sim)[1].split() == ["fault", *["fault", "standby"] * (MAX_WAITING_EVENTS // 2)]
+
+
+def test_failed_command_is_remembered_and_does_not_stop_the_next() -> None:
+    hooks = (Hook(HookEvent.ACTIVE, "false"), Hook(HookEvent.ACTIVE, "second"))
+    sim = MajoritySim(with_group(database_config(2), hooks=hooks))
+    assert (take_hooks(sim), nodes_running(sim, DB)) == (["false second", ""], ["node1"])
+    assert sim.node(1).hot_restart(sim.node(1).config) == ""
+    sim.run(0.5)
+    engine = sim.node(1).engine
+    assert engine is not None
+    before = engine.state.groups[GROUP].hooks.failed
+    command(sim, "group-clear", seconds=0.1)
+    assert (before, engine.state.groups[GROUP].hooks.failed) == ((HookEvent.ACTIVE,), ())
