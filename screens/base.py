@@ -266,7 +266,9 @@ class DetailPage(TextPage):
 
     def build_lines(self, view: ViewContext) -> detail.Lines:
         status = self.model.status
-        return detail.render_page(status, self.model.events, self.key, view) if status is not None else []
+        if status is None:
+            return []
+        return detail.render_page(self.model.add_peer_checks(status), self.model.events, self.key, view)
 
     def clipboard_text(self) -> str:
         return self.key.partition(":")[2]

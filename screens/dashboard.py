@@ -365,6 +365,7 @@ class Dashboard(Screen[None]):
             return
         pane = self.text_panes["detail"]
         if pane.display:
+            status = model.add_peer_checks(status)
             pane.show(render_detail(status, model.events, model.selection, model.build_view(pane.text_width)))
             kind, __, name = model.selection.partition(":")
             pane.set_title(f"{pane_title('detail')}: {_(kind)} {name}" if name else pane_title("detail"))

@@ -14,8 +14,7 @@ from pathlib import Path
 
 from hbcore.agents import output
 from hbcore.agents.output import OutputRecord, OutputStore
-from hbcore.agents.respawn import lookup_user
-from hbcore.agents.script import Credentials, ScriptResult, ScriptRun
+from hbcore.agents.script import ScriptResult, ScriptRun, lookup_user
 from hbcore.model.effects import RunHook
 from hbcore.model.events import OperationFinished, OperationOutcome
 from hbcore.redact import redact_secrets
@@ -95,7 +94,7 @@ class HookRunner:
         return OperationFinished(run.op, outcome, detail, result.duration_ns)
 
     async def _execute(self, run: RunHook) -> ScriptResult:
-        hook, credentials = run.hook, None
+        hook, account = run.hook, None
         env = {
             **self._environment,
             "HBCORE_GROUP": self._display_names.get(run.group, run.group),
@@ -105,17 +104,15 @@ class HookRunner:
         }
         if hook.user:
             try:  # a directory service may hang
-                user, groups = await asyncio.wait_for(asyncio.to_thread(lookup_user, hook.user), hook.timeout_ns / 1e9)
+                account = await asyncio.wait_for(asyncio.to_thread(lookup_user, hook.user), hook.timeout_ns / 1e9)
             except (KeyError, TimeoutError):
                 return ScriptResult(OperationOutcome.FAILED, None, 0, "", "no-user")
-            credentials = Credentials(user.pw_uid, user.pw_gid, groups)
-            env |= {"HOME": user.pw_dir, "USER": user.pw_name, "LOGNAME": user.pw_name}
         async with self._spawn_lock:
             if not self._is_obsolete(run):
                 await asyncio.sleep(SPAWN_INTERVAL_S)
         if self._is_obsolete(run):
             return NOT_RUN
-        script = self._running[run.op] = ScriptRun.for_command(shlex.split(hook.command), env, credentials)
+        script = self._running[run.op] = ScriptRun.for_command(shlex.split(hook.command), env, account)
         path = output.build_path(self._output_dir, f"{run.group} {self._output_name}")
         return await script.execute(hook.timeout_ns, path, self._pid_dir)
 

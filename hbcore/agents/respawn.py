@@ -11,7 +11,6 @@ import contextlib
 import errno
 import math
 import os
-import pwd
 import signal
 import subprocess
 from collections.abc import Callable, Mapping, Sequence
@@ -20,7 +19,7 @@ from pathlib import Path
 
 from hbcore.agents import orphans
 from hbcore.agents.output import OutputCapture, summarize_output
-from hbcore.agents.script import wait_for_exit
+from hbcore.agents.script import UserAccount, lookup_user, spawn_program, wait_for_exit
 from hbcore.model.config import Respawn
 
 NO_RESPAWN_EXIT_CODE = 100  # heartbeat's convention for "do not restart this program"
@@ -126,14 +125,14 @@ class RespawnSupervisor:
         loop = asyncio.get_running_loop()
         short_runs = 0
         while not self._stopping:
-            user, groups = await self._wait_for_user(program.user, base_args)
+            account = await self._wait_for_user(program.user, base_args)
             if self._stopping:
                 return
             output: OutputCapture | None = None
             started_s = loop.time()
             try:
                 output = OutputCapture()
-                process = self._spawn(program, user, groups, output.fd)
+                process = spawn_program(program.argv, self._environment, output.fd, output.fd, account)
             except (OSError, subprocess.SubprocessError) as error:
                 reason = errno.errorcode.get(error.errno or 0, "EIO") if isinstance(error, OSError) else "ENOENT"
                 self._log("respawn-not-run", {**base_args, "error": reason}, "error")
@@ -175,7 +174,7 @@ class RespawnSupervisor:
                 "warning",
             )
 
-    async def _wait_for_user(self, name: str, base_args: Mapping[str, str]) -> tuple[pwd.struct_passwd, list[int]]:
+    async def _wait_for_user(self, name: str, base_args: Mapping[str, str]) -> UserAccount:
         """Wait until a user exists, and return its passwd entry and group IDs.
 
         A network directory service may be slow, or become available only after hbcored has started.
@@ -189,32 +188,6 @@ class RespawnSupervisor:
                     self._log("respawn-no-user-yet", base_args, "warning")
                 warned = True
             await asyncio.sleep(USER_RETRY_S)
-
-    def _spawn(
-        self, program: Respawn, user: pwd.struct_passwd, groups: list[int], output_fd: int
-    ) -> subprocess.Popen[bytes]:
-        """Start a program as `user`, in its own session. Raise OSError if that fails."""
-        switch_user = user.pw_uid != os.geteuid()
-        user_env = {"HOME": user.pw_dir, "USER": user.pw_name, "LOGNAME": user.pw_name}
-        return subprocess.Popen(
-            program.argv,
-            stdin=subprocess.DEVNULL,
-            stdout=output_fd,
-            stderr=output_fd,
-            cwd="/",
-            env={**self._environment, **user_env},
-            start_new_session=True,
-            umask=0o022,
-            user=user.pw_uid if switch_user else None,
-            group=user.pw_gid if switch_user else None,
-            extra_groups=groups if switch_user else None,
-        )
-
-
-def lookup_user(name: str) -> tuple[pwd.struct_passwd, list[int]]:
-    """Return a user's passwd entry and group IDs. Raise KeyError if the user does not exist."""
-    user = pwd.getpwnam(name)
-    return user, os.getgrouplist(user.pw_name, user.pw_gid)
 
 
 async def _wait_for_child(process: subprocess.Popen[bytes], output: OutputCapture) -> None:

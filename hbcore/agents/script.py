@@ -11,6 +11,8 @@ import asyncio
 import contextlib
 import errno
 import os
+import pwd
+import shutil
 import signal
 import subprocess
 from collections.abc import Iterable, Mapping, Sequence
@@ -22,6 +24,7 @@ from hbcore.agents import exit_status, ocf, orphans
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.orphans import HungOperation, list_session_pids
 from hbcore.agents.output import OutputCapture
+from hbcore.agents.search_path import SEARCH_PATH
 from hbcore.model.events import OperationOutcome
 
 POLL_INTERVAL_S = 0.02  # how often the size of the output is checked
@@ -29,7 +32,7 @@ REAP_TIMEOUT_S = 2.0  # a process that survives SIGKILL for this long is conside
 STDOUT_OPERATIONS = ("status", "meta-data")  # operations whose stdout is parsed
 _SHELL = "/bin/sh"
 _BASE_ENV = {
-    "PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+    "PATH": SEARCH_PATH,
     "HOME": "/",
     "SHELL": _SHELL,
     # The C locale keeps messages in English, which matters because status output is parsed. UTF-8 is for the service
@@ -37,6 +40,8 @@ _BASE_ENV = {
     "LC_ALL": "C.UTF-8",
     "LANG": "C.UTF-8",  # OCF agents unset LC_ALL
 }
+
+UserAccount = tuple[pwd.struct_passwd, list[int]]  # passwd entry and group IDs
 
 
 class ScriptResult(Struct, frozen=True):
@@ -59,14 +64,6 @@ class ScriptResult(Struct, frozen=True):
     reason: str = ""
     stdout: str = ""
     hung: HungOperation | None = None
-
-
-class Credentials(Struct, frozen=True):
-    """The user and the groups with which a command runs."""
-
-    uid: int
-    gid: int
-    groups: Sequence[int]
 
 
 def build_environment(node: str, config_dir: Path, logs: Mapping[str, str | None]) -> dict[str, str]:
@@ -117,14 +114,14 @@ class ScriptRun:
         self._env = dict(env)
         self._process: subprocess.Popen[bytes] | None = None
         self._killed = False
-        self._credentials: Credentials | None = None
+        self._account: UserAccount | None = None
 
     @classmethod
-    def for_command(cls, argv: Sequence[str], env: Mapping[str, str], credentials: Credentials | None) -> ScriptRun:
+    def for_command(cls, argv: Sequence[str], env: Mapping[str, str], account: UserAccount | None) -> ScriptRun:
         """Prepare a command that takes no operation. It is treated like a start, which may leave processes running."""
         run = cls(Path(argv[0]), AgentClass.HEARTBEAT, (), "start", env)
         run._argv = list(argv)
-        run._credentials = credentials if credentials is not None and credentials.uid != os.geteuid() else None
+        run._account = account
         return run
 
     def kill(self) -> None:
@@ -155,7 +152,7 @@ class ScriptRun:
             try:
                 if self._operation in STDOUT_OPERATIONS:
                     err = OutputCapture()  # stderr must not be parsed
-                self._process = process = self._spawn(out.fd, err.fd)
+                self._process = process = spawn_program(self._argv, self._env, out.fd, err.fd, self._account)
             except OSError as error:
                 return self._build_spawn_failure(error, started_s)
             if pid_dir is not None:
@@ -186,31 +183,6 @@ class ScriptRun:
             if err is not out:
                 err.close()
             out.close()
-
-    def _spawn(self, out: int, err: int) -> subprocess.Popen[bytes]:
-        credentials = self._credentials
-
-        def start(argv: list[str]) -> subprocess.Popen[bytes]:
-            return subprocess.Popen(
-                argv,
-                stdin=subprocess.DEVNULL,
-                stdout=out,
-                stderr=err,
-                cwd="/",
-                env=self._env,
-                start_new_session=True,
-                umask=0o022,
-                user=credentials.uid if credentials else None,
-                group=credentials.gid if credentials else None,
-                extra_groups=credentials.groups if credentials else None,
-            )
-
-        try:
-            return start(self._argv)
-        except OSError as error:
-            if error.errno != errno.ENOEXEC:
-                raise
-            return start([_SHELL, *self._argv])  # no #! line: run it with the shell, as execvp(3) does
 
     def _kill_group(self) -> None:
         if self._process is not None and self._process.returncode is None:  # not reaped, so the PID cannot be reused
@@ -257,6 +229,54 @@ class ScriptRun:
         return ScriptResult(
             outcome, None, _measure_elapsed_ns(started_s), "", errno.errorcode.get(error.errno or 0, "EIO")
         )
+
+
+def lookup_user(name: str) -> UserAccount:
+    """Return a user's passwd entry and group IDs. This may block. Raise KeyError if the user does not exist."""
+    user = pwd.getpwnam(name)
+    return user, os.getgrouplist(user.pw_name, user.pw_gid)
+
+
+def spawn_program(
+    argv: Sequence[str],
+    env: Mapping[str, str],
+    stdout: int,
+    stderr: int,
+    account: UserAccount | None = None,
+) -> subprocess.Popen[bytes]:
+    """Start a program in its own session, as the user `account` (from `lookup_user`) if one is given.
+
+    Raises:
+        OSError: The program could not be started.
+    """
+    user, groups = account or (None, None)
+    if user is not None:
+        env = {**env, "HOME": user.pw_dir, "USER": user.pw_name, "LOGNAME": user.pw_name}
+        if user.pw_uid == os.geteuid():
+            user = groups = None
+
+    def start(argv: Sequence[str]) -> subprocess.Popen[bytes]:
+        return subprocess.Popen(
+            argv,
+            stdin=subprocess.DEVNULL,
+            stdout=stdout,
+            stderr=stderr,
+            cwd="/",
+            env=env,
+            start_new_session=True,
+            umask=0o022,
+            user=user.pw_uid if user else None,
+            group=user.pw_gid if user else None,
+            extra_groups=groups,
+        )
+
+    try:
+        return start(argv)
+    except OSError as error:
+        if error.errno != errno.ENOEXEC:
+            raise
+        path = shutil.which(argv[0], path=env.get("PATH")) or argv[0]
+        return start([_SHELL, path, *argv[1:]])  # no #! line: run it with the shell, as execvp(3) does
 
 
 async def wait_for_exit(

@@ -6,6 +6,7 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
+SEARCH_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"  # PATH of scripts, checks and hooks
 MAX_DIR_ENTRIES = 2000
 _MAX_SHEBANG_BYTES = 256  # the kernel reads no more of a #! line (BINPRM_BUF_SIZE)
 

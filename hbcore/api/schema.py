@@ -35,6 +35,7 @@ MAX_PIN_DURATION_S = 365 * 86400
 NodeState = Literal["online", "standby", "maintenance", "offline", "joining", "unclean", "fencing"]
 LinkState = Literal["up", "late", "one-way", "down"]
 GroupState = Literal["started", "starting", "stopped", "stopping", "failed", "blocked", "unknown"]
+CheckState = Literal["passing", "failing", "unknown"]
 ProtectionLevel = Literal["full", "address", "two-node", "none"]
 Role = Literal["viewer", "operator", "admin"]
 Scope = Literal["all", "local", "foreign", "failback"]
@@ -277,6 +278,35 @@ class ResourceStatus(TextStruct, frozen=True, kw_only=True):
     reasons: list[Message] = []
 
 
+class CheckStatus(TextStruct, frozen=True, kw_only=True):
+    """One health check of a group or resource on one node. A resource's check is listed only where it runs.
+
+    Attributes:
+        node: The node that runs the check.
+        group: The `GroupStatus.name` of the group.
+        name: The name of the check.
+        resource: The resource whose check this is; "" for a check of the group.
+        kind: "http", "tcp", "run", "systemd" or "link".
+        state: It changes only after `rise` or `fall` consecutive results. "unknown" if there is no recent result.
+        since: Unix time at which `state` last changed; null if it never has.
+        checked_at: Unix time at which the last run ended; null if there has been none.
+        output: The outcome of the last run, with the end of a command's output.
+    """
+
+    TEXT_FIELD: ClassVar[str] = "output"
+
+    node: str
+    group: str
+    name: str
+    resource: str = ""
+    kind: str = ""
+    state: CheckState = "unknown"
+    since: float | None = None
+    checked_at: float | None = None
+    output: str = ""
+    output_ref: MessageRef | UnsetType = UNSET
+
+
 class CloneInstance(ApiStruct, frozen=True, kw_only=True):
     """One instance of a Pacemaker clone or bundle.
 
@@ -317,6 +347,8 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
         placements: The active instances of a clone or bundle; otherwise empty.
         takeover: "manual" if, by configuration, the group waits for an operator when its node is lost.
         failover_blocker: Why the group could not fail over now. Null if it could, or if it is not started.
+        health: The combined result of the group's health checks on each node, from the heartbeats. Empty if it has no
+            checks.
     """
 
     name: str
@@ -337,6 +369,7 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
     placements: list[CloneInstance] = []
     takeover: Literal["auto", "manual"] = "auto"
     failover_blocker: Message | None = None
+    health: dict[str, CheckState] = {}
 
     @property
     def display_name(self) -> str:
@@ -449,6 +482,8 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
         acknowledged: Acknowledgments of alarms.
         settings: The timing and policy settings in effect.
         fence_devices: The fence devices that the responding node checks. With Pacemaker, fence devices are in `groups`.
+        checks: The health checks that the responding node runs. The method "checks" returns those of all nodes, as
+            does `hbctl status`.
         counters: The number of datagrams received on the heartbeat links, by class, such as "accepted" or
             "bad-signature".
         pending: The number of accepted commands that have not finished. With Pacemaker, the number of running resource
@@ -474,6 +509,7 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     acknowledged: list[Acknowledgment] = []
     settings: list[EffectiveSetting] = []
     fence_devices: list[FenceDeviceStatus] = []
+    checks: list[CheckStatus] = []
     counters: dict[str, int] = {}
     pending: int = 0
 
@@ -486,6 +522,31 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     def all_alarms(self) -> list[Alarm]:
         """The responding node's own `alarms`, followed by those that the other nodes report."""
         return [*self.alarms, *(alarm for node in self.nodes for alarm in node.alarms)]
+
+    def list_group_checks(self, group: GroupStatus) -> list[CheckStatus]:
+        """Return the entries of `checks` for a group, sorted by resource, name and node.
+
+        A node that has none for the group's own checks gets one without a name, with its state from `group.health`.
+        """
+        checks = [check for check in self.checks if check.group == group.name]
+        listed = {check.node for check in checks if not check.resource}
+        return sorted(checks, key=lambda check: (check.resource, check.name, check.node)) + [
+            CheckStatus(node=node, group=group.name, name="", state=state)
+            for node, state in group.health.items()
+            if node not in listed
+        ]
+
+    def rebase_checks(self, now: float) -> list[CheckStatus]:
+        """Return `checks` with their times converted to another clock, which read `now` when this status was taken."""
+        offset = now - self.at
+        return [
+            msgspec.structs.replace(
+                check,
+                since=check.since and check.since + offset,
+                checked_at=check.checked_at and check.checked_at + offset,
+            )
+            for check in self.checks
+        ]
 
     @property
     def software(self) -> str:
@@ -562,6 +623,7 @@ class StatusDelta(ApiStruct, frozen=True, kw_only=True, omit_defaults=True):
     acknowledged: list[Acknowledgment] | None = None
     settings: list[EffectiveSetting] | None = None
     fence_devices: list[FenceDeviceStatus] | None = None
+    checks: list[CheckStatus] | None = None
     version: str | None = None
 
 
@@ -756,8 +818,8 @@ class BackendCapabilities(ApiStruct, frozen=True, kw_only=True):
         engine: "hbcore" or "pacemaker".
         verbs: The supported values of `Action.verb`.
         edits: The supported changes to the configuration of groups: "add", "edit" and "delete".
-        queries: The supported optional queries: the methods "output", "directors" and "history", and "fence-agents" for
-            `AgentsParams.fencing`.
+        queries: The supported optional queries: the methods "output", "checks", "directors" and "history", and
+            "fence-agents" for `AgentsParams.fencing`.
         scopes: The supported values of `Action.scope`.
         options: The options of `hbctl group add` that a form should offer as fields.
     """
@@ -1193,6 +1255,13 @@ class LvsDirector(ApiStruct, frozen=True, kw_only=True):
     services: list[LvsService] = []
     errors: list[Message] = []
     current: bool = False
+
+
+class ChecksParams(ApiStruct, frozen=True, kw_only=True):
+    """Parameters of "checks", which returns the health checks of all reachable nodes.
+
+    The times of a peer's checks are converted to the responding node's clock.
+    """
 
 
 class DirectorsParams(ApiStruct, frozen=True, kw_only=True):

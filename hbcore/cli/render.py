@@ -38,7 +38,7 @@ from hbcore.redact import mask_config_line
 MIN_COLLAPSED_ADDRESSES = 6  # this many consecutive addresses are collapsed into one line
 MAX_DIFF_LINES = 400  # a configuration file can be up to 64 KiB
 _COLOR_CLASSES = {
-    "good": ("32", {"online", "started", "up", "full", "ok", "self", "two-way", "address"}),
+    "good": ("32", {"online", "started", "up", "full", "ok", "self", "two-way", "address", "passing"}),
     "warn": ("33", {"standby", "maintenance", "joining", "late", "starting", "stopping", "two-node", "warning"}),
     "bad": (
         "31",
@@ -47,6 +47,7 @@ _COLOR_CLASSES = {
             "unclean",
             "fencing",
             "failed",
+            "failing",
             "blocked",
             "unknown",
             "down",
@@ -194,6 +195,7 @@ def format_status(status: ClusterStatus, colorize: Colorizer, age_s: float | Non
         "show-fence-devices", _add_notes(format_table(fence_devices, colorize), (p.error for p in status.fence_devices))
     )
     lines += _format_section("show-groups", _format_groups(status, colorize))
+    lines += _format_section("show-checks", _format_checks(status, colorize))
     overrides = [
         (
             names.get(r.group, r.group),
@@ -276,11 +278,28 @@ def _format_groups(status: ClusterStatus, colorize: Colorizer) -> list[str]:
     return lines
 
 
+def _format_checks(status: ClusterStatus, colorize: Colorizer) -> list[str]:
+    """Format each health check on each node, followed by its last output."""
+    checks = [(group, check) for group in status.groups for check in status.list_group_checks(group)]
+    rows = [
+        (
+            f"{group.display_name}/{check.resource}" if check.resource else group.display_name,
+            check.name or format_message("show-check-all"),
+            check.node,
+            StateLabel(check.state),
+            _format_age(check.since, status),
+            _format_last_check(check.checked_at, status) if check.name else "",
+        )
+        for group, check in checks
+    ]
+    return _add_notes(format_table(rows, colorize), (check.output for __, check in checks))
+
+
 def _format_last_check(at: float | None, status: ClusterStatus) -> str:
     return (
         format_message("show-fence-unchecked")
         if at is None
-        else format_message("show-fence-checked", age=format_duration(status.at - at))
+        else format_message("show-fence-checked", age=format_duration(max(0.0, status.at - at)))
     )
 
 

@@ -11,6 +11,7 @@ import os
 import socket
 from collections.abc import Mapping
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -63,6 +64,9 @@ from hbcore.model.config import SECOND
 from hbcore.model.effects import Effect, LogEvent
 from hbcore.model.events import GroupsAbandoned, Tick
 from hbcore.model.heartbeat import AlarmFlag
+
+if TYPE_CHECKING:
+    from hbcore.daemon.monitors.checks import CheckSupervisor
 
 EVENTS_FILE, ALERTS_FILE = "events.json", "alerts.json"  # in the runtime directory, for the next daemon
 HOST_POLL_INTERVAL_S = 5.0
@@ -199,6 +203,7 @@ class DaemonLoop:
             log=self._event_log.write,
             shut_down=self._begin_shutdown,
         )
+        self._checks = self._create_check_supervisor(env)
         self._respawner = RespawnSupervisor(config.respawn, self._runtime / "children", env, self._log)
         catalog = AgentCatalog(search_paths, UNIT_SUFFIXES, env, self._runner.scratch_dir)
         self._peers = PeerClients(
@@ -239,6 +244,17 @@ class DaemonLoop:
         self._last_published = (-1, 0)
         self._alarms_evaluated = (-1, 0.0)  # the engine's generation, and the loop's time
         self._exit_status: int | None = None  # set when the engine has requested the shutdown
+
+    def _create_check_supervisor(self, env: Mapping[str, str]) -> CheckSupervisor | None:
+        """Return the supervisor of the health checks, or None if this node has none to run."""
+        state = self._engine.state
+        definitions = (definition for group in state.groups.values() for definition in group.definitions)
+        checks = [check for definition in definitions for check in definition.all_checks]
+        if state.is_witness or not checks:
+            return None
+        from hbcore.daemon.monitors.checks import CheckSupervisor  # a node without checks does not pay for it
+
+        return CheckSupervisor(state, checks, self._runtime / "checks", env, self._step, self._log)
 
     # -- Main loop -----------------------------------------------------------------------------------------------------
 
@@ -282,6 +298,7 @@ class DaemonLoop:
             self._scsi_key.watch(),
             self._directors.run(),
             self._alerts.run(),
+            *([self._checks.run()] if self._checks else []),
         ):
             self._tasks.spawn(coroutine)
         try:
@@ -514,6 +531,8 @@ class DaemonLoop:
 
     def _execute(self, effects: list[Effect]) -> None:
         dispatch_effects(effects, self._executor)
+        if self._checks:
+            self._checks.sync()
         if self._timer is not None:
             self._timer.cancel()
         delay = max(0, self._engine.next_deadline() - clock.now_ns()) / SECOND
@@ -570,6 +589,7 @@ class DaemonLoop:
         self._inputs.disk_flag, self._inputs.disk_error = self._disk.get_fault()
         self._inputs.disk_probed, self._inputs.fencing_probed = self._disk.probed, self._fencer.verified
         self._inputs.directors = self._directors.get_cached_statuses()
+        self._inputs.checks = self._checks.list_statuses() if self._checks else []
         self._inputs.unreachable = self._peers.unreachable
         self._inputs.scsi_key_error = self._scsi_key.error
         self._inputs.new_hostname = hostname if (hostname := os.uname().nodename) != self._hostname else ""

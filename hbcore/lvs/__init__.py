@@ -6,11 +6,10 @@ those that are not balancing, so that a node knows which servers are healthy whe
 `__main__` starts the main loop, `director.LoadBalancer`, which connects these steps:
 
 1. `config_watcher` loads the file whenever it changes, and `resolver` resolves its host names.
-2. `health_monitor` runs the `checks` periodically and tracks which real servers are up.
+2. `hbcore.checks` runs the health checks periodically and tracks which real servers are up.
 3. `desired_table` computes the IPVS entries from the configuration and the servers' health.
 4. `ipvs_sync` applies the difference to the kernel.
 5. `fallback_command` runs a configured command when a service loses its last healthy server or regains one.
 
-Through `control_socket`, hbcored starts and stops balancing, follows the log, and fetches the `status`. `memory_limit`
-bounds the process's memory.
+Through `control_socket`, hbcored starts and stops balancing, follows the log, and fetches the `status`.
 """

@@ -15,11 +15,11 @@ import resource
 import sys
 from pathlib import Path
 
+from hbcore.checks.memory_limit import apply_memory_limit
 from hbcore.lvs.config_watcher import LvsConfigWatcher
 from hbcore.lvs.control_socket import DirectorControlServer
 from hbcore.lvs.director import LoadBalancer
 from hbcore.lvs.ipvs_sync import ConnectionSyncConfig
-from hbcore.lvs.memory_limit import apply_memory_limit
 from hbcore.messages import format_message
 
 

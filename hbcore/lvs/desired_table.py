@@ -12,6 +12,7 @@ from socket import IPPROTO_TCP, IPPROTO_UDP
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.checks.base import HealthCheck
 from hbcore.config.lvs.model import (
     ForwardingMethod,
     LvsEndpoint,
@@ -31,7 +32,6 @@ from hbcore.host.netlink.ipvs import (
     IpvsServiceOptions,
     IpvsTable,
 )
-from hbcore.lvs.checks.base import HealthCheck
 
 PROTOCOLS = {"tcp": IPPROTO_TCP, "udp": IPPROTO_UDP, "fwm": 0}
 AddressesByHost = Mapping[str, Collection[str]]  # host name or literal address -> IP addresses

@@ -15,15 +15,15 @@ from contextlib import suppress
 from pathlib import Path
 
 from hbcore.api.schema import Message
+from hbcore.checks.base import CheckResult, HealthCheck
+from hbcore.checks.health_monitor import HealthMonitor, ServerHealth
+from hbcore.checks.runner import CheckRunner
 from hbcore.config.lvs.model import DirectorConfig, LvsEndpoint, VirtualServiceConfig, format_endpoint
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.host.netlink.ipvs import IpvsEntry, IpvsServiceKey, IpvsTable
 from hbcore.lvs import desired_table
-from hbcore.lvs.checks.base import CheckResult, HealthCheck
-from hbcore.lvs.checks.runner import CheckRunner
 from hbcore.lvs.config_watcher import LvsConfigWatcher
 from hbcore.lvs.fallback_command import FallbackCommandRunner
-from hbcore.lvs.health_monitor import HealthMonitor, ServerHealth
 from hbcore.lvs.ipvs_sync import ConnectionSyncConfig, IpvsSynchronizer, ManagedServices
 from hbcore.lvs.resolver import HostResolver
 from hbcore.messages.coded_text import coded

@@ -7,11 +7,11 @@ import shlex
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 
+from hbcore.checks.base import HealthCheck
+from hbcore.checks.external import run_program
 from hbcore.config.lvs.model import VirtualServiceConfig, format_endpoint
 from hbcore.host.netlink.ipvs import IpvsServiceKey
 from hbcore.lvs import desired_table
-from hbcore.lvs.checks.base import HealthCheck
-from hbcore.lvs.checks.external import run_program
 
 TIMEOUT_S = 60.0  # the command is killed after this time
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
+from hbcore.checks.health_monitor import ServerHealth
 from hbcore.config.lvs.model import RealServerConfig, VirtualServiceConfig, format_endpoint, format_service
 from hbcore.host.netlink.ipvs import IpvsEntry
 from hbcore.lvs import desired_table
 from hbcore.lvs.director import LoadBalancer, format_result
-from hbcore.lvs.health_monitor import ServerHealth
 
 
 def build_director_status(balancer: LoadBalancer) -> LvsDirector:

@@ -52,16 +52,10 @@ COMMAND_EQUIVALENTS: dict[str, CommandEquivalent] = {
         KEEPALIVED, "hbctl group edit GROUP --add ADDRESS", "adds a virtual IP to a group"
     ),
     "track_script": CommandEquivalent(
-        KEEPALIVED, "hbctl group edit GROUP --add WRAPPER", "see the limits in docs/guide/keepalived.md"
+        KEEPALIVED, "hbcore.yaml: checks: [NAME]", "a group's health checks run on every node. See docs/guide/checks.md"
     ),
-    "interval": CommandEquivalent(
-        KEEPALIVED, "hbctl group edit GROUP --policy SERVICE:monitor=2", "the default is 10 s"
-    ),
-    "fall": CommandEquivalent(
-        KEEPALIVED,
-        "hbctl group edit GROUP --policy SERVICE:on_fail=move",
-        "one failure moves the group; the node is retried later",
-    ),
+    "interval": CommandEquivalent(KEEPALIVED, "hbcore.yaml: interval: 2", "set it in the definition of a health check"),
+    "fall": CommandEquivalent(KEEPALIVED, "hbcore.yaml: fall: 2", "set it in the definition of a health check"),
     "state": CommandEquivalent(
         KEEPALIVED, "hbctl group edit GROUP --prefer NODE", "the preferred node replaces MASTER"
     ),
@@ -78,13 +72,13 @@ COMMAND_EQUIVALENTS: dict[str, CommandEquivalent] = {
     ),
     "vrrp_script": CommandEquivalent(
         KEEPALIVED,
-        "hbctl group edit GROUP --add WRAPPER",
-        "do not add the check script itself: its exit code causes no failover. See docs/guide/keepalived.md",
+        "hbcore.yaml: checks: {NAME: {run: COMMAND}}",
+        "a health check, not a resource. See docs/guide/checks.md",
     ),
     "notify_master": CommandEquivalent(
         KEEPALIVED,
-        "hbctl group edit GROUP --add WRAPPER",
-        "do not add the notify script itself: it would also run on the standby. See docs/guide/keepalived.md",
+        "hbcore.yaml: hooks: {active: COMMAND}",
+        "a hook; as a resource, the script would also run on the standby",
     ),
     "nopreempt": CommandEquivalent(KEEPALIVED, "ha.cf: auto_failback off"),
     "priority": CommandEquivalent(KEEPALIVED, "hbctl group edit GROUP --prefer NODE"),

@@ -365,6 +365,11 @@ class GroupDef(Struct, frozen=True):
         return frozenset(resource.key for resource in self.resources if not resource.is_notifier)
 
     @property
+    def all_checks(self) -> tuple[CheckDef, ...]:
+        """The health checks of the group, followed by those of its resources."""
+        return (*self.checks, *(resource.check for resource in self.resources if resource.check is not None))
+
+    @property
     def secret_files(self) -> tuple[str, ...]:
         """The paths of the files from which its resources' parameters are read."""
         return tuple(path for resource in self.resources for _, path in resource.secrets)
@@ -372,8 +377,7 @@ class GroupDef(Struct, frozen=True):
     @property
     def arguments(self) -> list[str]:
         """The arguments of its resources and the words of its checks and hooks, any of which may contain a password."""
-        checks = [*self.checks, *(resource.check for resource in self.resources if resource.check)]
-        commands = [*(check.target for check in checks), *(hook.command for hook in self.hooks)]
+        commands = [*(check.target for check in self.all_checks), *(hook.command for hook in self.hooks)]
         return [*(arg for resource in self.resources for arg in resource.args), *" ".join(commands).split()]
 
     @property

@@ -120,6 +120,19 @@ class AppModel(Struct):
             if now - view.received_at < STALE_AFTER_S or view.node == current_node
         }
 
+    def add_peer_checks(self, status: ClusterStatus) -> ClusterStatus:
+        """Return the displayed status with the health checks from the other nodes' own statuses, if those are fresh."""
+        if self.history_point is not None:
+            return status
+        now, received_at = self.clock(), self.source.received_at
+        checks = [
+            check
+            for view in self.node_views.by_node(self.store).values()
+            if view.node != status.node and not view.is_stale(now)
+            for check in view.status.rebase_checks(status.at + view.received_at - received_at)
+        ]
+        return msgspec.structs.replace(status, checks=[*status.checks, *checks]) if checks else status
+
     def build_view(self, width: int = 76) -> ViewContext:
         """Return the context for rendering rows that are `width` cells wide."""
         now, fold_by_default = self.clock(), self._fold_by_default

@@ -10,6 +10,7 @@ import math
 from collections.abc import Callable, Sequence
 
 from hbcore.api.schema import (
+    CheckStatus,
     ClusterEvent,
     ClusterStatus,
     GroupStatus,
@@ -28,6 +29,7 @@ from hbcore.messages.text_width import pad
 from hbcore.messages.time_format import format_datetime, format_iso_datetime
 from hbtui.views import formatting
 from hbtui.views.glyphs import (
+    CHECK_STYLES,
     CONNECTIVITY_STYLES,
     CONTACT_STYLES,
     EVENT_GLYPHS,
@@ -298,9 +300,30 @@ def _render_group(status: ClusterStatus, group: GroupStatus, view: ViewContext) 
                 (f"  {resource.detail}", "muted"),
             )
         )
+    lines += _render_checks(status, status.list_group_checks(group), view)
     reason = f"  {group.exclusive_reason.text}" if group.exclusive_reason else ""
     lines.append(labeled_line("kind", (group.kind or format_exclusivity(group.exclusive), "text"), (reason, "muted")))
     return lines + _render_gaps(group.protection, view)
+
+
+def _render_checks(status: ClusterStatus, checks: Sequence[CheckStatus], view: ViewContext) -> Lines:
+    lines = []
+    short_names = formatting.build_short_names([node.name for node in status.nodes])
+    for index, check in enumerate(checks):
+        style, age = get_state_style(CHECK_STYLES, check.state), seconds_since(status, view, check.checked_at)
+        name = check.name or format_message("show-check-all")
+        lines.append(
+            labeled_line(
+                "checks" if index == 0 else "",
+                (view.glyphs[style.glyph] + " ", style.tone),
+                (name if check.resource in ("", name) else f"{check.resource}: {name}", "text"),
+                (f"  {short_names.get(check.node, check.node)}", "text"),
+                (f"  {style.label}", style.tone),
+                ("" if age is None else f"  {format_message('tui-ago', age=formatting.format_duration(age))}", "muted"),
+                (f"  {check.output}", "muted"),
+            )
+        )
+    return lines
 
 
 def _render_resource_by_name(status: ClusterStatus, name: str, view: ViewContext) -> Lines | None:
@@ -329,7 +352,8 @@ def _render_resource(status: ClusterStatus, group: GroupStatus, resource: Resour
     lines.append(labeled_line("agent", (resource.agent, "text"), (f"   {_('group')} ", "muted"), (group.name, "text")))
     lines.append(labeled_line("detail", (resource.detail or "-", "text")))
     lines.append(labeled_line("failures", (str(resource.failcount), "warn" if resource.failcount else "text")))
-    return lines
+    checks = [check for check in status.list_group_checks(group) if check.resource == resource.name]
+    return lines + _render_checks(status, checks, view)
 
 
 def _render_event(event: ClusterEvent, view: ViewContext) -> Lines:

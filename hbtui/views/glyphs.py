@@ -121,6 +121,11 @@ LINK_STYLES = {
     "down": StateStyle("bad", "bad", "DOWN"),
 }
 PING_STYLES = {"up": StateStyle("ping", "ok", "up"), "down": StateStyle("bad", "bad", "DOWN")}
+CHECK_STYLES = {
+    "passing": StateStyle("ok", "ok", "passing"),
+    "failing": StateStyle("bad", "bad", "failing"),
+    "unknown": StateStyle("unknown", "warn", "unknown"),
+}
 GROUP_STYLES = {
     "started": StateStyle("ok", "ok", "started"),
     "starting": StateStyle("busy", "busy", "starting"),

@@ -22,6 +22,7 @@ ENTRY_POINTS = {
     "hbcore.admin.change.cib_worker",
     "hbcore.admin.change.worker",
     "hbcore.alerts.delivery",
+    "hbcore.checker",
     "hbcore.cli.format_status",
     "hbcore.cli.hbcored",
     "hbcore.cli.hbctl",

@@ -34,6 +34,13 @@ def test_daemon_starts_without_ssl_but_can_import_it_later() -> None:
     assert "ssl" in loaded_packages(f"{program}; import ssl")
 
 
+def test_health_checks_load_nothing_that_they_do_not_use() -> None:
+    program = "import sys, hbcore.daemon.startup; assert 'hbcore.checker' not in sys.modules"
+    assert loaded_packages(program) & {"aiohttp", "regex"} == set()
+    assert "asyncio" not in loaded_packages("import hbcore.admin.check.commands")  # pulse loads it
+    assert loaded_packages("import hbcore.checker.service") & {"aiohttp", "dbus_fast", "yaml"} == set()
+
+
 def test_libraries_are_loaded_on_first_use() -> None:
-    modules = "hbcore.lvs.checks.runner, hbcore.admin.metrics.http_server, hbcore.lab.lab, hbcore.lab.probes.arp"
+    modules = "hbcore.checks.runner, hbcore.admin.metrics.http_server, hbcore.lab.lab, hbcore.lab.probes.arp"
     assert loaded_packages(f"import {modules}") & {"asyncpg", "prometheus_client", "pyroute2"} == set()

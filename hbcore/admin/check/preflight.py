@@ -115,6 +115,12 @@ def run_preflight(
                 *fence_agents.find_problems(draft),
                 *secrets.find_unusable_files(draft, config_dir, local_node),
             )
+            if any(group.all_checks or group.hooks for group in local_config.groups):
+                from hbcore.admin.check import commands  # pulse keeps whatever is imported here
+
+                problems += commands.find_problems(local_config, config_dir, proc)
+                if config is not None and not has_errors(problems):
+                    problems += commands.find_unknown_users(local_config)
     if config is not None:
         local_ips = list_local_addresses(proc) if check_host and local_node in config.nodes else ()
         problems += (

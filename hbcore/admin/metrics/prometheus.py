@@ -14,7 +14,16 @@ from typing import Literal, get_args
 from msgspec import Struct
 
 from hbcore.api.analysis.health import HealthState, evaluate_health
-from hbcore.api.schema import ClusterStatus, GroupState, GroupStatus, LinkState, LvsDirector, NodeState, ProtectionLevel
+from hbcore.api.schema import (
+    CheckState,
+    ClusterStatus,
+    GroupState,
+    GroupStatus,
+    LinkState,
+    LvsDirector,
+    NodeState,
+    ProtectionLevel,
+)
 from hbcore.config.parsers.ha_cf import DEFAULT_CLUSTER
 from hbcore.messages import format_message
 
@@ -52,6 +61,7 @@ def build_metrics(status: ClusterStatus, directors: Sequence[LvsDirector] = ()) 
         *_build_node_metrics(status),
         *_build_link_metrics(status),
         *_build_group_metrics(status),
+        *_build_check_metrics(status),
         *_build_director_metrics(directors),
     ]
     unlabeled = ("hbcore_up", "hbcore_data_timestamp_seconds")  # same series as in build_down_metrics
@@ -198,6 +208,27 @@ def _build_group_metrics(status: ClusterStatus) -> Iterator[Metric]:
 
 def _is_running_locally(group: GroupStatus, status: ClusterStatus) -> bool:
     return group.node == status.node and group.state != "stopped"
+
+
+def _build_check_metrics(status: ClusterStatus) -> Iterator[Metric]:
+    names = status.display_names
+    checks = [
+        ({"group": names.get(c.group, c.group), "resource": c.resource, "check": c.name, "node": c.node}, c)
+        for c in status.checks
+    ]
+    yield Metric(
+        "hbcore_check_state",
+        [s for labels, c in checks for s in _make_state_samples(c.state, get_args(CheckState), **labels)],
+    )
+    yield Metric(
+        "hbcore_check_last_run_timestamp_seconds",
+        [Sample(labels, c.checked_at) for labels, c in checks if c.checked_at is not None],
+    )
+    # Only while it fails: a passing check's output may differ with every run, and each label value is a new series.
+    yield Metric(
+        "hbcore_check_failure",
+        [Sample({**labels, "output": c.output}, 1) for labels, c in checks if c.state == "failing"],
+    )
 
 
 def _build_director_metrics(directors: Sequence[LvsDirector]) -> Iterator[Metric]:

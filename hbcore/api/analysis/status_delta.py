@@ -13,6 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from hbcore.api.schema import (
+    CheckStatus,
     ClusterStatus,
     GroupStatus,
     HistoryRecord,
@@ -37,6 +38,7 @@ REPLACED_FIELDS = (
     "acknowledged",
     "settings",
     "fence_devices",
+    "checks",
     "version",
 )
 
@@ -50,6 +52,7 @@ def stabilize(current: ClusterStatus, previous: ClusterStatus | None) -> Cluster
     groups = {item.name: item for item in previous.groups} if previous else {}
     pings = {item.name: item for item in previous.pings} if previous else {}
     alarms = {(item.code, item.subject): item.since for item in previous.alarms} if previous else {}
+    checks = {_check_key(item): item for item in previous.checks} if previous else {}
     return replace(
         current,
         generation=0,
@@ -63,6 +66,7 @@ def stabilize(current: ClusterStatus, previous: ClusterStatus | None) -> Cluster
             for item in current.alarms
         ],
         fence_devices=[replace(item, checked_at=None) for item in current.fence_devices],
+        checks=[checks.get(_check_key(item)) or replace(item, checked_at=None) for item in current.checks],
     )
 
 
@@ -112,6 +116,11 @@ def _name_key(item: NodeStatus | GroupStatus) -> str:
 
 def _link_key(link: LinkStatus) -> str:
     return f"{link.name} {link.peer}"
+
+
+def _check_key(check: CheckStatus) -> tuple[object, ...]:
+    """Identify a check in its current state. Its output may differ with every run, so only the first is kept."""
+    return check.group, check.resource, check.name, check.state, check.since
 
 
 def _find_changed(previous: Sequence[T], current: Sequence[T], key: Callable[[T], str]) -> list[T]:

@@ -37,6 +37,8 @@ from hbcore.api.schema import (
     ApiStruct,
     ApplyParams,
     ApplyResult,
+    ChecksParams,
+    CheckStatus,
     ClusterEvent,
     ClusterStatus,
     ConfigVersionInfo,
@@ -138,6 +140,10 @@ class ApiClient:
         """Return the output of a resource's latest `operation`, or of each operation if that is None."""
         params = OutputParams(group=group, resource=resource, operation=operation)
         return await self._call("output", params, list[OperationOutput])
+
+    async def get_checks(self) -> list[CheckStatus]:
+        """Return the health checks of all reachable nodes."""
+        return await self._call("checks", ChecksParams(), list[CheckStatus])
 
     async def get_directors(self) -> list[LvsDirector]:
         """Return the load balancers of all reachable nodes."""

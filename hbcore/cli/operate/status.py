@@ -50,7 +50,10 @@ def print_lines(lines: list[str]) -> None:
 async def run_status(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
     """Print the cluster's status and return 0."""
     async with connect(target, tool="hbctl", host_key_prompt=host_key_prompt) as client:
+        capabilities = client.hello.capabilities
+        checks = await client.get_checks() if capabilities is not None and "checks" in capabilities.queries else []
         status = await client.get_status()
+    status = msgspec.structs.replace(status, checks=[*status.checks, *(c for c in checks if c.node != status.node)])
     if args.json:
         print_json(status)
     else:

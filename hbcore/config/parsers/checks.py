@@ -23,6 +23,7 @@ import yaml
 
 from hbcore.config.parsers.haresources import parse_unit
 from hbcore.config.syntax.lines import ProblemReport, find_closest
+from hbcore.config.syntax.shell import find_shell_operator
 from hbcore.config.syntax.values import (
     ParseFailure,
     format_config_time,
@@ -116,6 +117,8 @@ def _parse_definition(name: str, node: yaml.Node, report: ProblemReport) -> Chec
             fields[field] = parsed
     if len(fields) < len(entries):
         return None
+    if kinds[0] is CheckKind.RUN and (operator := find_shell_operator(fields["target"])):
+        report.warning(get_line(entries["run"]), "check-no-shell", operator=operator)
     if "interval_ns" in fields:
         fields.setdefault("timeout_ns", fields["interval_ns"])
     return CheckDef(name, kinds[0], **fields, location=SourceLocation(report.file, get_line(entries[kinds[0]])))

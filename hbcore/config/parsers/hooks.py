@@ -18,6 +18,7 @@ import yaml
 from msgspec.structs import replace
 
 from hbcore.config.syntax.lines import ProblemReport
+from hbcore.config.syntax.shell import find_shell_operator
 from hbcore.config.syntax.values import ParseFailure, parse_long_time_ns
 from hbcore.config.syntax.yaml_tree import get_line, is_null, parse_mapping, parse_section
 from hbcore.model.config import Hook, HookEvent
@@ -26,7 +27,6 @@ EVENT_KEYS = tuple(event.value for event in HookEvent)
 HOOK_KEYS = ("run", "timeout", "user")
 MAX_HOOKS_PER_EVENT = 8
 MAX_COMMAND_CHARS = 1024
-SHELL_OPERATORS = frozenset({"|", "||", "&", "&&", ";", ">", ">>", "<", "2>", "2>&1"})
 USER_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.@-]{0,31}")
 
 
@@ -80,7 +80,7 @@ def _check_command(hook: Hook, line: int, report: ProblemReport) -> bool:
     if not words or not words[0] or "\0" in hook.command or len(hook.command) > MAX_COMMAND_CHARS:
         report.error(line, "hook-no-command", event=hook.event, limit=MAX_COMMAND_CHARS)
         return False
-    if operator := next((word for word in words if word in SHELL_OPERATORS), ""):
+    if operator := find_shell_operator(hook.command):
         report.warning(line, "hook-no-shell", event=hook.event, operator=operator)
     return True
 

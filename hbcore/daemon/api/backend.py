@@ -49,7 +49,7 @@ ABILITIES = schema.BackendCapabilities(
     engine="hbcore",
     verbs=[*(verb.value for verb in planner.PLANNERS), ACKNOWLEDGE],
     edits=["add", "edit", "delete"],
-    queries=["output", "directors", "history"],
+    queries=["output", "checks", "directors", "history"],
 )
 
 
@@ -118,6 +118,13 @@ class DaemonBackend:
             for output in outputs
         ]
         return msgspec.convert(fields, list[schema.OperationOutput])
+
+    async def get_checks(self) -> list[schema.CheckStatus]:
+        state = self._engine.state
+        if not any(group.all_checks for group in state.config.groups):
+            return []
+        remote = await self._peers.fetch_checks(state.live_peers(clock.now_ns()))
+        return [*self._build_status().checks, *remote]
 
     async def get_directors(self, *, local_only: bool) -> list[schema.LvsDirector]:
         local = [

@@ -1,4 +1,4 @@
-"""Follow the peers' events, and fetch their script output, history and load balancer status on demand.
+"""Follow the peers' events, and fetch their script output, checks, history and load balancers on demand.
 
 This module runs the tunnel process (`hbcore.tunnel`) and keeps an API session with each peer through it. The tunnel
 starts shortly after cluster communication begins. No cluster decision waits for it or depends on it.
@@ -11,7 +11,7 @@ import contextlib
 import socket
 import time
 import traceback
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Container, Mapping, Sequence
 from pathlib import Path
 from typing import TypeVar
 
@@ -29,6 +29,7 @@ from hbcore.api.client.public import (
 )
 from hbcore.api.errors import make_message
 from hbcore.api.schema import (
+    CheckStatus,
     ClusterEvent,
     HistoryParams,
     LvsDirector,
@@ -54,6 +55,7 @@ RESTART_DELAY_S = 5.0  # before the tunnel process is restarted
 STABLE_UPTIME_S = 60.0  # after this much uptime, the tunnel's next exit is logged even if the reason is the same
 UNREACHABLE_AFTER_S = 10.0  # long enough for a peer's daemon to restart
 QUERY_TIMEOUT_S = 3.0
+CHECKS_TIMEOUT_S = 1.0  # short, because `hbctl status` waits for this query
 # Delays between connection attempts. They start short because a configuration reload waits for the peer, and grow
 # because dozens of nodes may be down for a long time.
 BACKOFF_S = (0.2, 0.4, 0.6, 0.8, *[1.0] * 20, 2.0, 5.0, 10.0)
@@ -164,9 +166,24 @@ class PeerClients:
 
         return dict(await self._query_all(request))
 
-    async def _query_all(self, request: Callable[[ApiClient], Awaitable[list[T]]]) -> list[T]:
-        """Send a request to all connected peers and concatenate the results, ignoring errors and timeouts."""
-        clients = [session.client for session in self._sessions.values() if session.client is not None]
+    async def fetch_checks(self, nodes: Container[str]) -> list[CheckStatus]:
+        """Return the health checks of those of `nodes` that respond, with their times by this node's clock."""
+
+        async def request(client: ApiClient) -> list[CheckStatus]:
+            async with asyncio.timeout(CHECKS_TIMEOUT_S):
+                return (await client.get_status()).rebase_checks(time.time())
+
+        return await self._query_all(request, nodes)
+
+    async def _query_all(
+        self, request: Callable[[ApiClient], Awaitable[list[T]]], nodes: Container[str] | None = None
+    ) -> list[T]:
+        """Send a request to the connected peers, or to those in `nodes`, and concatenate the results.
+
+        Errors and timeouts are ignored.
+        """
+        sessions = (session for node, session in self._sessions.items() if nodes is None or node in nodes)
+        clients = [session.client for session in sessions if session.client is not None]
 
         async def query(client: ApiClient) -> list[T]:
             with contextlib.suppress(ControlError, TimeoutError):

@@ -76,6 +76,7 @@ class StatusInputs(Struct):
     disk_probed: bool = True  # False until the first write to the state disk has finished
     fencing_probed: bool = True  # False while a fence device has no current monitor result
     directors: Mapping[str, LvsDirector | None] = field(default_factory=dict)  # by file; None if not current
+    checks: list[schema.CheckStatus] = field(default_factory=list)  # CheckSupervisor.list_statuses
     new_hostname: str = ""  # the current hostname, if it has changed since the daemon started
     hung_mounts: tuple[Mount, ...] = ()  # network mounts whose server does not respond
     scsi_key_error: str = ""  # ScsiKeyMonitor.error
@@ -137,6 +138,7 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.Cl
         "acknowledged": [_build_ack(event) for event in inputs.acks.values()],
         "settings": _build_settings(state),
         "fence_devices": _build_fence_devices(inputs),
+        "checks": inputs.checks,
         "counters": dict(inputs.counters),
         "pending": sum(1 for t in engine.pending_commands.values() if not t.finished_ns),
     }
@@ -320,6 +322,16 @@ def _build_group(
         "failback": "auto" if state.config.has_auto_failback(definition) and not group.failback.manual else "manual",
         "takeover": "manual" if _needs_operator(state, group, holder) else "auto",
         "failover_blocker": _find_failover_blocker(state, group, holder, now_ns) if run_state == "started" else None,
+        "health": _build_health(state, group, now_ns) if definition.checks else {},
+    }
+
+
+def _build_health(state: EngineState, group: Group, now_ns: int) -> dict[str, str]:
+    """Return the combined result of the group's checks by node. What a lost node last reported is no longer known."""
+    live = health.list_live_nodes(state, group, now_ns)
+    return {
+        node: health.node_health(state, group, node).value if node in live else "unknown"
+        for node in group.definition.prefer
     }
 
 

@@ -306,6 +306,8 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "show-fence-devices": "fence devices",
     "show-fence-checked": "checked {age} ago",
     "show-fence-unchecked": "not yet checked",
+    "show-checks": "health checks",
+    "show-check-all": "(all checks)",
     "show-groups": "groups",
     "show-overrides": "overrides",
     "show-defaults": "defaults in use",

@@ -482,6 +482,18 @@ HEALTH_CHECKS = {
     "check-endpoint-bad": "{value} is not a host and port: use the form 127.0.0.1:80",
     "check-command-quotes": "the command has an unclosed quote or ends with a backslash",
     "check-command-relative": "{value} is a relative path: use an absolute path, or the name of a program in PATH",
+    "check-no-shell": "the command runs without a shell, so `{operator}` is an ordinary argument: use a script, or "
+    "sh -c 'COMMAND'",
+    "check-target-missing": "{target} does not exist on this node, so check {name} will fail",
+    "subject-check": "check {name}",
+    "subject-hook": "the {event} hook of {group}",
+    "program-missing": "{subject} runs {path}, which does not exist on this node: install it, or correct the path",
+    "program-no-user": "{subject} runs as user {user}, who does not exist on this node: create the user, or correct "
+    "the name",
+    "program-writable": "{subject} runs {path} as root, but other users can change that file: run `chown root:root "
+    "{path}` and `chmod go-w {path}`, or set `user`",
+    "program-stops-keepalived": "{subject} stops keepalived (`{command}`), which causes no failover with hbcored: "
+    "remove that command, and let a check exit with a nonzero status instead",
     "check-user-bad": "{value} is not a valid user name",
     "check-user-unused": "`user` applies only to `run` checks, not to `{kind}`: remove it",
     "check-list-bad": "a group's `checks` takes a list of names: define each check in the top-level `checks` section",

@@ -96,7 +96,7 @@ MESSAGES: dict[str, str] = {
     # Check results: unhealthy
     "server-off": "Disabled (checktype=off).",
     "server-unreachable": "Unreachable: {reason}.",
-    "server-not-checked": "Not checked because of an error on the director: {reason}.",
+    "server-not-checked": "Not checked because of a local error: {reason}.",
     "server-timeout": "No response within {seconds} s.",
     "server-closed": "Connection closed before a response.",
     "server-invalid-http": "Incomplete or invalid HTTP response ({reason}).",

@@ -18,12 +18,12 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from hbcore.checks.base import CheckFailedError, HealthCheck, evaluate_body, make_result
+from hbcore.checks.health_monitor import TIMEOUT_SLACK_S, HealthMonitor, ServerHealth
+from hbcore.checks.runner import CheckNotRunError, CheckRunner
 from hbcore.host.netlink.ipvs import IpvsEntry, IpvsServiceKey, IpvsServiceOptions
-from hbcore.lvs.checks.base import CheckFailedError, HealthCheck, evaluate_body, make_result
-from hbcore.lvs.checks.runner import CheckNotRunError, CheckRunner
 from hbcore.lvs.config_watcher import LvsConfigWatcher
 from hbcore.lvs.director import LoadBalancer
-from hbcore.lvs.health_monitor import TIMEOUT_SLACK_S, HealthMonitor, ServerHealth
 from hbcore.lvs.ipvs_sync import ConnectionSyncConfig, IpvsSynchronizer, ManagedServices
 from tests.support.lvs.servers import listening
 

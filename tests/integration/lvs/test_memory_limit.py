@@ -7,13 +7,13 @@ import subprocess
 import sys
 from pathlib import Path
 
-from hbcore.lvs.memory_limit import MAX_DATA_BYTES
+from hbcore.checks.memory_limit import MAX_DATA_BYTES
 
 # Starts the real entry point, which returns at once because its configuration file is missing.
 PROGRAM = """
 import asyncio, sys, threading
 from hbcore.lvs.__main__ import main
-from hbcore.lvs.checks.external import run_program
+from hbcore.checks.external import run_program
 
 assert main() == 2
 try:

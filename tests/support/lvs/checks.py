@@ -5,9 +5,9 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from hbcore.admin.check.preflight import format_problems, has_errors
+from hbcore.checks.base import CheckResult, HealthCheck
+from hbcore.checks.runner import CheckRunner
 from hbcore.config.lvs.ldirectord import parse
-from hbcore.lvs.checks.base import CheckResult, HealthCheck
-from hbcore.lvs.checks.runner import CheckRunner
 from hbcore.lvs.desired_table import build_check
 from hbcore.messages import CATALOG, format_message
 

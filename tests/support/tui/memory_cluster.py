@@ -27,6 +27,7 @@ from hbcore.api.schema import (
     Alarm,
     ApiStruct,
     BackendCapabilities,
+    CheckStatus,
     ClusterEvent,
     ClusterStatus,
     EffectiveSetting,
@@ -187,6 +188,9 @@ class FakeCluster:
 
     async def get_output(self, params: OutputParams, *, local_only: bool) -> list[OperationOutput]:
         return []  # as for a daemon that has not run any operation yet
+
+    async def get_checks(self) -> list[CheckStatus]:
+        return self.get_status().checks
 
     async def get_directors(self, *, local_only: bool) -> list[LvsDirector]:
         return self.lvs_directors

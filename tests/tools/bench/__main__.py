@@ -20,7 +20,7 @@ from functools import partial
 from msgspec.structs import asdict
 
 from tests.support.cluster.harness import LabError
-from tests.tools.bench import address_failover, idle, result_store, targets
+from tests.tools.bench import address_failover, health_checks, idle, result_store, targets
 from tests.tools.bench.pair import GroupLayout, MeasurementError, print_progress
 
 IDLE_LAYOUTS = (
@@ -54,11 +54,8 @@ def plan_measurements(seconds: float, runs: int) -> dict[str, tuple[str, Measure
         f"move, {program}: {layout}": ("move", partial(address_failover.measure, program, layout, runs))
         for program, layout in FAILOVER_CASES
     }
-    return (
-        {name: ("target", measure) for name, measure in targets.plan_measurements(seconds, runs).items()}
-        | idle_cases
-        | failover_cases
-    )
+    target_cases = health_checks.plan_measurements(runs) | targets.plan_measurements(seconds, runs)
+    return {name: ("target", measure) for name, measure in target_cases.items()} | idle_cases | failover_cases
 
 
 def main() -> int:

@@ -55,11 +55,11 @@ KEEPALIVED_CONF = f"""vrrp_instance VIP {{
 """
 
 
-def _summarize(seconds: Sequence[float]) -> str:
+def summarize(seconds: Sequence[float]) -> str:
     return f"{statistics.median(seconds):.2f} s, {max(seconds):.2f} s"
 
 
-def _spread_delays(runs: int, interval_s: float) -> list[float]:
+def spread_delays(runs: int, interval_s: float) -> list[float]:
     """Return delays that spread the power losses evenly over a heartbeat interval, on which the outage depends."""
     return [interval_s * (run + 0.5) / runs for run in range(runs)]
 
@@ -85,26 +85,26 @@ def _measure_keepalived_outages() -> list[float]:
     outages = []
     with TemporaryDirectory(prefix="hbtui-bench-") as directory:
         Path(directory, "keepalived.conf").write_text(KEEPALIVED_CONF)
-        for phase_s in _spread_delays(VIP_RUNS, ADVERT_INTERVAL_S):
+        for phase_s in spread_delays(VIP_RUNS, ADVERT_INTERVAL_S):
             with Cluster(command=KEEPALIVED, config=Path(directory)) as cluster:
                 outages.append(_measure_outage(cluster, ADVERT_INTERVAL_S + phase_s))
     return outages
 
 
 def measure_keepalived_failover() -> Record:
-    return {"result": _summarize(_measure_keepalived_outages()), "runs": VIP_RUNS, "target": "reference"}
+    return {"result": summarize(_measure_keepalived_outages()), "runs": VIP_RUNS, "target": "reference"}
 
 
 def measure_vip_failover(node_count: int, delay_s: float) -> Record:
     reference, outages = _measure_keepalived_outages(), []
-    for phase_s in _spread_delays(VIP_RUNS, STANDARD.keepalive_ns / SECOND):
+    for phase_s in spread_delays(VIP_RUNS, STANDARD.keepalive_ns / SECOND):
         with Cluster(nodes=majority.NODES if node_count == 3 else ()) as cluster:
             if node_count == 3:
                 majority.write_config(cluster)
             outages.append(_measure_outage(cluster, delay_s + phase_s))
     ratios = [summary(outages) / summary(reference) for summary in (statistics.median, max)]
     return {
-        "result": f"{_summarize(outages)}; {ratios[0]:.3f}, {ratios[1]:.3f} times keepalived",
+        "result": f"{summarize(outages)}; {ratios[0]:.3f}, {ratios[1]:.3f} times keepalived",
         "runs": VIP_RUNS,
         "target": f"under {MAX_RATIO} times keepalived",
         "met": max(ratios) < MAX_RATIO,
@@ -160,7 +160,7 @@ def measure_fenced_failover(node_count: int, runs: int) -> Record:
     grace_s = STANDARD.grace_ns / SECOND
     margins = [start - grace_s - fence for start, fence in zip(starts, fences, strict=True)]
     return {
-        "result": f"{_summarize(starts)}; fence time {_summarize(fences)}; remainder {_summarize(margins)}",
+        "result": f"{summarize(starts)}; fence time {summarize(fences)}; remainder {summarize(margins)}",
         "runs": runs,
         "target": f"grace ({grace_s:g} s) + fence time + {FENCED_MARGIN_S:g} s",
         "met": max(margins) <= FENCED_MARGIN_S,
@@ -175,7 +175,7 @@ def measure_unfenced_failover(runs: int) -> Record:
                 write_file(cluster.directory(node, "config") / "haresources", f"{HOST['node1']} {VIP}/24/eth0 db\n")
             starts.append(_measure_database_start(cluster))
     met = max(starts) <= UNFENCED_LIMIT_S
-    return {"result": _summarize(starts), "runs": runs, "target": f"{UNFENCED_LIMIT_S:g} s", "met": met}
+    return {"result": summarize(starts), "runs": runs, "target": f"{UNFENCED_LIMIT_S:g} s", "met": met}
 
 
 # -- Idle cost and overload --------------------------------------------------------------------------------------------

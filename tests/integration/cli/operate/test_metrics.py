@@ -23,6 +23,7 @@ from hbcore.admin.metrics.http_server import MetricsServer
 from hbcore.admin.metrics.prometheus import Metric, Sample
 from hbcore.api.schema import (
     Alarm,
+    CheckStatus,
     ClusterStatus,
     FenceDeviceStatus,
     LinkStatus,
@@ -91,6 +92,7 @@ def full_status() -> ClusterStatus:
             FenceDeviceStatus(node=NODE2, agent="fence_ipmilan", checked_at=1_699_999_990.0, error="no answer"),
         ],
         groups=[replace(status.groups[0], title="shop")],
+        checks=[CheckStatus(node=NODE1, group="vip", name="page", state="failing", checked_at=1.0, output="refused")],
     )
 
 

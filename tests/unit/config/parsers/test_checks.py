@@ -99,6 +99,15 @@ def test_invalid_use_is_reported(options: str, code: str, severity: Severity) ->
     assert [(problem.code, problem.severity) for problem in problems] == [(code, severity)]
 
 
+@pytest.mark.parametrize(
+    ("command", "operators"),
+    [("ps ax | grep x", ["|"]), ("pidof x>/dev/null", [">"]), ("kill -0 $(cat x)", ["$("]), ("sh -c 'a | b' \\;", [])],
+)
+def test_unquoted_shell_syntax_causes_a_warning(command: str, operators: list[str]) -> None:
+    config, problems = parse_config("", f"checks:\n  a:\n    run: {command}\ngroups: {{10.0.0.1: {{checks: a}}}}\n")
+    assert config is not None and [dict(problem.args)["operator"] for problem in problems] == operators
+
+
 def test_editing_a_group_preserves_its_checks() -> None:
     change = GroupEdit(title="web", replaced={0: "10.0.0.2"}, policies={1: {"monitor": "5"}})
     edited = group_edit.edit(GroupFiles(HARESOURCES, YAML), 0, change)

@@ -5,9 +5,9 @@ from __future__ import annotations
 import shlex
 from collections.abc import Sequence
 
+from hbcore.checks.base import CheckResult, HealthCheck, make_result
+from hbcore.checks.memory_limit import lift_memory_limit
 from hbcore.host.process.run import run_process
-from hbcore.lvs.checks.base import CheckResult, HealthCheck, make_result
-from hbcore.lvs.memory_limit import lift_memory_limit
 
 
 async def check_external(check: HealthCheck) -> CheckResult:

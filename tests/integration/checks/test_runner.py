@@ -11,9 +11,9 @@ import tracemalloc
 
 import pytest
 
+from hbcore.checks.runner import CheckRunner
 from hbcore.config.lvs.ldirectord import CHECK_TYPES, UNSUPPORTED_SERVICES
 from hbcore.config.syntax.values import SERVICE_BY_PORT
-from hbcore.lvs.checks.runner import CheckRunner
 from hbcore.messages import CATALOG, format_message
 from tests.support.lvs.checks import make_check, run_check
 from tests.support.lvs.servers import (

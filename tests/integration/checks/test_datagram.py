@@ -17,8 +17,8 @@ import dns.rcode
 import dns.rrset
 import pytest
 
-from hbcore.lvs.checks.base import HealthCheck
-from hbcore.lvs.checks.runner import CheckRunner
+from hbcore.checks.base import HealthCheck
+from hbcore.checks.runner import CheckRunner
 from tests.support.lvs.checks import make_check, run_check
 from tests.support.lvs.servers import listening
 from tests.support.net.netns import in_namespace, ip, namespace_pair

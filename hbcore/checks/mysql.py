@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from hbcore.lvs.checks.base import CheckFailedError, CheckResult, HealthCheck, make_result, sanitize_reply
-from hbcore.lvs.checks.stream import MAX_STREAM_BYTES
+from hbcore.checks.base import CheckFailedError, CheckResult, HealthCheck, make_result, sanitize_reply
+from hbcore.checks.stream import MAX_STREAM_BYTES
 
 
 async def check_mysql(check: HealthCheck) -> CheckResult:

@@ -13,8 +13,8 @@ import struct
 from collections.abc import Callable
 from typing import Any
 
-from hbcore.lvs.checks.base import CheckFailedError, CheckResult, HealthCheck, make_result, sanitize_reply
-from hbcore.lvs.checks.stream import MAX_STREAM_BYTES, open_stream, unverified_tls_context
+from hbcore.checks.base import CheckFailedError, CheckResult, HealthCheck, make_result, sanitize_reply
+from hbcore.checks.stream import MAX_STREAM_BYTES, open_stream, unverified_tls_context
 
 # PostgreSQL manual, "Message Formats"
 SSL_REQUEST = struct.pack("!II", 8, 80877103)

@@ -8,8 +8,8 @@ from __future__ import annotations
 import asyncio
 import os
 
-from hbcore.lvs.checks.base import MAX_BODY_BYTES, CheckFailedError, CheckResult, HealthCheck, evaluate_body
-from hbcore.lvs.checks.stream import open_stream
+from hbcore.checks.base import MAX_BODY_BYTES, CheckFailedError, CheckResult, HealthCheck, evaluate_body
+from hbcore.checks.stream import open_stream
 
 INTEGER, OCTET_STRING, ENUMERATED, BOOLEAN, SEQUENCE = 0x02, 0x04, 0x0A, 0x01, 0x30
 BIND_REQUEST, BIND_RESPONSE, SEARCH_REQUEST, SEARCH_ENTRY, SEARCH_REFERENCE = 0x60, 0x61, 0x63, 0x64, 0x73

@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 import itertools
 
+from hbcore.checks.base import CheckFailedError, CheckResult, HealthCheck, make_result
 from hbcore.host import clock
 from hbcore.links.ping import Pinger
 from hbcore.links.sockets import LinkError
-from hbcore.lvs.checks.base import CheckFailedError, CheckResult, HealthCheck, make_result
 
 
 class PingChecker:

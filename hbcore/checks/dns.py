@@ -5,7 +5,7 @@ from __future__ import annotations
 import struct
 from ipaddress import ip_address
 
-from hbcore.lvs.checks.base import (
+from hbcore.checks.base import (
     CheckFailedError,
     CheckResult,
     HealthCheck,
@@ -13,8 +13,8 @@ from hbcore.lvs.checks.base import (
     matches_expected,
     mismatch_result,
 )
-from hbcore.lvs.checks.datagram import query_udp
-from hbcore.lvs.checks.stream import open_stream
+from hbcore.checks.datagram import query_udp
+from hbcore.checks.stream import open_stream
 
 TRUNCATED = 0x02  # the TC bit, in the third byte of the header (RFC 1035, 4.1.1)
 

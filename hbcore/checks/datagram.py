@@ -7,7 +7,7 @@ import socket
 from collections.abc import Callable
 from contextlib import suppress
 
-from hbcore.lvs.checks.base import HealthCheck
+from hbcore.checks.base import HealthCheck
 
 RETRANSMIT_TIMEOUT_S = 1.0  # the initial value; it doubles with each retransmission
 

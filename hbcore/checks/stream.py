@@ -13,7 +13,7 @@ from contextlib import asynccontextmanager
 from functools import cache
 from typing import Any, Protocol
 
-from hbcore.lvs.checks.base import MAX_BODY_BYTES, CheckFailedError, CheckResult, HealthCheck, make_result
+from hbcore.checks.base import MAX_BODY_BYTES, CheckFailedError, CheckResult, HealthCheck, make_result
 
 MAX_LINE_BYTES = 8 * 1024
 MAX_STREAM_BYTES = 4 * MAX_BODY_BYTES

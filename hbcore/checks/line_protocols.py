@@ -12,7 +12,7 @@ import re
 
 from msgspec import Struct
 
-from hbcore.lvs.checks.base import (
+from hbcore.checks.base import (
     CheckFailedError,
     CheckResult,
     HealthCheck,
@@ -21,7 +21,7 @@ from hbcore.lvs.checks.base import (
     mismatch_result,
     sanitize_reply,
 )
-from hbcore.lvs.checks.stream import MAX_LINE_BYTES, open_stream
+from hbcore.checks.stream import MAX_LINE_BYTES, open_stream
 
 
 class LineProtocol(Struct, frozen=True):

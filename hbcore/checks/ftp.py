@@ -7,7 +7,7 @@ import re
 
 from msgspec.structs import replace
 
-from hbcore.lvs.checks.base import (
+from hbcore.checks.base import (
     MAX_BODY_BYTES,
     CheckFailedError,
     CheckResult,
@@ -15,8 +15,8 @@ from hbcore.lvs.checks.base import (
     evaluate_body,
     make_result,
 )
-from hbcore.lvs.checks.line_protocols import FTP, expect_line, run_dialog
-from hbcore.lvs.checks.stream import open_stream, read_body
+from hbcore.checks.line_protocols import FTP, expect_line, run_dialog
+from hbcore.checks.stream import open_stream, read_body
 
 
 async def check_ftp(check: HealthCheck) -> CheckResult:

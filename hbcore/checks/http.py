@@ -7,7 +7,7 @@ from typing import Self
 import aiohttp
 from yarl import URL
 
-from hbcore.lvs.checks.base import (
+from hbcore.checks.base import (
     CheckResult,
     HealthCheck,
     describe_os_error,
@@ -15,7 +15,7 @@ from hbcore.lvs.checks.base import (
     make_result,
     sanitize_reply,
 )
-from hbcore.lvs.checks.stream import read_body, unverified_tls_context
+from hbcore.checks.stream import read_body, unverified_tls_context
 
 MAX_REQUESTS_PER_CHECK = 4
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import os
 import socket
 
-from hbcore.lvs.checks.base import CheckFailedError, CheckResult, HealthCheck, make_result, sanitize_reply
-from hbcore.lvs.checks.datagram import query_udp
-from hbcore.lvs.checks.line_protocols import expect_line
-from hbcore.lvs.checks.stream import open_stream
+from hbcore.checks.base import CheckFailedError, CheckResult, HealthCheck, make_result, sanitize_reply
+from hbcore.checks.datagram import query_udp
+from hbcore.checks.line_protocols import expect_line
+from hbcore.checks.stream import open_stream
 
 STATUS_OK, STATUS_PROVISIONAL = "SIP/2.0 200", "SIP/2.0 1"
 

@@ -8,44 +8,49 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import AsyncExitStack
 from typing import Self
 
-from hbcore.lvs.checks.base import CheckFailedError, CheckResult, HealthCheck, describe_os_error, make_result
-from hbcore.lvs.checks.dns import check_dns
-from hbcore.lvs.checks.external import check_external
-from hbcore.lvs.checks.ftp import check_ftp
-from hbcore.lvs.checks.http import HttpChecker
-from hbcore.lvs.checks.ldap import check_ldap
-from hbcore.lvs.checks.line_protocols import LINE_PROTOCOLS, check_line_protocol, check_simpletcp
-from hbcore.lvs.checks.mysql import check_mysql
-from hbcore.lvs.checks.pgsql import check_pgsql
-from hbcore.lvs.checks.ping import PingChecker
-from hbcore.lvs.checks.sip import check_sip
-from hbcore.lvs.checks.stream import check_connect
+from hbcore.checks.base import CheckFailedError, CheckResult, HealthCheck, describe_os_error, make_result
+from hbcore.checks.dns import check_dns
+from hbcore.checks.external import check_external
+from hbcore.checks.ftp import check_ftp
+from hbcore.checks.ldap import check_ldap
+from hbcore.checks.line_protocols import LINE_PROTOCOLS, check_line_protocol, check_simpletcp
+from hbcore.checks.mysql import check_mysql
+from hbcore.checks.pgsql import check_pgsql
+from hbcore.checks.ping import PingChecker
+from hbcore.checks.sip import check_sip
+from hbcore.checks.stream import check_connect
 
 LOCAL_ERRNOS = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.EADDRNOTAVAIL)
 
+CheckImplementation = Callable[[HealthCheck], Awaitable[CheckResult]]
+
 
 class CheckNotRunError(Exception):
-    """A check could not run because this host is out of sockets or memory. The server's health is unknown."""
+    """A check could not run because of a local error, such as a lack of sockets. The server's health is unknown."""
 
 
 class CheckRunner:
     """The entry point to all health checks. Use it with `async with`, which closes its shared sockets."""
 
-    def __init__(self) -> None:
-        self._http, self._ping = HttpChecker(), PingChecker()
-        self._checkers: dict[str, Callable[[HealthCheck], Awaitable[CheckResult]]] = {
+    def __init__(self, extra_kinds: Mapping[str, CheckImplementation] | None = None, *, http: bool = True) -> None:
+        """Create a runner.
+
+        Args:
+            extra_kinds: The implementations of further kinds of check.
+            http: Support HTTP checks. Their client takes more memory than all other checks together.
+        """
+        self._uses_http, self._ping, self._clients = http, PingChecker(), AsyncExitStack()
+        self._checkers: dict[str, CheckImplementation] = {
             **dict.fromkeys(LINE_PROTOCOLS, check_line_protocol),
             "connect": check_connect,
             "dns": check_dns,
             "external": check_external,
             "external-perl": check_external,
             "ftp": check_ftp,
-            "http": self._http.run,
-            "http_proxy": self._http.run,
-            "https": self._http.run,
             "ldap": check_ldap,
             "ldaps": check_ldap,
             "mysql": check_mysql,
@@ -53,15 +58,20 @@ class CheckRunner:
             "ping": self._ping.run,
             "simpletcp": check_simpletcp,
             "sip": check_sip,
+            **(extra_kinds or {}),
         }
 
     async def __aenter__(self) -> Self:
-        await self._http.__aenter__()
+        if self._uses_http:
+            from hbcore.checks.http import HttpChecker
+
+            http = await self._clients.enter_async_context(HttpChecker())
+            self._checkers |= dict.fromkeys(("http", "https", "http_proxy"), http.run)
         return self
 
     async def __aexit__(self, *_: object) -> None:
         self._ping.close()
-        await self._http.__aexit__()
+        await self._clients.aclose()
 
     async def run(self, check: HealthCheck, kind: str = "") -> CheckResult:
         """Run one health check.
@@ -83,8 +93,10 @@ class CheckRunner:
                 return await self._checkers[kind](check)
         except CheckFailedError as failure:
             return failure.result
+        except CheckNotRunError:
+            raise
         except TimeoutError:
-            return make_result(False, "server-timeout", seconds=check.timeout)
+            return make_result(False, "server-timeout", seconds=f"{check.timeout:g}")
         except (EOFError, ConnectionResetError, BrokenPipeError):
             return make_result(False, "server-closed")
         except OSError as error:

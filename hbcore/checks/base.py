@@ -1,4 +1,4 @@
-"""The parameters and the result of a real server health check, and helpers that the checks share."""
+"""The parameters and the result of a health check, and helpers that the checks share."""
 
 from __future__ import annotations
 
@@ -16,10 +16,11 @@ MAX_QUOTED_CHARS = 200  # the maximum length of server output in a message
 
 
 class HealthCheck(Struct, frozen=True):
-    """The parameters of one real server's health check. Services with equal checks share one result.
+    """The parameters of one health check. Equal checks share one result.
 
     Attributes:
-        kind: "connect", "ping", "external", "external-perl", "on", "off", "none", or a protocol such as "http".
+        kind: "connect", "ping", "external", "external-perl", "on", "off", "none", a protocol such as "http", or a kind
+            that was added to the `CheckRunner`.
         connects: The number of connect-only checks between two full checks of a healthy server.
         interval: The seconds between the starts of two checks.
         timeout: The time limit of one check, in seconds.
@@ -33,14 +34,16 @@ class HealthCheck(Struct, frozen=True):
         arguments: The arguments to append to `command`.
         successes: The number of consecutive successes after which the server is up again.
         protocol: The protocol of the virtual service: "tcp", "udp", or "fwm" for a firewall mark.
+        instance: Keeps the state of this check apart from that of otherwise equal ones.
+        slow_start: The server may still be starting, so even at first it is down only after `failures` failures.
     """
 
     ip: str
     port: int
     kind: str
     connects: int
-    interval: int
-    timeout: int
+    interval: float
+    timeout: float
     tries: int
     failures: int
     request: str = ""
@@ -54,6 +57,8 @@ class HealthCheck(Struct, frozen=True):
     arguments: tuple[str, ...] = ()
     successes: int = 1
     protocol: str = "tcp"
+    instance: str = ""
+    slow_start: bool = False
 
 
 class CheckResult(Struct, frozen=True):

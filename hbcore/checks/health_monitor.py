@@ -1,4 +1,4 @@
-"""Run the health checks of all real servers concurrently, and track which servers are up.
+"""Run health checks concurrently, and track which of their servers are up.
 
 Each check has its own task, so a server that hangs delays no other. The interval is measured between the starts of two
 checks, so a slow reply does not add to it.
@@ -13,38 +13,42 @@ from collections.abc import Callable, Collection, Iterable
 
 from msgspec import Struct
 
-from hbcore.lvs.checks.base import CheckResult, HealthCheck, make_result
-from hbcore.lvs.checks.runner import CheckNotRunError, CheckRunner
+from hbcore.checks.base import CheckResult, HealthCheck, make_result
+from hbcore.checks.runner import CheckNotRunError, CheckRunner
 
 TIMEOUT_SLACK_S = 0.5  # a timeout that fires later than this indicates a local stall
 JITTER = 0.1  # the maximum fraction by which an interval is shortened, to spread out thousands of checks
 
 
 class ServerHealth(Struct):
-    """The state of one real server according to one health check.
+    """The state of one server according to one health check.
 
     Attributes:
         up: Whether the server is healthy, or None if that is not known yet.
         streak: The number of consecutive successes or, if negative, of consecutive failures.
         since_s: The Unix time at which `up` last changed, or 0.
         last_result: The result of the latest check.
+        finished_s: The monotonic time at which that check ended.
+        ran: False if that check could not be run, and so did not count.
     """
 
     up: bool | None = None
     streak: int = 0
     since_s: float = 0.0
     last_result: CheckResult | None = None
+    finished_s: float = 0.0
+    ran: bool = False
 
     def record(self, result: CheckResult, check: HealthCheck, now_s: float) -> bool:
         """Record a result, and return True if `up` has changed.
 
-        If the state is unknown, one result decides it. Otherwise, a change takes `check.successes` or `check.failures`
-        consecutive results.
+        If the state is unknown, one result decides it, except for a failure with `check.slow_start`. Otherwise, a
+        change takes `check.successes` or `check.failures` consecutive results.
         """
-        self.last_result = result
+        self.last_result, self.ran = result, True
         self.streak = max(self.streak, 0) + 1 if result.ok else min(self.streak, 0) - 1
         if self.up is None:
-            up = result.ok
+            up = None if check.slow_start and -check.failures < self.streak < 0 else result.ok
         else:
             up = self.streak >= check.successes or (self.up and self.streak > -check.failures)
         changed = up is not self.up
@@ -116,7 +120,7 @@ class HealthMonitor:
             try:
                 result = await self._runner.run(check, "connect" if connect_only else "")
             except CheckNotRunError as error:
-                health.last_result = make_result(False, "server-not-checked", reason=error)
+                health.last_result, health.ran = make_result(False, "server-not-checked", reason=error), False
             else:
                 late = not result.ok and time.monotonic() - started > check.timeout + TIMEOUT_SLACK_S
                 if late and not retried:  # this host stalled, so the server may have replied in time
@@ -126,7 +130,7 @@ class HealthMonitor:
                 was_up = health.up
                 if health.record(result, check, time.time()):
                     self._on_change(check, health, was_up)
-            count += 1
+            count, health.finished_s = count + 1, time.monotonic()
             self._unchecked.discard(check)
             self._update_all_checked()
             due = max(due + check.interval * random.uniform(1 - JITTER, 1), time.monotonic())

@@ -1,0 +1,132 @@
+"""Inspect what the health checks and hooks in hbcore.yaml need on this host: programs, users, units and interfaces."""
+
+from __future__ import annotations
+
+import os
+import pwd
+import re
+import shlex
+import stat
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+from hbcore.agents.lookup import AgentPaths, MissingAgent, find_agent
+from hbcore.agents.search_path import SEARCH_PATH, check_executable, check_interpreter
+from hbcore.config.syntax.lines import ProblemReport
+from hbcore.host.net.procfs_net import list_interfaces
+from hbcore.messages import format_message
+from hbcore.model.config import CheckDef, CheckKind, ClusterConfig, Problem, Resource
+
+MAX_SCRIPT_BYTES = 256 << 10  # how much of a script is searched
+INTERPRETER = re.compile(r"(ba|da|k|z)?sh|perl|python[0-9.]*")
+
+_COMMENT_OR_MESSAGE = re.compile(r"""(?<!\S)#.*|\b(?:echo|printf|logger|log)\s(?:"[^"\n]*"|'[^'\n]*'|[^;&|\n])*""")
+_KEEPALIVED = re.compile(r"(?<![\w-])keepalived(?:\.service|\.pid)?(?![\w./-])")
+_STOPS = re.compile(
+    r"\b(?:kill|killall|pkill|killproc)\s(?!\s*(?:-q\s+)?-(?:s\s*)?0\b)|\bxargs\s+kill\b"
+    r"|\b(?:systemctl|service|rc-service|invoke-rc\.d|supervisorctl|docker|init\.d/keepalived)\s.{0,80}?\b(?:stop|restart|kill)\b"
+)
+
+
+class ConfiguredCommand(NamedTuple):
+    """The command of a check or hook. `subject` names it in messages, and `line` is 0 if unknown."""
+
+    subject: str
+    command: str
+    user: str
+    line: int
+
+
+def find_problems(config: ClusterConfig, config_dir: Path, proc: Path) -> tuple[Problem, ...]:
+    """Report missing, unsafe and unsuitable programs, and missing units and interfaces. This opens no socket."""
+    findings = ProblemReport("hbcore.yaml")
+    for command in _iter_commands(config):
+        _inspect_command(command, findings)
+    for check in _list_checks(config):
+        # These are only warnings, because the check can tell when its target appears.
+        if check.kind is CheckKind.LINK and check.target not in list_interfaces(proc):
+            findings.warning(check.location.line, "check-target-missing", name=check.name, target=check.target)
+        elif check.kind is CheckKind.SYSTEMD:
+            unit = Resource(check.target, "systemd", check.target)
+            if isinstance(find_agent(unit, AgentPaths(config_dir)), MissingAgent):
+                findings.warning(check.location.line, "check-target-missing", name=check.name, target=check.target)
+    return findings.finish()
+
+
+def find_unknown_users(config: ClusterConfig) -> tuple[Problem, ...]:
+    """Warn about unknown users. They may come from a directory service that starts after hbcored."""
+    findings = ProblemReport("hbcore.yaml")
+    for command in _iter_commands(config):
+        try:
+            if command.user:
+                pwd.getpwnam(command.user)
+        except KeyError:
+            findings.warning(command.line, "program-no-user", subject=command.subject, user=command.user)
+    return findings.finish()
+
+
+def find_keepalived_stop(script: str) -> str:
+    """Return the first command in a shell script that stops, restarts or kills keepalived, or "" if there is none."""
+    commands = re.split(r"[;\n]|&&|\|\|", _COMMENT_OR_MESSAGE.sub("", script))
+    return next((text.strip() for text in commands if _KEEPALIVED.search(text) and _STOPS.search(text)), "")
+
+
+def _list_checks(config: ClusterConfig) -> list[CheckDef]:
+    """Return each check once, however many groups and resources use it."""
+    return list(dict.fromkeys(check for group in config.groups for check in group.all_checks))
+
+
+def _iter_commands(config: ClusterConfig) -> Iterator[ConfiguredCommand]:
+    for check in _list_checks(config):
+        if check.kind is CheckKind.RUN:
+            subject = format_message("subject-check", name=check.name)
+            yield ConfiguredCommand(subject, check.target, check.user, check.location.line)
+    for group in config.groups:
+        for hook in group.hooks:
+            subject = format_message("subject-hook", event=hook.event, group=group.display_name)
+            yield ConfiguredCommand(subject, hook.command, hook.user, 0)
+
+
+def _inspect_command(command: ConfiguredCommand, findings: ProblemReport) -> None:
+    argv = shlex.split(command.command)
+    candidates = [Path("/", argv[0])] if "/" in argv[0] else [Path(d, argv[0]) for d in SEARCH_PATH.split(":")]
+    codes = {path: check_executable(path) for path in candidates}
+    program = next((path for path, code in codes.items() if code is None), None)
+    if program is None:
+        path, code = next(((path, code) for path, code in codes.items() if code), (Path(argv[0]), "program-missing"))
+        findings.error(command.line, code, subject=command.subject, path=path, kind=path.name)
+        return
+    code, interpreter = check_interpreter(program)
+    if code:
+        findings.error(command.line, code, path=program, interpreter=interpreter)
+    files = [program]
+    if INTERPRETER.fullmatch(program.name) and argv[1:] and argv[1].startswith("/"):
+        files.append(Path(argv[1]))
+    texts = [" ".join(argv)]
+    for path in files:
+        if not os.path.isfile(path):
+            findings.error(command.line, "program-missing", subject=command.subject, path=path)
+            continue
+        texts.append(_read_script(path))
+        if command.user in ("", "root") and _is_writable_by_others(path):
+            findings.warning(command.line, "program-writable", subject=command.subject, path=path)
+    if stop := find_keepalived_stop("\n".join(texts)):
+        findings.error(command.line, "program-stops-keepalived", subject=command.subject, command=stop)
+
+
+def _read_script(path: Path) -> str:
+    """Return the beginning of a text file, or "" if it is binary or unreadable."""
+    try:
+        with path.open("rb") as file:
+            data = file.read(MAX_SCRIPT_BYTES)
+    except OSError:
+        return ""
+    return "" if b"\0" in data else data.decode("utf-8", "replace")
+
+
+def _is_writable_by_others(path: Path) -> bool:
+    """True if a user other than root and the current one can change the file."""
+    info = path.stat()
+    is_group_writable = bool(info.st_mode & stat.S_IWGRP) and info.st_gid not in (0, os.getegid())
+    return bool(info.st_mode & stat.S_IWOTH) or is_group_writable or info.st_uid not in (0, os.geteuid())

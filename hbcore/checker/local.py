@@ -1,0 +1,108 @@
+"""Health checks of the local host: a command's exit status, a systemd unit's state and an interface's carrier.
+
+Each takes its target from `HealthCheck.request`. `hbcore.checks.runner` cancels a check at its timeout.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import errno
+import fcntl
+import math
+import os
+import shlex
+import signal
+import socket
+import struct
+import subprocess
+from collections.abc import Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from hbcore.agents import orphans
+from hbcore.agents.output import OutputCapture
+from hbcore.agents.script import lookup_user, spawn_program, wait_for_exit
+from hbcore.checker.protocol import MAX_OUTPUT_CHARS
+from hbcore.checks.base import CheckResult, HealthCheck, make_result
+from hbcore.checks.runner import LOCAL_ERRNOS, CheckNotRunError
+from hbcore.model.events import OperationOutcome
+
+if TYPE_CHECKING:
+    from hbcore.agents.systemd import SystemdDriver
+
+REAP_TIMEOUT_S = 0.1  # after SIGKILL; short, because it delays the result
+SIOCGIFFLAGS, IFF_UP, IFF_RUNNING = 0x8913, 0x1, 0x40  # netdevice(7)
+_IFREQ = struct.Struct("16sH22x")
+
+
+class CommandChecker:
+    """Runs the commands of `run` checks. A command never has two instances, even if one survives SIGKILL."""
+
+    def __init__(self, environment: Mapping[str, str], pid_dir: Path) -> None:
+        self._environment, self._pid_dir = environment, pid_dir
+        self._survivors: dict[tuple[str, str], subprocess.Popen[bytes]] = {}  # by command and user
+
+    async def run(self, check: HealthCheck) -> CheckResult:
+        """Run the command as the user `check.login`. If this is canceled, its process group is killed."""
+        argv, key = shlex.split(check.request), (check.request, check.login)
+        if survivor := self._survivors.get(key):
+            if survivor.poll() is None:
+                return make_result(False, "check-command-hangs", command=argv[0], pid=survivor.pid)
+            orphans.unregister(self._pid_dir, self._survivors.pop(key).pid)
+        try:
+            user = await asyncio.to_thread(lookup_user, check.login) if check.login else None
+        except KeyError:
+            return make_result(False, "check-no-user", user=check.login)
+        with contextlib.closing(OutputCapture()) as output:
+            try:
+                process = spawn_program(argv, self._environment, output.fd, output.fd, user)
+            except OSError as error:
+                if error.errno in (*LOCAL_ERRNOS, errno.EAGAIN):
+                    raise CheckNotRunError(error.strerror) from None
+                return make_result(False, "script-not-run", path=argv[0], reason=error.strerror)
+            orphans.register(self._pid_dir, process.pid)
+            try:
+                await wait_for_exit(process, math.inf, (output,))
+            finally:
+                if process.returncode is None:  # not reaped, so the PID cannot have been reused
+                    os.killpg(process.pid, signal.SIGKILL)
+                    self._survivors[key] = process
+                    if await wait_for_exit(process, REAP_TIMEOUT_S, ()):
+                        self._survivors.pop(key, None)
+                if process.returncode is not None:
+                    orphans.unregister(self._pid_dir, process.pid)
+            text = output.read_tail()[-MAX_OUTPUT_CHARS:]
+        status = process.returncode if process.returncode >= 0 else 128 - process.returncode  # as in a shell
+        args = (("command", os.path.basename(argv[0])), ("status", str(status)), ("output", text))
+        return CheckResult(status == 0, "check-command-output" if text else "server-command", args)
+
+
+class UnitChecker:
+    """Queries the state of systemd units."""
+
+    def __init__(self) -> None:
+        self._driver: SystemdDriver | None = None
+
+    async def run(self, check: HealthCheck) -> CheckResult:
+        """Check that the unit is active. Raise `CheckNotRunError` if systemd cannot be asked."""
+        if self._driver is None:
+            from hbcore.agents.systemd import SystemdDriver  # imported on demand, because it loads D-Bus
+
+            self._driver = SystemdDriver()
+        outcome, code, args = await self._driver.run(check.request, "status", 2 * check.timeout)
+        if code == "systemd-unreachable":
+            raise CheckNotRunError(f"systemd: {args['reason']}")
+        return make_result(outcome is OperationOutcome.RUNNING, code, **args)
+
+
+async def check_link(check: HealthCheck) -> CheckResult:
+    """Check that the interface is up and operational (RFC 2863), which requires a carrier."""
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+        try:
+            _, flags = _IFREQ.unpack(fcntl.ioctl(sock, SIOCGIFFLAGS, _IFREQ.pack(check.request.encode(), 0)))
+        except OSError:
+            return make_result(False, "check-link-missing", device=check.request)
+    if flags & IFF_RUNNING:
+        return make_result(True, "check-link-up", device=check.request)
+    return make_result(False, "check-link-no-carrier" if flags & IFF_UP else "check-link-down", device=check.request)

@@ -1,0 +1,114 @@
+"""Run the checks that the daemon requests, and report their results."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import time
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import msgspec
+from msgspec.structs import replace
+
+from hbcore.checker.local import CommandChecker, UnitChecker, check_link
+from hbcore.checker.protocol import REPORT_INTERVAL_S, CheckerSetup, CheckReport, CheckRequest
+from hbcore.checks.base import CheckResult, HealthCheck
+from hbcore.checks.health_monitor import HealthMonitor
+from hbcore.checks.runner import CheckImplementation, CheckRunner
+from hbcore.model.config import SECOND, CheckKind
+
+DEFAULT_PORTS = {"http": 80, "https": 443}
+
+
+async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    """Serve the daemon until it closes the connection. Then kill the commands that are still running."""
+    if not (line := await _read_line(reader)):
+        return
+    setup = msgspec.json.decode(line, type=CheckerSetup)
+    local_kinds: dict[str, CheckImplementation] = {
+        CheckKind.RUN: CommandChecker(setup.environment, Path(setup.pid_dir)).run,
+        CheckKind.SYSTEMD: UnitChecker().run,
+        CheckKind.LINK: check_link,
+    }
+    async with CheckRunner(local_kinds, http=setup.uses_http) as runner:
+        reporter = CheckReporter(runner)
+        report_task = asyncio.create_task(reporter.run(writer))
+        try:
+            while line := await _read_line(reader):
+                reporter.set_requests(msgspec.json.decode(line, type=list[CheckRequest]))
+        finally:
+            report_task.cancel()
+            await reporter.monitor.close()
+
+
+async def _read_line(reader: asyncio.StreamReader) -> bytes:
+    """Return the next line, or b"" if the connection has ended."""
+    try:
+        return await reader.readuntil(b"\n")
+    except (asyncio.IncompleteReadError, ConnectionError):
+        return b""
+
+
+class CheckReporter:
+    """The requested checks, and which of their results the daemon already has."""
+
+    def __init__(self, runner: CheckRunner) -> None:
+        self._changed = asyncio.Event()
+        self.monitor = HealthMonitor(runner, lambda *_: self._changed.set())
+        self._checks: dict[int, HealthCheck] = {}  # by request ID
+        self._reported: dict[int, CheckResult] = {}
+
+    def set_requests(self, requests: list[CheckRequest]) -> None:
+        """Run exactly these checks. Those that were already requested keep their state and schedule."""
+        self._checks = {request.id: build_check(request) for request in requests}
+        self._reported = {key: result for key, result in self._reported.items() if key in self._checks}
+        self.monitor.set_checks(self._checks.values())
+
+    async def run(self, writer: asyncio.StreamWriter) -> None:
+        """Send the new results when a check changes its state, and at least every REPORT_INTERVAL_S."""
+        with contextlib.suppress(ConnectionError):
+            while True:
+                self._changed.clear()
+                writer.write(msgspec.json.encode(self._take_reports()) + b"\n")
+                await writer.drain()
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(REPORT_INTERVAL_S):
+                        await self._changed.wait()
+
+    def _take_reports(self) -> list[CheckReport]:
+        reports = []
+        for key, check in self._checks.items():
+            health = self.monitor.health[check]
+            if (result := health.last_result) is not None and result is not self._reported.get(key):
+                self._reported[key] = result
+                age_s = time.monotonic() - health.finished_s
+                reports.append(CheckReport(key, health.up, health.ran, age_s, result.code, result.args))
+        return reports
+
+
+def build_check(request: CheckRequest) -> HealthCheck:
+    """Convert a request to the parameters of a check. Groups that use the same definition share its runs."""
+    definition = request.definition
+    check = HealthCheck(
+        ip="",
+        port=0,
+        kind=definition.kind,
+        connects=0,
+        interval=definition.interval_ns / SECOND,
+        timeout=definition.timeout_ns / SECOND,
+        tries=1,
+        failures=definition.fall,
+        successes=definition.rise,
+        instance=str(request.id) if request.for_resource else f"group check {definition.name}",
+        slow_start=request.for_resource,
+    )
+    if definition.kind is CheckKind.HTTP:
+        url = urlsplit(definition.target)
+        path = f"{url.path}?{url.query}" if url.query else url.path
+        port = url.port or DEFAULT_PORTS[url.scheme]
+        return replace(check, kind=url.scheme, ip=url.hostname or "", port=port, request=path)
+    if definition.kind is CheckKind.TCP:
+        url = urlsplit(f"//{definition.target}")
+        return replace(check, kind="connect", ip=url.hostname or "", port=url.port or 0)
+    return replace(check, request=definition.target, login=definition.user)

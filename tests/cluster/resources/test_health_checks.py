@@ -1,0 +1,115 @@
+"""Health checks of groups and resources on real nodes, judged by the client and by what each node reports."""
+
+from __future__ import annotations
+
+import json
+import os
+import time
+from pathlib import Path
+
+import pytest
+
+from tests.support.cluster.haproxy import HEALTH_URL, haproxy_cluster, run_fault_series
+from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.queries import (
+    HOST,
+    alarms,
+    assert_nothing_lost,
+    assert_one_owner,
+    event_codes,
+    last_event_id,
+    until,
+    wait_event,
+    wait_events_shared,
+    web_pids,
+    write_file,
+)
+from tests.support.cluster.tutorial_setups import SETUPS, write_setup_config
+
+HEADER = "schema: 1\nprofile: vm\n"
+
+
+def check_states(c: Cluster, node: str) -> dict[str, str]:
+    """Return the states of the checks that the node runs, by name."""
+    return {check["name"]: check["state"] for check in c.status(node)["checks"]}
+
+
+def test_resource_check_restarts_the_resource_and_status_shows_every_node() -> None:
+    yaml = f"""{HEADER}checks:
+  name: {{run: uname -n}}
+groups:
+  {VIP}:
+    checks: [name]
+    resources:
+      httpd: {{check: {{run: test -s /run/httpd/www/index.html, interval: 0.3, timeout: 10}}}}
+"""
+    with Cluster() as c:
+        for node in HOST:
+            write_file(c.directory(node, "config") / "hbcore.yaml", yaml)
+        c.start()
+        until(lambda: check_states(c, "node1") == {"name": "passing", "httpd": "passing"})
+        pids = web_pids(c)
+        assert c.run("node1", "rm", "/run/httpd/www/index.html").code == 0  # the start operation writes it again
+        wait_event(c, "node1", "resource-failed")
+        until(lambda: web_pids(c) not in ([], pids) and check_states(c, "node1").get("httpd") == "passing")
+        c.wait_served(by="node1")
+        assert event_codes(c, "node1").count("resource-failed") == 1
+
+        wait_events_shared(c)
+        status = json.loads(c.hbctl("node2", "status", "--json").out)
+        checks = {(check["name"], check["node"]): check for check in status["checks"]}
+        assert set(checks) == {("httpd", HOST["node1"]), *(("name", host) for host in HOST.values())}
+        assert all(checks["name", host]["output"].endswith(host) for host in HOST.values())
+        assert status["groups"][0]["health"] == dict.fromkeys(HOST.values(), "passing")
+
+
+@pytest.mark.system
+@pytest.mark.needs("haproxy")
+@pytest.mark.timeout(240)
+def test_address_follows_haproxy_without_an_operator(tmp_path: Path) -> None:
+    yaml = f"""{HEADER}checks:
+  process: {{run: pidof haproxy, interval: 0.3, timeout: 5}}
+  page: {{http: "{HEALTH_URL}", interval: 0.3, timeout: 1}}
+groups:
+  {VIP}: {{checks: [process, page]}}
+"""
+    with haproxy_cluster(tmp_path, {"hbcore.yaml": yaml}) as c:
+        for step in run_fault_series(c, settle_s=1.5, timeout_s=30):
+            print(f"{step.name}: {step.outage_s:.2f} s")
+            assert step.recovered, step
+            assert_one_owner(step.report)
+            if not step.moves:
+                assert_nothing_lost(step.report)
+            if step.name == "killed on node2":
+                until(lambda: "alarm-check-standby" in alarms(c, "node1"))
+            elif step.name == "healthy on both":
+                until(lambda: "alarm-check-standby" not in alarms(c, "node1"))
+            elif step.name == "frozen on node1":
+                assert check_states(c, "node1") == {"process": "passing", "page": "failing"}
+        until(lambda: "alarm-check-standby" in alarms(c, "node1"))  # it has joined, and knows that it is unhealthy
+        assert_nothing_lost(c.watch(1.5, since=step.report["since"]))
+
+
+@pytest.mark.slow  # the agent waits for half of its stop timeout before it kills the server
+@pytest.mark.needs("apache2", "/usr/lib/ocf/resource.d/heartbeat/apache")
+@pytest.mark.skipif(os.geteuid() != 0, reason="Apache changes to its own user")
+@pytest.mark.timeout(240)
+def test_frozen_apache_is_detected_and_restarted(tmp_path: Path) -> None:
+    config = write_setup_config(SETUPS["a"], tmp_path)
+    check = f'{{http: "http://{VIP}/", interval: 1, timeout: 1, fall: 2}}'
+    (config / "hbcore.yaml").write_text(
+        f"{HEADER}groups:\n  {VIP}:\n    resources:\n      apache: {{check: {check}}}\n"
+    )
+    with Cluster(config=config) as c:
+        c.start()
+        c.wait_served(by="node1", timeout=60)
+        until(lambda: check_states(c, "node1") == {"apache": "passing"})
+        frozen, after, frozen_at = web_pids(c), last_event_id(c, "node1"), time.time()
+        c.kill("node1", "web", "STOP")
+        failure = wait_event(c, "node1", "resource-failed", after)
+        assert failure["text_ref"]["args"]["detail"]["code"] == "server-timeout"  # the check, not the agent's monitor
+        wait_event(c, "node1", "group-started", after, timeout=120)
+        c.wait_served(by="node1")
+        print(f"detected after {failure['at'] - frozen_at:.2f} s, serving after {time.time() - frozen_at:.1f} s")
+        assert not set(frozen) & set(web_pids(c))
+        until(lambda: check_states(c, "node1") == {"apache": "passing"})

@@ -1,0 +1,96 @@
+"""`hbctl check` inspects the programs of health checks and hooks on the node."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from hbcore.admin.check import commands
+from hbcore.admin.check.preflight import run_preflight
+from hbcore.model.config import Severity
+from tests.support.config.invalid_configs import BASE, write_config
+from tests.support.config.profiles import parse_valid
+
+GOOD = "#!/bin/sh\npidof nginx\n"
+STOPS = "#!/bin/sh\npidof nginx || systemctl stop keepalived\n"
+USES = {
+    "check": "checks: {{a: {{{}}}}}\ngroups: {{10.0.0.1: {{checks: a}}}}\n",
+    "resource": "groups: {{10.0.0.1: {{resources: {{httpd: {{check: {{{}}}}}}}}}}}\n",
+    "hook": "groups: {{10.0.0.1: {{hooks: {{active: {{{}}}}}}}}}\n",
+}
+
+
+@pytest.mark.parametrize("use", USES)
+@pytest.mark.parametrize(
+    ("definition", "script", "mode", "expected"),
+    [
+        ("run: SCRIPT", GOOD, 0o755, []),
+        ("run: test -e SCRIPT", STOPS, 0o644, []),
+        ("run: SCRIPT.absent", GOOD, 0o755, [("program-missing", Severity.ERROR)]),
+        ("run: nosuchprogram", GOOD, 0o755, [("program-missing", Severity.ERROR)]),
+        ("run: sh SCRIPT.absent", GOOD, 0o755, [("program-missing", Severity.ERROR)]),
+        ("run: SCRIPT", GOOD, 0o644, [("script-not-executable", Severity.ERROR)]),
+        ("run: SCRIPT", GOOD.replace("\n", "\r\n"), 0o755, [("script-crlf", Severity.ERROR)]),
+        ("run: SCRIPT", GOOD, 0o757, [("program-writable", Severity.WARNING)]),
+        ("run: SCRIPT, user: nobody", GOOD, 0o757, []),
+        ("run: SCRIPT, user: nosuchuser", GOOD, 0o755, [("program-no-user", Severity.WARNING)]),
+        ("run: SCRIPT", STOPS, 0o755, [("program-stops-keepalived", Severity.ERROR)]),
+        ("run: sh SCRIPT", STOPS, 0o644, [("program-stops-keepalived", Severity.ERROR)]),
+        ("run: sh -c 'pkill keepalived'", GOOD, 0o755, [("program-stops-keepalived", Severity.ERROR)]),
+    ],
+)
+def test_program_is_inspected(
+    use: str, definition: str, script: str, mode: int, expected: list[tuple[str, Severity]], tmp_path: Path
+) -> None:
+    path = tmp_path / "script"
+    path.write_text(script, newline="")
+    path.chmod(mode)
+    config = parse_valid("", USES[use].format(definition.replace("SCRIPT", str(path))))
+    problems = (*commands.find_problems(config, tmp_path, Path("/proc")), *commands.find_unknown_users(config))
+    assert [(problem.code, problem.severity) for problem in problems] == expected
+
+
+@pytest.mark.parametrize(("definition", "count"), [("link: lo", 0), ("link: nosuch0", 1), ("systemd: nosuchunit", 1)])
+def test_missing_interface_or_unit_is_reported(definition: str, count: int, tmp_path: Path) -> None:
+    problems = commands.find_problems(parse_valid("", USES["check"].format(definition)), tmp_path, Path("/proc"))
+    assert [problem.code for problem in problems] == ["check-target-missing"] * count
+
+
+def test_missing_program_is_an_error_only_on_the_node_itself(tmp_path: Path) -> None:
+    yaml = "schema: 1\n" + USES["check"].format("run: /nonexistent")
+    directory = write_config(tmp_path / "ha.d", {**BASE, "haresources": "node1 10.0.0.1\n", "hbcore.yaml": yaml})
+    assert run_preflight(directory, "node1", check_host=False).config is not None
+    local = run_preflight(directory, "node1")
+    assert local.config is None
+    assert ("program-missing", 2) in [(problem.code, problem.location.line) for problem in local.problems]
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "service keepalived stop",
+        "/etc/init.d/keepalived stop",
+        "/usr/bin/systemctl --no-block stop keepalived.service",
+        "if [ $A -eq 0 ];then killall -9 keepalived;fi",
+        "kill -TERM $(cat /run/keepalived.pid)",
+        "ps -ef | grep keepalived | awk '{print $2}' | xargs kill",
+        'echo "nginx is down; giving up" && pkill keepalived',
+    ],
+)
+def test_command_that_stops_keepalived_is_found(line: str) -> None:
+    assert "keepalived" in commands.find_keepalived_stop(f"#!/bin/sh\n{line}\n")
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "exit 1  # instead of: systemctl stop keepalived",
+        'echo "systemctl stop keepalived" >>/var/log/keepalived.log',
+        "systemctl stop nginx; systemctl status keepalived",
+        "systemctl restart nginx >>/etc/keepalived/log 2>/var/log/keepalived-notify.log",
+        "killall -0 keepalived",
+    ],
+)
+def test_other_mention_of_keepalived_is_accepted(line: str) -> None:
+    assert commands.find_keepalived_stop(f"#!/bin/sh\n{line}\n") == ""
