@@ -1090,6 +1090,22 @@ class ValidateConfigParams(ApiStruct, frozen=True, kw_only=True):
     nodes: NodeChange | None = None
 
 
+class ForecastParams(ApiStruct, frozen=True, kw_only=True):
+    """Parameters of "forecast-config", which returns the stops, moves and starts that new groups would cause.
+
+    Only the node that runs a group knows whether it would move. The caller therefore asks each node without `moves`,
+    and then one node with the moves that it has collected.
+
+    Attributes:
+        groups: The new definitions, in an internal format that only nodes of the same release share.
+        moves: Null to get the moves of the groups that run on this node. Otherwise the destination of each group that
+            moves, to get all remaining effects.
+    """
+
+    groups: bytes
+    moves: dict[str, str] | None = None
+
+
 class ConfigFinding(TextStruct, frozen=True, kw_only=True):
     """A problem found in the configuration.
 
@@ -1319,7 +1335,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
         down: The nodes that are down and will receive the change when they return.
         base: A digest of what the preview is based on, for `ApplyParams.base`.
         refusal: Why the change cannot be made; otherwise null.
-        effects: With Pacemaker, the actions that its scheduler would take.
+        effects: The stops, moves and starts that the change would cause.
     """
 
     command: str

@@ -14,6 +14,7 @@ from pathlib import Path
 from hbcore.admin.change import changeset
 from hbcore.admin.change.changeset import Changeset
 from hbcore.api.schema import ValidateConfigResult
+from hbcore.cli import render
 from hbcore.cli.operate.status import print_json, print_lines
 from hbcore.host.storage.config_versions import FileContents, VersionStore
 from hbcore.messages import format_message
@@ -34,17 +35,19 @@ def review_and_apply(
         ControlError: A file has changed in the meantime, a node refuses the change, or it does not take effect.
     """
     config_dir = Path(args.config).absolute()
-    draft = changeset.prepare(config_dir, versions, before, after, local_only=args.local)
+    draft = changeset.prepare(config_dir, versions, before, after, local_only=args.local).add_forecast()
     if not args.json:
         print_preview(draft, config_dir)
     version = 0
     if draft.changed_files and not draft.has_errors and not args.dry_run and confirm_write(args):
         version = draft.write(args.line, args.reason)
         draft.reload()
-        draft.verify()
+        draft.verify(lambda text: None if args.json else print(text, file=sys.stderr, flush=True))
     if args.json:
         problems = {node: result.findings for node, result in draft.validations.items()}
-        print_json({"files": draft.diff_files(), "findings": problems, "version": version or None})
+        print_json(
+            {"effects": draft.effects, "files": draft.diff_files(), "findings": problems, "version": version or None}
+        )
     elif draft.has_errors:
         sys.stderr.write(format_message("review-refused") + "\n")
     elif not draft.changed_files:
@@ -67,7 +70,10 @@ def review_and_apply(
 
 
 def print_preview(draft: Changeset, config_dir: Path) -> None:
-    """Print a change's diff, the validation problems, and its consequences for nodes and groups."""
+    """Print a change's stops, moves and starts, its diff, the validation problems and its other consequences."""
+    if draft.rollout is not None:
+        names = {name: group.display_name for name, group in draft.rollout.groups.items()}
+        print_lines(render.format_effects(draft.effects, render.Colorizer(sys.stdout), names))
     for name, lines in draft.diff_files().items():
         print_lines([f"{config_dir / name}", *lines])
     print_lines(_format_problems(draft.validations))

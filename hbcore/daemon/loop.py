@@ -45,6 +45,7 @@ from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
 from hbcore.daemon.monitors.secrets import SecretMonitor
 from hbcore.daemon.state_writer import StateWriter
 from hbcore.daemon.tasks import DaemonTasks
+from hbcore.daemon.uptime import Uptimes
 from hbcore.engine.effect_dispatch import dispatch_effects
 from hbcore.engine.engine import Engine
 from hbcore.engine.policy.two_node_table import PeerState
@@ -69,6 +70,7 @@ if TYPE_CHECKING:
     from hbcore.daemon.monitors.checks import CheckSupervisor
 
 EVENTS_FILE, ALERTS_FILE = "events.json", "alerts.json"  # in the runtime directory, for the next daemon
+UPTIME_FILE = "uptime.json"  # likewise
 HOST_POLL_INTERVAL_S = 5.0
 PUBLISH_INTERVAL_S = 1.0
 ALARM_INTERVAL_S = 5.0  # how often the alarms are evaluated for the heartbeats while there are none and nothing changes
@@ -109,6 +111,7 @@ class DaemonLoop:
         self._event_log = EventLog(hello.node, config.logfile, self._on_event, config.display_names)
         self._inputs.failures, self._inputs.acks = self._event_log.failures, self._event_log.acks
         self._event_log.restore(self._runtime / EVENTS_FILE)
+        self._inputs.uptimes = Uptimes.load(self._runtime / UPTIME_FILE, resumed=hello.resumed)
         stored, damaged = node_state.load(state_dir, clock.unix_ns() // SECOND)
         self._inputs.damaged_files = node_state.get_quarantined() + ([damaged] if damaged else [])
         now = clock.now_ns()
@@ -530,7 +533,7 @@ class DaemonLoop:
         self._step(Tick())
 
     def _execute(self, effects: list[Effect]) -> None:
-        dispatch_effects(effects, self._executor)
+        dispatch_effects(self._inputs.uptimes.filter_effects(effects), self._executor)
         if self._checks:
             self._checks.sync()
         if self._timer is not None:
@@ -572,6 +575,7 @@ class DaemonLoop:
             return
         if accepted:
             self._event_log.save(self._runtime / EVENTS_FILE)
+            self._inputs.uptimes.save(self._runtime / UPTIME_FILE, self._build_status())
         self._pipe.send(protocol.HandoverReply(not accepted, request.successor_pid))
         if accepted:
             self._tasks.finish(0)

@@ -12,8 +12,10 @@ FINDING_TONES: dict[str, Tone] = {"error": "bad", "warning": "warn", "note": "mu
 
 
 def needs_review(draft: DraftResult) -> bool:
-    """True if the preview of a configuration change has a refusal, error or warning that the user should read."""
-    return any(tone != "muted" for _, tone in list_messages(draft, {}))
+    """True if the preview of a configuration change has a refusal, error, warning or move that the user should read."""
+    return any(effect.kind == "move" for effect in draft.effects) or any(
+        tone != "muted" for _, tone in list_messages(draft, {})
+    )
 
 
 def list_messages(draft: DraftResult, display_names: Mapping[str, str]) -> list[tuple[str, Tone]]:

@@ -1,7 +1,7 @@
 """The review dialog: show a configuration change and each node's findings, confirm with `y`, and show progress.
 
 Either the displayed change is applied or nothing is. A `y` typed before the preview of the change (the draft) has
-arrived takes effect only if the preview contains no refusal, error or warning.
+arrived takes effect only if the preview contains no refusal, error, warning or move.
 """
 
 from __future__ import annotations
@@ -213,14 +213,12 @@ class ReviewDialog(ModalScreen[bool]):
                 if not text.startswith("@@"):
                     changes += wrap_runs(((f" {text}", _DIFF_TONES.get(text[:1], "muted")),), width)
         changes = changes or [((format_message("tui-plan-nothing"), "muted"),)]
-        messages = [
-            *(line for effect in draft.effects for line in impact.render_effect(effect, self.model, width)),
-            *messages,
-        ]
+        effects = [line for effect in draft.effects for line in impact.render_effect(effect, self.model, width)]
         max_lines = max(
             3,
             self.size.height
             - (RESERVED_LINES_SHORT if self.is_short else RESERVED_LINES_TALL)
+            - len(effects)
             - len(messages)
             - len(command),
         )
@@ -229,7 +227,7 @@ class ReviewDialog(ModalScreen[bool]):
                 *changes[: max_lines - 1],
                 ((f"  {format_message('tui-plan-more', lines=len(changes) - max_lines + 1)}", "muted"),),
             ]
-        return [*changes, *messages, *command]
+        return [*effects, *changes, *messages, *command]
 
     @property
     def is_short(self) -> bool:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 import pwd
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
 import msgspec
@@ -20,10 +20,11 @@ from hbcore.admin.change import shared_secrets
 from hbcore.admin.change.rollout import NodeWentDownError, Rollout, node_change_to_api
 from hbcore.admin.change.staging import validate_files
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import ConfigVersionInfo, ValidateConfigResult
+from hbcore.api.schema import ConfigFinding, ConfigVersionInfo, PlannedEffect, ValidateConfigResult
 from hbcore.cli.render import format_config_diff
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.load import parse_draft
+from hbcore.engine.operator.config_forecast import ProposedGroups
 from hbcore.host.storage.config_versions import (
     LDIRECTORD_CF,
     SHARED_FILES,
@@ -34,6 +35,7 @@ from hbcore.host.storage.config_versions import (
     compute_shared_digest,
     generate_version_id,
 )
+from hbcore.messages.coded_text import coded
 from hbcore.model.config import Resource
 
 
@@ -48,6 +50,7 @@ class Changeset(Struct, frozen=True):
         validations: The validation result of each node. The only key is "" if `rollout` is None.
         node_change: The edit of the node list that each node applies to its own ha.cf, if any.
         needs_quorum: Whether the change is refused without quorum; see `prepare`.
+        effects: The stops, moves and starts that the change causes; see `add_forecast`.
     """
 
     store: VersionStore
@@ -57,6 +60,7 @@ class Changeset(Struct, frozen=True):
     validations: Mapping[str, ValidateConfigResult]
     node_change: NodeEdit | None = None
     needs_quorum: bool = True
+    effects: tuple[PlannedEffect, ...] = ()
 
     @property
     def changed_files(self) -> list[str]:
@@ -105,6 +109,24 @@ class Changeset(Struct, frozen=True):
     def down_nodes(self) -> list[str]:
         """The nodes that are down and will receive the change when they return."""
         return self.rollout.down_nodes if self.rollout is not None else []
+
+    def add_forecast(self) -> Changeset:
+        """Return this changeset with its `effects`, for a preview. If they are unavailable, a warning says so."""
+        rollout = self.rollout
+        if rollout is None or self.has_errors:
+            return self
+        config = parse_draft(self.after)
+        try:
+            effects = rollout.forecast(ProposedGroups(config.groups, config.auto_failback, self.renamed_groups))
+        except ControlError as error:
+            text = coded("forecast-failed", reason=error.message.coded)
+            warning = ConfigFinding(severity="warning", code="forecast-failed", text=text, location="haresources")
+            validations = {
+                node: msgspec.structs.replace(result, findings=[*result.findings, warning])
+                for node, result in self.validations.items()
+            }
+            return msgspec.structs.replace(self, validations=validations)
+        return msgspec.structs.replace(self, effects=tuple(effects))
 
     def diff_files(self) -> dict[str, list[str]]:
         """Return the unified diff of each changed file, without the header lines."""
@@ -222,8 +244,10 @@ class Changeset(Struct, frozen=True):
                 {node: result.config_digest for node, result in self.validations.items()}, simultaneous=simultaneous
             )
 
-    def verify(self) -> None:
+    def verify(self, report_progress: Callable[[str], object]) -> None:
         """Wait until the loaded change has taken effect: load balancers have applied it, and new groups run.
+
+        `report_progress` receives a line of text now and then while a group is starting.
 
         Raises:
             ControlError: It did not take effect. The change is not rolled back.
@@ -234,7 +258,7 @@ class Changeset(Struct, frozen=True):
             self.rollout.await_directors(LDIRECTORD_CF)
         for name, old_name in self.renamed_groups.items():
             if not old_name:
-                self.rollout.await_started(name)
+                self.rollout.await_started(name, report_progress)
 
 
 def prepare(

@@ -15,28 +15,36 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
+import msgspec
+
 from hbcore.admin import local_daemon
 from hbcore.api.client.public import RELOAD_TIMEOUT_S, ApiClient, ConnectionTarget, ControlError, connect
 from hbcore.api.schema import (
     Action,
+    ClusterEvent,
     ClusterStatus,
     ConfigVersionInfo,
+    ForecastParams,
     GroupStatus,
     LvsDirector,
     NodeChange,
     NodeInventory,
+    PlannedEffect,
     ValidateConfigResult,
 )
 from hbcore.cli.operate import restart
 from hbcore.config.edit.node_edit import NodeEdit
-from hbcore.messages.coded_text import join_sentences
+from hbcore.engine.operator.config_forecast import ProposedGroups
+from hbcore.messages.coded_text import coded, join_sentences
 from hbcore.tunnel.protocol import node_socket_path
 
 TRANSITION_TIMEOUT_S = 300.0  # a database may take minutes to stop
 REQUEST_TIMEOUT_S = 10.0  # long enough for a tunnel to reconnect
 POLL_INTERVAL_S = 0.1
 EFFECT_TIMEOUT_S = 60.0  # limit for a change to take effect, unless a resource is starting
-FAILOVER_WAIT_S = 3.0  # time for another node to take over a group whose start has failed
+PROGRESS_DELAY_S, PROGRESS_INTERVAL_S = 2.0, 10.0  # when a wait is first reported, and how often after that
+RECENT_EVENTS = 200
+EFFECT_ORDER = ("stop", "move", "start", "blocked")
 INACTIVE_STATES = ("stopped", "failed")  # a group is stopped after a failed start
 RETRYABLE_ERRORS = (
     "no-daemon",
@@ -147,25 +155,60 @@ class Rollout:
         if not result.ok:
             raise ControlError(result.messages[0].code, result.messages[0].coded)
 
-    def await_started(self, name: str) -> None:
-        """Wait until a newly loaded group has started on any node. Raise ControlError if it does not."""
-        began_s = last_ok_s = time.monotonic()
-        while (
-            (group := self._fetch_group(name)) is not None
-            and group.target_state == "started"
-            and group.state != "started"
-        ):
-            now = time.monotonic()
-            last_ok_s = last_ok_s if group.state == "failed" else now
-            if now - last_ok_s > FAILOVER_WAIT_S or now - began_s > (
+    def forecast(self, proposed: ProposedGroups) -> list[PlannedEffect]:
+        """Return the stops, moves and starts that loading these groups would cause, as the daemons predict them.
+
+        Raises:
+            ControlError: The local daemon, or a peer that runs a group, gave no forecast.
+        """
+        params = ForecastParams(groups=msgspec.msgpack.encode(proposed))
+        effects = local_daemon.call(lambda client: client.forecast_config(params))
+        holders = {group.node for group in self.groups.values()}
+        for node in [node for node in self.peers if node in holders]:
+            effects += self._call_peer(node, lambda client: client.forecast_config(params))
+        remaining = msgspec.structs.replace(params, moves={effect.subject: effect.to or "" for effect in effects})
+        effects += local_daemon.call(lambda client: client.forecast_config(remaining))
+        return sorted(effects, key=lambda effect: EFFECT_ORDER.index(effect.kind))
+
+    def await_started(self, name: str, report_progress: Callable[[str], object]) -> None:
+        """Wait until a newly loaded group has started on any node, passing a text to `report_progress` now and then.
+
+        The wait ends at the first failed start. The group's state would not show that reliably: the nodes retry in
+        turn, so a group whose start fails slowly is always "starting" somewhere.
+
+        Raises:
+            ControlError: A start failed, or the group has not started in time.
+        """
+        began_s = time.monotonic()
+        progress_due_s = PROGRESS_DELAY_S
+        while (group := self._fetch_group(name)) is not None:
+            events = local_daemon.call(lambda client: client.get_events(limit=RECENT_EVENTS))
+            if (failure := find_start_failure(events, name)) is not None:
+                raise ControlError(
+                    "group-not-started",
+                    state="failed",
+                    group=group.display_name,
+                    reason=coded("group-start-failed", node=failure.node, failure=failure.coded),
+                )
+            if group.target_state != "started" or group.state == "started":
+                return
+            waited_s = time.monotonic() - began_s
+            if group.state == "failed" or waited_s > (
                 TRANSITION_TIMEOUT_S if group.state == "starting" else EFFECT_TIMEOUT_S
             ):
                 raise ControlError(
                     "group-not-started", group=group.display_name, state=group.state, reason=_format_reasons(group)
                 )
+            if waited_s >= progress_due_s:
+                progress_due_s += PROGRESS_INTERVAL_S
+                args = {"group": group.display_name, "seconds": f"{waited_s:.0f}"}
+                report_progress(
+                    coded("group-starting-on", node=group.node, **args)
+                    if group.state == "starting"
+                    else coded("group-awaiting-start", reason=_format_reasons(group), **args)
+                )
             time.sleep(POLL_INTERVAL_S)
-        if group is None:
-            raise ControlError("group-not-started", group=name, state="unknown", reason="")
+        raise ControlError("group-not-started", group=name, state="unknown", reason="")
 
     def await_directors(self, file: str) -> None:
         """Wait until the load balancers that use `file` have applied it on every node. Raise ControlError otherwise.
@@ -392,6 +435,20 @@ class Rollout:
                 if time.monotonic() > deadline:
                     raise
             time.sleep(POLL_INTERVAL_S)
+
+
+def find_start_failure(events: Iterable[ClusterEvent], group: str) -> ClusterEvent | None:
+    """Return a failed start of the group that a node has logged since it last loaded its configuration, or None.
+
+    Older ones belong to a deleted group of the same name. `events` must be in time order; clocks are not compared.
+    """
+    failures: dict[str, ClusterEvent] = {}
+    for event in events:
+        if event.code in ("daemon-started", "daemon-reloaded"):
+            failures.pop(event.node, None)
+        elif (event.code, event.subject) == ("start-failed", group):
+            failures.setdefault(event.node, event)
+    return next(iter(failures.values()), None)
 
 
 def _format_reasons(group: GroupStatus) -> str:

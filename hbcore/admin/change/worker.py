@@ -121,7 +121,7 @@ def preview_change(config_dir: Path, store: VersionStore, argv: Sequence[str]) -
     """Return the diff, findings and effects of a group or LVS command, for review before it is applied."""
     command = _select_command_module(argv).format_command(argv)
     try:
-        draft = _build_draft(config_dir, store, argv)
+        draft = _build_draft(config_dir, store, argv).add_forecast()
     except ControlError as error:
         return DraftResult(command=command, refusal=error.message)
     findings = {node: result.findings for node, result in draft.validations.items()}
@@ -132,6 +132,7 @@ def preview_change(config_dir: Path, store: VersionStore, argv: Sequence[str]) -
         stops=draft.removed_groups,
         deferred=draft.deferred_groups,
         down=draft.down_nodes,
+        effects=list(draft.effects),
         base=config_versions.compute_shared_digest(draft.before),
     )
 

@@ -48,6 +48,7 @@ from hbcore.api.schema import (
     DraftResult,
     EmptyPayload,
     EventsParams,
+    ForecastParams,
     GroupConfigInfo,
     GroupConfigParams,
     HelloParams,
@@ -62,6 +63,7 @@ from hbcore.api.schema import (
     Operation,
     OperationOutput,
     OutputParams,
+    PlannedEffect,
     Role,
     RpcRequest,
     RpcResponse,
@@ -214,6 +216,10 @@ class ApiClient:
             ValidateConfigResult,
             CONFIG_TIMEOUT_S,
         )
+
+    async def forecast_config(self, params: ForecastParams) -> list[PlannedEffect]:
+        """Return what new group definitions would stop, move and start, without loading them."""
+        return await self._call("forecast-config", params, list[PlannedEffect], CONFIG_TIMEOUT_S)
 
     async def install_config(self, version: ConfigVersionInfo, base: str) -> InstallConfigResult:
         """Install a configuration version on the node, if its current files have the digest `base`."""

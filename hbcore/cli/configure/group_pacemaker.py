@@ -62,10 +62,10 @@ async def run_group_edit(
 
 
 def format_preview(preview: DraftResult) -> Iterator[str]:
-    """Yield the lines that show a change's diff, its effects and any problems."""
+    """Yield the lines that show a change's effects, its diff and any problems."""
+    yield from render.format_effects(preview.effects, render.Colorizer(sys.stdout))
     for name, diff in preview.files.items():
         yield from (name, *(f"  {line}" for line in diff))
-    yield from render.format_effects(preview.effects, render.Colorizer(sys.stdout))
     for problems in preview.findings.values():
         yield from (f"{problem.severity}: {problem.text}" for problem in problems)
     yield from (format_message("review-stops", group=name) for name in preview.stops)

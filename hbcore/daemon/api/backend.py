@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from hbcore.agents.catalog import AgentCatalog
 from hbcore.agents.output import OutputStore
 from hbcore.api import schema
-from hbcore.api.errors import make_message
+from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema import Action, ActionResponse, ActorInfo, ClusterEvent, ClusterStatus, Message, SettleResult
 from hbcore.daemon.api.agent_info import to_api_agent
 from hbcore.daemon.api.config_worker import ConfigWorkerClient
@@ -29,14 +29,14 @@ from hbcore.daemon.api.status import group_message_args
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
 from hbcore.daemon.event_log import ALARM_ACK_CODE, EventLog
 from hbcore.engine.engine import Engine
-from hbcore.engine.operator import planner
+from hbcore.engine.operator import config_forecast, planner
 from hbcore.history.store import HistoryStore
 from hbcore.host import clock
 from hbcore.messages.coded_text import coded, split_first_sentence
 from hbcore.messages.group_names import name_groups
 from hbcore.messages.time_format import format_duration, format_duration_option
 from hbcore.model import events
-from hbcore.model.commands import PREVIEW_ONLY, Command, CommandPlan, CommandVerb
+from hbcore.model.commands import PREVIEW_ONLY, Command, CommandPlan, CommandVerb, PlanStep
 from hbcore.model.effects import LogEvent
 
 POLL_INTERVAL_S = 0.05
@@ -209,7 +209,22 @@ class DaemonBackend:
             await asyncio.sleep(min(remaining_s, POLL_INTERVAL_S * max(1.0, self._waiters / FULL_RATE_WAITERS)))
 
     async def handle_config_request(self, method: str, params: schema.ApiStruct) -> Any:
+        if isinstance(params, schema.ForecastParams):
+            return self._forecast_config(params)
         return await self._config_worker.call(method, params)
+
+    def _forecast_config(self, params: schema.ForecastParams) -> list[schema.PlannedEffect]:
+        state, now_ns = self._engine.state, clock.now_ns()
+        try:
+            proposed = msgspec.msgpack.decode(params.groups, type=config_forecast.ProposedGroups)
+        except msgspec.DecodeError:
+            proposed = None
+        if proposed is None or not proposed.fits(state):
+            raise ControlError("forecast-mismatch", node=state.node_name)
+        state.extend_steady_state(now_ns)
+        if params.moves is None:
+            return self._to_api_effects(config_forecast.forecast_local_moves(state, proposed, now_ns))
+        return self._to_api_effects(config_forecast.forecast_change(state, proposed, params.moves, now_ns))
 
     # -- Conversion between API and engine types -----------------------------------------------------------------------
 
@@ -280,17 +295,10 @@ class DaemonBackend:
             return {"group": name, "peer": peer}
         return group_message_args(state, group, {}, clock.now_ns(), peer)
 
-    def _to_api_plan(self, action: Action, plan: CommandPlan) -> schema.ActionPlan:
+    def _to_api_effects(self, steps: Iterable[PlanStep]) -> list[schema.PlannedEffect]:
         names = self._engine.state.config.display_names
-        if plan.refused:
-            args = name_groups(plan.refused_args, names)
-            if "reason" in args:
-                peer = args.get("other", args.get("node", ""))
-                why_args = self._message_args(dict(plan.refused_args).get("group", ""), peer) | args | {"node": peer}
-                args["reason"] = coded(f"why-{args['reason']}", **why_args)  # the reason is about the target node
-            return self._make_refused_plan(action, make_message(plan.refused, **args))
         effects = []
-        for step in plan.steps:
+        for step in steps:
             args = _format_args(step.args, names)
             message = None
             if step.code:
@@ -305,11 +313,22 @@ class DaemonBackend:
                 "message": message,
             }
             effects.append(msgspec.convert(fields, schema.PlannedEffect))
+        return effects
+
+    def _to_api_plan(self, action: Action, plan: CommandPlan) -> schema.ActionPlan:
+        names = self._engine.state.config.display_names
+        if plan.refused:
+            args = name_groups(plan.refused_args, names)
+            if "reason" in args:
+                peer = args.get("other", args.get("node", ""))
+                why_args = self._message_args(dict(plan.refused_args).get("group", ""), peer) | args | {"node": peer}
+                args["reason"] = coded(f"why-{args['reason']}", **why_args)  # the reason is about the target node
+            return self._make_refused_plan(action, make_message(plan.refused, **args))
         return schema.ActionPlan(
             action=action.verb,
             command=_format_command(action, self._engine.state.config.display_names),
             generation=self._engine.generation,
-            effects=effects,
+            effects=self._to_api_effects(plan.steps),
             warnings=[self._make_message(code, args) for code, args in plan.warnings],
             refusal=None,
             level=plan.level,

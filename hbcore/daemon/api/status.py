@@ -24,6 +24,7 @@ from hbcore.config.mounts import Mount
 from hbcore.daemon.api import alarm_summary
 from hbcore.daemon.drivers.fencing import FenceResult
 from hbcore.daemon.monitors.link_state import find_silent_links, find_unrelated_links, format_remaining_links
+from hbcore.daemon.uptime import RemoteState, Uptimes
 from hbcore.engine import controller
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
@@ -88,8 +89,7 @@ class StatusInputs(Struct):
     peer_duplicate_macs: tuple[bytes, ...] = ()  # the same for a peer's name
     damaged_files: list[QuarantinedFile] = field(default_factory=list)
     failures: Mapping[tuple[str, str], str] = field(default_factory=dict)  # EventLog.failures
-    # by group: (state, node, Unix start time); see _track_remote_since
-    remote_groups: dict[str, tuple[str, str, float | None]] = field(default_factory=dict)
+    uptimes: Uptimes = field(default_factory=Uptimes)
     unreachable: Mapping[str, Message] = field(default_factory=dict)  # PeerClients.unreachable
     acks: Mapping[str, ClusterEvent] = field(default_factory=dict)  # EventLog.acks
 
@@ -304,7 +304,14 @@ def _build_group(
     run_state = _group_run_state(state, group, holder, now_ns)
     since = _to_unix_time(group.lifecycle.since_ns, now_ns)
     if holder in state.peers:
-        since = _track_remote_since(inputs, group.name, run_state, holder, since)
+        report = state.peers[holder].group_report(group.wire_id)
+        seen = RemoteState(run_state, holder, report.epoch if report is not None else 0, since)
+        since = _track_remote_since(inputs.uptimes, group.name, seen)
+    resources = [_build_resource(state, group, m, holder, since, now_ns) for m in group.lifecycle.resources]
+    if (run_state, holder) == ("started", state.node_name) and (uptime := inputs.uptimes.local.get(group.name)):
+        since = uptime.since
+        for member, fields in zip(group.lifecycle.resources, resources, strict=True):
+            fields["since"] = uptime.resources.get(member.resource.name, fields["since"])
     return {
         "name": group.name,
         "title": definition.title,
@@ -313,7 +320,7 @@ def _build_group(
         "prefer": list(definition.prefer),
         "protection": protection,
         "reasons": _explain_group(state, group, holder, inputs, now_ns),
-        "resources": [_build_resource(state, group, m, holder, since, now_ns) for m in group.lifecycle.resources],
+        "resources": resources,
         "exclusive": definition.exclusive,
         "exclusive_reason": make_message(definition.exclusive_reason, source=definition.exclusive_source),
         "epoch": group.ownership.epoch,
@@ -369,17 +376,15 @@ def _find_failover_blocker(state: EngineState, group: Group, owner: str, now_ns:
     return None
 
 
-def _track_remote_since(
-    inputs: StatusInputs, name: str, state: str, holder: str, local_since: float | None
-) -> float | None:
-    """Return the Unix time at which the group entered this state on the peer `holder`.
+def _track_remote_since(uptimes: Uptimes, name: str, seen: RemoteState) -> float | None:
+    """Return the Unix time at which the group entered the state `seen` on a peer.
 
-    That is when this daemon observed the change. For the first state that it sees, `local_since` is used instead.
+    That is when this node observed the change. For the first state that it sees, `seen.since` is used instead.
     """
-    entry = inputs.remote_groups.get(name)
-    if entry is None or entry[:2] != (state, holder):
-        entry = inputs.remote_groups[name] = state, holder, time.time() if entry else local_since
-    return entry[2]
+    entry = uptimes.remote.get(name)
+    if entry is None or replace(entry, since=seen.since) != seen:
+        entry = uptimes.remote[name] = replace(seen, since=time.time()) if entry else seen
+    return entry.since
 
 
 def _group_run_state(state: EngineState, group: Group, holder: str, now_ns: int) -> str:

@@ -212,7 +212,7 @@ class Group:
         """
         self.ownership = Ownership(stored.epoch, stored.assigned)
         self.failback = FailbackLimiter(stored.failbacks, stored.manual_failback)
-        self.last_shared = stored.last_shared and self._without_removed_names(stored.last_shared)
+        self.last_shared = stored.last_shared and self.without_removed_names(stored.last_shared, self.configured)
         if self.exclusive:
             self.election.vote, self.election.incarnation = stored.vote, stored.vote_incarnation
         self.lifecycle.failed_earlier = stored.failed_earlier or (stored.failed and not resumed)
@@ -222,16 +222,16 @@ class Group:
             self.lifecycle.resume(failed=stored.failed)
             # Running resources must be monitored and stopped with the definition that started them.
             if stored.active_definition is not None:
-                self.use_definition(self._without_removed_names(stored.active_definition))
+                self.use_definition(self.without_removed_names(stored.active_definition, self.configured))
             names = {resource.name for resource in (*self.definition.resources, *self.configured.resources)}
             self.located_resources = tuple(name for name in stored.located_resources if name in names)
 
-    def _without_removed_names(self, stored: GroupDef) -> GroupDef:
+    @staticmethod
+    def without_removed_names(stored: GroupDef, configured: GroupDef) -> GroupDef:
         """Return a stored definition without the nodes and constraints that the configuration no longer has.
 
         If the set of nodes has changed, the configured preference order replaces the stored one.
         """
-        configured = self.configured
         prefer = stored.prefer if set(stored.prefer) == set(configured.prefer) else configured.prefer
         constraints = {
             kind: tuple(name for name in getattr(stored, kind) if name in getattr(configured, kind))

@@ -283,7 +283,7 @@ def _select_groups(state: EngineState, command: Command, node: str) -> list[Grou
     return groups
 
 
-def _choose_target(state: EngineState, group: Group, source: str, now_ns: int, ignore: Container[str] = ()) -> str:
+def choose_target(state: EngineState, group: Group, source: str, now_ns: int, ignore: Container[str] = ()) -> str:
     """Return the best-ranked node other than `source` that can run the group or, if none can, the best-ranked one."""
     candidates = state.sort_candidates([node for node in state.rank_nodes(group) if node != source], group, now_ns)
     return next((node for node in candidates if not state.find_blocker(node, group, now_ns, ignore)), candidates[0])
@@ -299,9 +299,7 @@ def _build_evacuation_steps(
     if groups:
         _require_quorum(state, now_ns)
     steps = [
-        _build_move_step(
-            state, group, node, _choose_target(state, group, node, now_ns), now_ns, last_resort=last_resort
-        )
+        _build_move_step(state, group, node, choose_target(state, group, node, now_ns), now_ns, last_resort=last_resort)
         for group in groups
     ]
     for step in steps:
@@ -477,7 +475,7 @@ def _plan_group_move(state: EngineState, command: Command, now_ns: int) -> Comma
     """Plan moving a group to the named node or, by default, to the best alternative."""
     group = _require_group(state, command)
     location = locate_group(state, group, now_ns)
-    target = command.node or _choose_target(state, group, location or state.preferred_node(group), now_ns)
+    target = command.node or choose_target(state, group, location or state.preferred_node(group), now_ns)
     if location == target:
         raise CommandRefusedError("already-on-node", group=group.name, node=target)
     return _plan_pinned_moves(state, command, [group], target, now_ns)

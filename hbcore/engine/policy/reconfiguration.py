@@ -80,6 +80,12 @@ def find_orphaned_resources(
     return result
 
 
+def find_added_resources(before: GroupDef, after: GroupDef) -> list[Resource]:
+    """Return the resources of `after` that `before` does not have."""
+    known = set(map(_identify, before.resources))
+    return [resource for resource in after.resources if _identify(resource) not in known]
+
+
 def _identify(resource: Resource) -> tuple[str, ...]:
     """Return the identity of a resource, which excludes its policy and an address's prefix and interface."""
     if resource.address is not None:

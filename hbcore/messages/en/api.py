@@ -3,6 +3,7 @@
 MESSAGES: dict[str, str] = {
     # Punctuation around other messages
     "reason-separator": "; ",
+    "forecast-mismatch": "{node} runs another release or node list",
     "full-stop": "{text}.",
     "hint-and-output": "{hint} | {output}",
     "problem-at": "{location}: {text}",

@@ -235,11 +235,16 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "resource-still-in-use": "{resource} is still in use by group {group}, which runs with its old settings until it "
     "is started again. Run `hbctl group stop {group}` and `hbctl group start {group}`, then try again.",
     "review-stops": "{group} will be stopped first.",
+    "forecast-failed": "cannot predict which groups this change stops, moves or starts: {reason}",
     "group-not-stopped": "Nothing was written: {group} did not stop (state: {state}). {reason}",
     "groups-left-stopped": "The change was abandoned, but these groups were stopped for it and could not be started "
     "again: {groups}. Check `hbctl status`, then run `hbctl group start` for each.",
     "review-loaded": "Configuration applied on {nodes}.",
     "group-not-started": "The configuration is loaded, but {group} has not started (state: {state}). {reason}",
+    "group-awaiting-start": "Waiting for {group} to start ({seconds} s). {reason}",
+    "group-starting-on": "{group} is starting on {node} ({seconds} s). Ctrl-C ends only this wait.",
+    "group-start-failed": "On {node}: {failure}. The cluster keeps retrying on all nodes: fix the cause, or run "
+    "`hbctl group undo`.",
     "director-not-loaded": "The configuration is written, but the load balancer on {node} has not applied it. {reason}",
     "review-partly-written": "The change was written on {done}, but not on {node}: {reason}",
     "review-rejected-by-peer": "Nothing was written: {node} rejected the change. {reason}",

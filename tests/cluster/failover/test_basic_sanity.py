@@ -267,7 +267,7 @@ def test_single_node_with_absent_peer_starts_reloads_and_stops_cleanly(lab: Lab)
     until(lambda: cl_status("hbparameter", "-p", "keepalive") == (0, "20ms"))
     # The new daemon reports the group as held as soon as it finds the address, but claims it only after initdead.
     # Wait for that claim, or its events would appear during the key change below.
-    until(lambda: "group-started" in dropwhile(lambda code: code != "daemon-reloaded", lab.events()), 90)
+    until(lambda: "taken-over" in dropwhile(lambda code: code != "daemon-reloaded", lab.events()), 90)
     until(lambda: cl_status("rscstatus") == (0, "all"))
     assert read_ha_log(c, "node1").count(": daemon-reloaded: ") == 1
 

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
 from hbcore.daemon.api.status import StatusInputs, build_status, compute_alarm_flags
+from hbcore.daemon.uptime import RemoteState
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership.peer import PeerLink
 from hbcore.model.heartbeat import GroupRunState, OwnershipState
@@ -44,11 +45,11 @@ def test_config_mismatch_alarm_names_the_file_that_differs() -> None:
 def test_remote_group_since_is_the_time_of_its_last_state_change() -> None:
     node, inputs = non_owner_node(), StatusInputs()
     build_status(node.engine, inputs, node.now)
-    previous = inputs.remote_groups["web"] = "failed", node.engine.state.peer.name, 1000.0
+    previous = inputs.uptimes.remote["web"] = RemoteState("failed", node.engine.state.peer.name, 4, 1000.0)
     (group,) = build_status(node.engine, inputs, node.now).groups
     assert group.state == "started" and group.since and group.since > 1000.0, "the state changed just now"
     node.run(200, node.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
-    assert build_status(node.engine, inputs, node.now).groups[0].since == group.since != previous[2]
+    assert build_status(node.engine, inputs, node.now).groups[0].since == group.since != previous.since
 
 
 def test_link_alarm_precedes_node_loss_only_if_all_links_lost_carrier() -> None:

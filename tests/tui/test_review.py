@@ -1,0 +1,25 @@
+"""The review of a configuration change."""
+
+from __future__ import annotations
+
+import pytest
+
+from hbcore.api.schema import ApiStruct, DraftResult, PlannedEffect
+from screens.dialogs.review_change import ReviewDialog
+from tests.support.tui.memory_cluster import NODE1, NODE2
+from tests.support.tui.pilot import running_tui
+
+
+async def test_move_is_shown_above_the_diff_and_is_not_confirmed_in_advance(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def answer(method: str, params: ApiStruct) -> ApiStruct:
+        move = PlannedEffect(kind="move", subject="moving-group", node=NODE1, to=NODE2)
+        return DraftResult(command="hbctl", files={"haresources": ["+new-line"]}, effects=[move])
+
+    async with running_tui() as tui:
+        monkeypatch.setattr(tui.cluster, "handle_config_request", answer)
+        dialog = ReviewDialog(tui.app.model, "Review", ["edit", "web"])
+        dialog.confirmed_early = True
+        await tui.app.push_screen(dialog)
+        await tui.shows("moving-group", "+new-line")
+        assert tui.text.index("moving-group") < tui.text.index("+new-line")
+        assert dialog.sent_at is None

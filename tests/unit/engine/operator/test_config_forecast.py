@@ -1,0 +1,92 @@
+"""The forecast of a configuration change matches what the simulated cluster does when it loads the change."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.engine import checkpoint
+from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change, forecast_local_moves
+from hbcore.model.config import GroupDef, Resource
+from hbcore.sim.majority_scenario import build_cluster
+from tests.support.engine.majority import MajoritySim
+
+Groups = tuple[GroupDef, ...]
+Step = tuple[str, str, str, str]
+NAMES = ("a", "b")
+
+
+def make_group(name: str, prefer: tuple[str, ...], *resources: str) -> GroupDef:
+    return GroupDef(name, prefer, tuple(Resource(r, "script", r) for r in resources or (name,)), exclusive=False)
+
+
+def prefer_node2(group: GroupDef) -> GroupDef:
+    return replace(group, prefer=tuple(sorted(group.prefer, key=lambda node: node != "node2")))
+
+
+# Each edit receives the groups a and b, which both run on node1.
+CASES: dict[str, tuple[Callable[[GroupDef, GroupDef], Groups], list[Step]]] = {
+    "preferred node": (lambda a, b: (prefer_node2(a), b), [("move", "a", "node1", "node2")]),
+    "manual failback": (lambda a, b: (replace(prefer_node2(a), failback=False), b), []),
+    "deferred": (lambda a, b: (replace(prefer_node2(a), resources=make_group("x", ()).resources), b), []),
+    "follower": (
+        lambda a, b: (prefer_node2(a), replace(b, together=("a",))),
+        [("move", "a", "node1", "node2"), ("move", "b", "node1", "node2")],
+    ),
+    "apart": (lambda a, b: (a, replace(b, apart=("a",))), [("move", "b", "node1", "node2")]),
+    "new group": (lambda a, b: (a, b, prefer_node2(make_group("c", a.prefer))), [("start", "c", "node2", "")]),
+    "new resource": (lambda a, b: (make_group("a", a.prefer, "a", "x"), b), [("start", "x", "node1", "")]),
+}
+
+
+def start_cluster(nodes: int, witnesses: int) -> MajoritySim:
+    config = build_cluster(nodes, witnesses=witnesses)
+    sim = MajoritySim(replace(config, groups=tuple(make_group(name, config.resource_nodes) for name in NAMES)))
+    assert [sim.owners(name) for name in NAMES] == [["node1"], ["node1"]]
+    return sim
+
+
+def forecast(sim: MajoritySim, proposed: ProposedGroups) -> list[Step]:
+    """Collect the forecast as hbctl does on the last node, which runs no group, and check that it changes nothing."""
+    engines = [(machine.engine, machine.now) for machine in sim.world.machines if machine.engine is not None]
+    for engine, now in engines:
+        engine.state.extend_steady_state(now)
+        engine.state.live_peers(now)  # fills a cache
+    before = [checkpoint.encode(engine.checkpoint()) for engine, _ in engines]
+    steps = [step for engine, now in engines for step in forecast_local_moves(engine.state, proposed, now)]
+    steps += forecast_change(engines[-1][0].state, proposed, {step.subject: step.to for step in steps}, engines[-1][1])
+    assert [checkpoint.encode(engine.checkpoint()) for engine, _ in engines] == before
+    return [(step.kind, step.subject, step.node, step.to) for step in steps]
+
+
+@pytest.mark.parametrize(("nodes", "witnesses"), [(2, 0), (3, 1), (3, 0)])
+@pytest.mark.parametrize("case", CASES)
+def test_cluster_does_what_the_forecast_says(case: str, nodes: int, witnesses: int) -> None:
+    sim = start_cluster(nodes, witnesses)
+    edit, expected = CASES[case]
+    config = replace(sim.node(1).config, groups=edit(*sim.node(1).config.groups))
+    assert forecast(sim, ProposedGroups(config.groups, config.auto_failback)) == expected
+    world = sim.world  # knows only the groups that it was created with
+    world.ips["c"], world.is_gated["c"], world.can_be_gated["c"] = frozenset(), False, False
+    for machine in sim.world.machines:
+        assert machine.hot_restart(config) == ""
+        sim.world.run(0.5)
+    sim.world.run(4)
+    predicted = dict.fromkeys(NAMES, "node1") | {subject: to or node for _, subject, node, to in expected}
+    for group in config.groups:
+        running = [m.name for m in sim.world.machines if any(name == group.name for name, _ in m.kernel.services)]
+        assert running == [predicted[group.name]]
+
+
+def test_forecast_follows_standby_and_the_overrides_that_a_renamed_group_inherits() -> None:
+    sim = start_cluster(3, 0)
+    a, b = sim.node(1).config.groups
+    renamed = ProposedGroups((prefer_node2(a), replace(prefer_node2(b), name="c")), True, {"c": "b"})
+    assert sim.node(1).run_command("standby", "node2", "") == ""
+    sim.run(1)
+    assert forecast(sim, renamed) == [("stop", "b", "node1", ""), ("start", "c", "node1", "")]
+    assert sim.node(1).run_command("group-stop", "", "b") == ""
+    sim.run(1)
+    assert forecast(sim, renamed) == []
