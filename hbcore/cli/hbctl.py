@@ -30,6 +30,7 @@ LOCAL_ONLY_COMMANDS = (
     "stop",
     "check",
     "init",
+    "import",
     "explain",
     "doctor",
     "facts",
@@ -55,6 +56,9 @@ EXIT_CODES = {
     "not-a-config-file": EXIT_USAGE,
     "only-local": EXIT_USAGE,
     "password-in-arguments": EXIT_USAGE,
+    "import-usage-source": EXIT_USAGE,
+    "import-usage-peer": EXIT_USAGE,
+    "import-usage-duplicate": EXIT_USAGE,
     "init-no-peer": EXIT_USAGE,
     "init-peer-self": EXIT_USAGE,
     "init-option": EXIT_USAGE,
@@ -180,6 +184,10 @@ def _dispatch(args: argparse.Namespace) -> int:
                 from hbcore.cli.configure import init
 
                 return init.run_init(args)
+            case "import":
+                from hbcore.cli.configure import import_config
+
+                return import_config.run_import(args)
             case "explain":
                 from hbcore.cli.diagnose import explain
 

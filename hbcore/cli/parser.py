@@ -28,6 +28,7 @@ PINNING_ACTIONS = ("move", "ban", "promote")  # group actions that take --for
 CONSTRAINT_OPTIONS = ("starts-after", "runs-with", "never-with")  # constraints between groups; Pacemaker only
 GROUP_EDITS = ("add", "edit", "delete", "undo")  # `hbctl group` subcommands that edit the configuration
 LVS_EDITS = ("drain", "restore", "add", "remove")  # `hbctl lvs` subcommands that edit ldirectord.cf
+MAX_VRRP_PRIORITY = 255
 _INVALID_CHOICE = re.compile(r"invalid choice: '([^']*)' \(choose from (.*)\)")
 _GLOBAL_DEFAULTS = {"json": False, "socket": None, "host": None}
 
@@ -171,6 +172,7 @@ def build_parser() -> HbctlParser:
     check.add_argument("--node", metavar="N", help=format_message("help-check-node"))
     init = _add_init_options(add_command("init"))
     init.add_argument("dir", nargs="?", metavar="DIR", default=config_dir, help=format_message("help-init-dir"))
+    _add_import_options(add_command("import"))
     add_command("explain").add_argument(
         "dir", nargs="?", metavar="DIR", default=config_dir, help=format_message("help-explain-dir")
     )
@@ -230,6 +232,19 @@ def _add_init_options(parser: HbctlParser) -> HbctlParser:
     parser.add_argument("--ping", metavar="IP", help=format_message("help-init-ping"))
     parser.add_argument("--node", metavar="NAME", help=format_message("help-init-node"))
     return parser
+
+
+def _add_import_options(parser: HbctlParser) -> None:
+    parser.add_argument("act", choices=("keepalived",), metavar="keepalived", help=format_message("help-import-format"))
+    parser.add_argument("sources", nargs="+", metavar="NODE=FILE", help=format_message("help-import-sources"))
+    parser.add_argument("--output", metavar="DIR", required=True, help=format_message("help-import-output"))
+    parser.add_argument("--peer", metavar="NODE", help=format_message("help-import-peer"))
+    parser.add_argument(
+        "--peer-priority",
+        metavar="N",
+        type=lambda text: _parse_positive_int(text, MAX_VRRP_PRIORITY),
+        help=format_message("help-import-peer-priority"),
+    )
 
 
 def _add_action_options(parser: HbctlParser) -> HbctlParser:
@@ -461,10 +476,10 @@ def _split_scope(parser: HbctlParser, args: argparse.Namespace) -> None:
         )
 
 
-def _parse_positive_int(text: str) -> int:
+def _parse_positive_int(text: str, high: int = 1000) -> int:
     value = int(text) if text.isascii() and text.isdigit() else 0
-    if not 1 <= value <= 1000:
-        raise argparse.ArgumentTypeError(format_message("usage-range", value=text, min=1, max=1000))
+    if not 1 <= value <= high:
+        raise argparse.ArgumentTypeError(format_message("usage-range", value=text, min=1, max=high))
     return value
 
 

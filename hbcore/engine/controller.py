@@ -456,6 +456,9 @@ def on_address_used_by_peer(state: EngineState, group: Group, now_ns: int) -> No
     For an LVS director, only a conflict is recorded: its real servers have the address too, and the peer may be a
     misconfigured one. The same applies to a started exclusive group while the peer is in contact: the peer stops what
     it finds running (`_probe_stray_resources`), which is far cheaper than moving a database.
+
+    A stop suspends failback to this node. Whatever restored the address on the peer, such as keepalived, would do so
+    again, and each attempt has two owners until the next probe.
     """
     probe = group.address_probe
     peer_cleans_up = group.exclusive and group.lifecycle.has_started and state.peer.is_in_contact(now_ns)
@@ -464,3 +467,4 @@ def on_address_used_by_peer(state: EngineState, group: Group, now_ns: int) -> No
     elif group.phase in (GroupPhase.STARTING, GroupPhase.RUNNING, GroupPhase.RECOVERING):
         group.log.add("peer-answers", "error", "failure", peer=state.peer.name, ip=abbreviate_names(probe.ips))
         group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, OwnershipLoss.PEER_ANSWERS)
+        group.lifecycle.suspend_failback()

@@ -42,7 +42,7 @@ def find_problems(config: ClusterConfig, config_dir: Path, proc: Path) -> tuple[
     """Report missing, unsafe and unsuitable programs, and missing units and interfaces. This opens no socket."""
     findings = ProblemReport("hbcore.yaml")
     for command in _iter_commands(config):
-        _inspect_command(command, findings)
+        inspect_command(command, findings)
     for check in _list_checks(config):
         # These are only warnings, because the check can tell when its target appears.
         if check.kind is CheckKind.LINK and check.target not in list_interfaces(proc):
@@ -88,7 +88,8 @@ def _iter_commands(config: ClusterConfig) -> Iterator[ConfiguredCommand]:
             yield ConfiguredCommand(subject, hook.command, hook.user, 0)
 
 
-def _inspect_command(command: ConfiguredCommand, findings: ProblemReport) -> None:
+def inspect_command(command: ConfiguredCommand, findings: ProblemReport) -> None:
+    """Add to `findings` if the command's program is missing or unsafe, or if it stops keepalived."""
     argv = shlex.split(command.command)
     candidates = [Path("/", argv[0])] if "/" in argv[0] else [Path(d, argv[0]) for d in SEARCH_PATH.split(":")]
     codes = {path: check_executable(path) for path in candidates}

@@ -26,6 +26,7 @@ from hbcore.admin.doctor.facts import (
     ConfigFileDigest,
     ConfigProblemFact,
     DownGroup,
+    HeldGroupFact,
     LinkFact,
     MissingMountPoint,
     NodeFacts,
@@ -123,6 +124,7 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
         "pings": list(config.pings),
         "services": list(find_managed_services(config, root, set(processes.values())))[:MAX_ITEMS],
         "users": list(find_service_users(config))[:MAX_ITEMS],
+        "held_groups": list(find_held_groups(config, node, set(local_ips)))[:MAX_ITEMS],
         "missing_mount_points": list(find_missing_mount_points(config, root))[:MAX_ITEMS],
         "unknown_owners": list(find_unknown_owners(config, root))[:MAX_ITEMS],
         "occupied_ports": [] if status else list(find_occupied_ports(root, ports)),
@@ -296,6 +298,13 @@ def find_other_managers(root: Path, running: set[str]) -> Iterator[ClusterManage
     for name in OTHER_CLUSTER_MANAGERS:
         if name in running or is_enabled_at_boot(f"{name}.service", root, has_systemd):
             yield ClusterManagerFact(name, name in running)
+
+
+def find_held_groups(config: ClusterConfig, node: str, local_ips: set[str]) -> Iterator[HeldGroupFact]:
+    for group in config.groups:
+        if any(address.ip in local_ips for address in group.addresses):
+            fails_back = config.has_auto_failback(group) and group.prefer[0] != node
+            yield HeldGroupFact(group.display_name, group.prefer[0] if fails_back else "")
 
 
 def is_netfilter_audited(root: Path, running: set[str]) -> bool:

@@ -58,6 +58,13 @@ class ClusterManagerFact(msgspec.Struct, frozen=True):
     running: bool
 
 
+class HeldGroupFact(msgspec.Struct, frozen=True):
+    """A group of which the node has a virtual IP. `failback_node` is where it would fail back to, or ""."""
+
+    group: BoundedText
+    failback_node: BoundedText
+
+
 class UserFact(msgspec.Struct, frozen=True):
     name: BoundedText
     uid: BoundedInt
@@ -143,6 +150,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
         users: The accounts that those services may run as.
         missing_mount_points: The missing mount points.
         managers: Other cluster managers.
+        held_groups: The groups whose virtual IPs are on the node, whoever added them.
         occupied_ports: The heartbeat ports that other programs hold.
         blocked_ports: The required ports that the firewall blocks.
         links: The heartbeat links in hbcored's status.
@@ -170,6 +178,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
     users: Annotated[list[UserFact], Meta(max_length=MAX_ITEMS)] = []
     missing_mount_points: Annotated[list[MissingMountPoint], Meta(max_length=MAX_ITEMS)] = []
     managers: Annotated[list[ClusterManagerFact], Meta(max_length=MAX_ITEMS)] = []
+    held_groups: Annotated[list[HeldGroupFact], Meta(max_length=MAX_ITEMS)] = []
     occupied_ports: Annotated[list[OccupiedPort], Meta(max_length=MAX_ITEMS)] = []
     blocked_ports: Annotated[list[BlockedPort], Meta(max_length=MAX_ITEMS)] = []
     links: Annotated[list[LinkFact], Meta(max_length=MAX_ITEMS)] = []

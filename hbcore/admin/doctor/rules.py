@@ -70,7 +70,9 @@ def diagnose_node(facts: NodeFacts, peer: NodeFacts | None = None) -> Iterator[D
     yield from _diagnose_hostname(facts)
     yield from _diagnose_services(facts)
     for manager in facts.managers:
-        if manager.running:
+        if manager.running and manager.name == "keepalived" and facts.held_groups:
+            yield from _diagnose_keepalived_master(facts)
+        elif manager.running:
             yield _make_error(facts, "manager-running", "manager", name=manager.name)
         else:
             yield _make_warning(facts, "manager-enabled", "manager-enabled", name=manager.name)
@@ -188,6 +190,21 @@ def _diagnose_daemon(facts: NodeFacts, peer: NodeFacts | None) -> Iterator[Docto
             yield DoctorFinding(facts.node, severity, alarm.code, ALARM_FIXES.get(alarm.code, ""), text=alarm.text)
     for down_group in facts.down_groups:
         yield _make_error(facts, "group-down", "group-down", group=down_group.group, reason=down_group.reason)
+
+
+def _diagnose_keepalived_master(facts: NodeFacts) -> Iterator[DoctorFinding]:
+    """Yield what a live migration must observe on the node where keepalived holds virtual IPs.
+
+    hbcored blocks an address that it finds at startup until its peer joins, so it must start on this node last. If the
+    group then fails back, keepalived restores the address here, and both nodes have it.
+    """
+    groups = ", ".join(held.group for held in facts.held_groups)
+    fix = "manager" if facts.daemon_running else "keepalived-order"
+    yield _make_error(facts, "keepalived-master", fix, name="keepalived", groups=groups, node=facts.node)
+    for held in facts.held_groups:
+        if held.failback_node:
+            args = {"group": held.group, "node": facts.node, "other": held.failback_node}
+            yield _make_error(facts, "keepalived-failback", "keepalived-prefer", **args)
 
 
 def _compare_files(local: NodeFacts, peer: NodeFacts) -> Iterator[DoctorFinding]:

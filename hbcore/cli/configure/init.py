@@ -8,11 +8,9 @@ generated and never printed.
 from __future__ import annotations
 
 import argparse
-import contextlib
 import os
-import secrets
 import shlex
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from ipaddress import ip_address
 from pathlib import Path
 
@@ -20,6 +18,7 @@ from msgspec import Struct
 
 from hbcore.admin.check import preflight
 from hbcore.admin.doctor.collect import resolve_hostname
+from hbcore.admin.new_config import create_files, format_comment, refuse_existing, render_authkeys
 from hbcore.api.errors import ControlError
 from hbcore.cli.operate.status import print_json, print_lines
 from hbcore.config.edit import group_edit
@@ -29,13 +28,8 @@ from hbcore.config.syntax import address, paste_artifacts, values
 from hbcore.config.syntax.values import ParseFailure
 from hbcore.host.net import procfs_net
 from hbcore.messages import format_message
-from hbcore.messages.text_width import wrap_text
-from hbcore.model.config import Address, Problem, Severity
+from hbcore.model.config import Address, Severity
 from hbcore.model.timing import STANDARD
-
-KEY_BYTES = 32  # 256 bits, the size of a SHA-256 digest
-COMMENT_WIDTH = 100
-FILE_MODES = {"ha.cf": 0o644, "authkeys": 0o600, "haresources": 0o644, HBCORE_YAML: 0o644}
 
 
 class InitOptions(Struct, frozen=True):
@@ -67,12 +61,14 @@ def run_init(args: argparse.Namespace) -> int:
         ControlError: A file already exists, an option is invalid, or writing or validation failed. No new file remains.
     """
     directory = Path(args.dir).absolute()
-    existing = [name for name in (*REQUIRED_FILES, HBCORE_YAML) if os.path.lexists(directory / name)]
-    if existing:
-        raise ControlError("init-exists", files=", ".join(existing), dir=directory)
+    refuse_existing(directory)
     options = resolve_options(args)
-    texts = render_files(options, secrets.token_hex(KEY_BYTES))
-    problems = _write_and_validate(directory, texts, options.node)
+    texts = render_files(options)
+    with create_files(directory, texts):
+        is_local = options.node == os.uname().nodename.lower()
+        problems = preflight.run_preflight(directory, options.node, check_host=is_local).problems
+        if error := next((p for p in problems if p.severity is Severity.ERROR), None):
+            raise ControlError("init-refused", error=format_message(error.code, **dict(error.args)))
     paths = [directory / name for name in texts]
     hosts = " ".join(f"root@{peer}" for peer in options.peers)
     units = [spec.removeprefix("systemd:") for spec in options.services if spec.startswith("systemd:")]
@@ -226,8 +222,8 @@ def _resolve_ucast_link(ip: str, vip: Address | None, proc: Path) -> tuple[str, 
 # -- File contents -----------------------------------------------------------------------------------------------------
 
 
-def render_files(options: InitOptions, key: str) -> dict[str, str]:
-    """Return the text of each configuration file by name. `key` is the shared secret in hexadecimal."""
+def render_files(options: InitOptions) -> dict[str, str]:
+    """Return the text of each configuration file by name. authkeys has a newly generated key."""
     nodes = (options.node, *options.peers)
     timers = {
         "keepalive": values.format_time(STANDARD.keepalive_ns),
@@ -239,30 +235,29 @@ def render_files(options: InitOptions, key: str) -> dict[str, str]:
         for line in ([f"ucast {device} {ip}" for ip in ips] or [" ".join(("mcast", device, *MCAST_EXAMPLE[1:]))])
     )
     ha_cf = [
-        *_format_comment("file-ha-header", nodes=", ".join(nodes), node=options.node), "",
-        *_format_comment("file-ha-log"), "logfile /var/log/ha-log", "",
-        *_format_comment("file-ha-timers", **timers), "",
-        *_format_comment("file-ha-ucast" if options.links[0][1] else "file-ha-mcast"), *links, "",
-        *_format_comment("file-ha-ping" if options.ping else "file-ha-no-ping"),
+        *format_comment("file-ha-header", nodes=", ".join(nodes), node=options.node), "",
+        *format_comment("file-ha-log"), "logfile /var/log/ha-log", "",
+        *format_comment("file-ha-timers", **timers), "",
+        *format_comment("file-ha-ucast" if options.links[0][1] else "file-ha-mcast"), *links, "",
+        *format_comment("file-ha-ping" if options.ping else "file-ha-no-ping"),
         *([f"ping {options.ping}"] if options.ping else []), "",
-        *_format_comment("file-ha-failback"), "auto_failback on", "",
-        *_format_comment("file-ha-node"), *(f"node {name}" for name in nodes),
+        *format_comment("file-ha-failback"), "auto_failback on", "",
+        *format_comment("file-ha-node"), *(f"node {name}" for name in nodes),
     ]  # fmt: skip
     group = [options.node, *([options.address] if options.address else []), *options.services]
-    resources = [*_format_comment("file-res-header"), *_format_comment("file-res-script")]
+    resources = [*format_comment("file-res-header"), *format_comment("file-res-script")]
     if len(group) == 1:
         resources += [
-            *_format_comment("file-res-none"),
+            *format_comment("file-res-none"),
             f"#   {options.node} 192.168.1.100/24/{options.links[0][0]} httpd",
         ]
     else:
         resources += ["", " ".join(group)]
-    keys = [*_format_comment("file-keys"), "auth 1", f"1 sha256 {key}"]
-    files = dict(zip(REQUIRED_FILES, (ha_cf, keys, resources), strict=True))
+    files = dict(zip(REQUIRED_FILES, (ha_cf, render_authkeys(), resources), strict=True))
     if options.witnesses:
         files[HBCORE_YAML] = [
             "schema: 1",
-            *_format_comment("file-yaml-witness"),
+            *format_comment("file-yaml-witness"),
             f"witness: [{', '.join(options.witnesses)}]",
         ]
     texts = {name: "\n".join(lines) + "\n" for name, lines in files.items()}
@@ -271,52 +266,3 @@ def render_files(options: InitOptions, key: str) -> dict[str, str]:
         if yaml := group_edit.apply_default_failback(group_files, 0).yaml:
             texts[HBCORE_YAML] = yaml
     return texts
-
-
-def _format_comment(code: str, **args: object) -> list[str]:
-    return [f"# {line}" for line in wrap_text(format_message(code, **args), COMMENT_WIDTH - 2)]
-
-
-# -- Writing -----------------------------------------------------------------------------------------------------------
-
-
-def _write_and_validate(directory: Path, texts: dict[str, str], node: str) -> Sequence[Problem]:
-    """Write and validate the files, and return the problems that are not errors.
-
-    Raises:
-        ControlError: Writing failed or validation found an error. The new files and directories have been removed.
-    """
-    new_dirs = [d for d in (directory, *directory.parents) if not os.path.lexists(d)]
-    written: list[Path] = []
-    valid = False
-    try:
-        directory.mkdir(parents=True, exist_ok=True)
-        for name, text in texts.items():
-            _create_file(directory / name, text, FILE_MODES[name])
-            written.append(directory / name)
-        is_local = node == os.uname().nodename.lower()
-        problems = preflight.run_preflight(directory, node, check_host=is_local).problems
-        valid = not preflight.has_errors(problems)
-    except OSError as error:
-        raise ControlError("init-cannot-write", path=error.filename or directory, error=error.strerror) from None
-    finally:
-        if not valid:
-            for path in written:
-                path.unlink(missing_ok=True)
-            for path in new_dirs:
-                with contextlib.suppress(OSError):
-                    path.rmdir()
-    if not valid:
-        first_error = next(p for p in problems if p.severity is Severity.ERROR)
-        raise ControlError("init-refused", error=format_message(first_error.code, **dict(first_error.args)))
-    return problems
-
-
-def _create_file(path: Path, text: str, mode: int) -> None:
-    """Create a file that never has wider permissions than `mode`. Raise OSError if the path exists."""
-    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC, mode)
-    with os.fdopen(fd, "w", encoding="utf-8") as stream:
-        os.fchmod(fd, mode)  # override the umask
-        stream.write(text)
-        stream.flush()
-        os.fsync(fd)

@@ -25,6 +25,7 @@ from hbcore.admin.change.receive import (
 )
 from hbcore.admin.change.reload_keys import reload_authkeys
 from hbcore.admin.check.preflight import get_local_node_name
+from hbcore.admin.new_config import KEY_BYTES
 from hbcore.admin.remote_hbctl import RemoteHbctl
 from hbcore.api.client.public import ControlError, parse_host
 from hbcore.api.sanitize import sanitize_text
@@ -34,8 +35,6 @@ from hbcore.config.parsers import authkeys
 from hbcore.host.storage import atomic_file
 from hbcore.messages import format_message
 from hbcore.model.keys import Keyring
-
-KEY_BYTES = 32  # same as `hbctl init`
 
 
 def run_key_renew(args: argparse.Namespace) -> int:

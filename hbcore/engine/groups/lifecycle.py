@@ -235,6 +235,10 @@ class GroupLifecycle:
         """Remove the addresses at once during a stop that is already in progress, and make `loss` its reason."""
         self.removing_addresses, self.stop_reason = True, (loss, ())
 
+    def suspend_failback(self) -> None:
+        """Keep the group from failing back to this node until the failure timeout. The node may still take it over."""
+        self.failed_earlier = True
+
     def expire_failure(self, now_ns: int) -> None:
         """Expire a start or monitor failure once enough time has passed.
 

@@ -25,6 +25,9 @@ MESSAGES: dict[str, str] = {
     "dr-service-running": "{unit} is running, but its group {group} is not active on this node",
     "dr-service-running-no-daemon": "{unit} (group {group}) is running, but was not started by hbcored",
     "dr-manager-running": "another cluster manager, {name}, is running and would compete for the same virtual IPs",
+    "dr-keepalived-master": "keepalived is running on {node}, which has the virtual IPs of {groups}",
+    "dr-keepalived-failback": "{group} would fail back to {other} while keepalived restores its virtual IPs on {node}, "
+    "so both nodes would have them",
     "dr-manager-enabled": "another cluster manager, {name}, is stopped but enabled at boot",
     "dr-port-in-use": "heartbeat UDP port {port} is in use by {program}",
     "dr-audit-flood": "auditd logs every renewal of hbcored's nftables rules. This floods the audit log, so records "
@@ -77,6 +80,10 @@ MESSAGES: dict[str, str] = {
     "fix-stop": "systemctl stop {unit}",
     "fix-kill": "stop {unit} manually",
     "fix-manager": "systemctl disable --now {name}",
+    "fix-keepalived-order": "to migrate without an outage, replace keepalived with hbcored on the other nodes first, "
+    "then start hbcored on {node}, and stop keepalived there last (docs/guide/keepalived.md)",
+    "fix-keepalived-prefer": "until keepalived is stopped, make {node} the first word of the group's line in "
+    "haresources, on every node",
     "fix-manager-enabled": "if you do not use it: systemctl disable {name}",
     "fix-port-in-use": "stop {program}, or change udpport in ha.cf on both nodes",
     "fix-audit-flood": "echo '-a never,exclude -F msgtype=NETFILTER_CFG' >/etc/audit/rules.d/hb.rules; augenrules "

@@ -24,6 +24,7 @@ from hbcore.admin.doctor.facts import (
     ConfigFileDigest,
     ConfigProblemFact,
     DownGroup,
+    HeldGroupFact,
     LinkFact,
     MissingMountPoint,
     NodeFacts,
@@ -267,6 +268,26 @@ def test_each_node_problem_yields_one_finding_with_a_fix(changed: dict[str, Any]
     (finding,) = diagnose_node(with_changes(PEER, **changed), HEALTHY)
     assert (finding.node, finding.code.removeprefix("dr-")) == ("node2", code) and has_problems([finding])
     assert fix in format_message(finding.fix, **finding.args)
+
+
+@pytest.mark.parametrize(
+    ("daemon_running", "failback_node", "fixes"),
+    [
+        (False, "", ["fix-keepalived-order"]),
+        (False, "node2", ["fix-keepalived-order", "fix-keepalived-prefer"]),
+        (True, "", ["fix-manager"]),
+    ],
+)
+def test_keepalived_master_gets_the_order_of_a_live_migration(
+    daemon_running: bool, failback_node: str, fixes: list[str]
+) -> None:
+    facts = with_changes(
+        HEALTHY,
+        managers=[ClusterManagerFact("keepalived", True)],
+        held_groups=[HeldGroupFact("web", failback_node)],
+        daemon_running=daemon_running,
+    )
+    assert [finding.fix for finding in diagnose_node(facts) if "keepalived" in finding.code] == fixes
 
 
 def test_daemon_alarms_become_findings() -> None:

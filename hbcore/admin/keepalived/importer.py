@@ -1,0 +1,148 @@
+"""Import keepalived configurations: read them, plan the cluster, and validate the generated files."""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Mapping
+from pathlib import Path
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from hbcore.admin.check.commands import ConfiguredCommand, inspect_command
+from hbcore.admin.keepalived.leftovers import report_leftovers
+from hbcore.admin.keepalived.plan import ClusterPlan, NodeSetup, build_plan
+from hbcore.admin.keepalived.render import RenderedFile, render_plan
+from hbcore.admin.keepalived.syntax import ImportReport, parse_file
+from hbcore.admin.keepalived.virtual_servers import read_virtual_services
+from hbcore.admin.keepalived.vrrp import VrrpReader
+from hbcore.admin.new_config import create_files
+from hbcore.config.load import load_config
+from hbcore.config.lvs import load as lvs_load
+from hbcore.config.syntax.lines import ProblemReport
+from hbcore.messages import format_message
+from hbcore.model.config import CheckKind, Problem, Severity, SourceLocation
+from hbcore.redact import redact_secrets
+
+
+class Twin(Struct, frozen=True):
+    """A node that is assumed to have the only given file, but with `priority`. None means one lower."""
+
+    node: str
+    priority: int | None = None
+
+
+class ImportResult(Struct, frozen=True):
+    """The outcome of an import.
+
+    Attributes:
+        problems: Sorted by file and line.
+        plan: The new cluster, or None if there is an error.
+        texts: The text of each new file by name; empty if there is an error. It includes the secret key.
+    """
+
+    problems: tuple[Problem, ...]
+    plan: ClusterPlan | None = None
+    texts: Mapping[str, str] = {}
+
+
+def import_keepalived(paths: Mapping[str, str], twin: Twin | None = None) -> ImportResult:
+    """Translate keepalived configurations. Only a temporary directory is written.
+
+    Args:
+        paths: The path of keepalived.conf for each node name.
+        twin: The second node, if there is only one path.
+    """
+    report = ImportReport()
+    setups = [read_node(node, path, report, has_twin=twin is not None) for node, path in paths.items()]
+    if report.has_errors:
+        return ImportResult(report.finish())
+    if twin is not None:
+        setups.append(_read_twin(setups[0], twin, report))
+    plan = build_plan(setups, report)
+    _inspect_commands(plan, report)
+    if report.has_errors:
+        return ImportResult(report.finish())
+    files = render_plan(plan)
+    _validate(files, setups[0].location, report)
+    if report.has_errors:
+        return ImportResult(report.finish())
+    return ImportResult(report.finish(), plan, {name: file.text for name, file in files.items()})
+
+
+def read_node(node: str, path: str, report: ImportReport, *, has_twin: bool = False) -> NodeSetup:
+    """Return what keepalived does on `node` with the file at `path`, and report what is not translated."""
+    parsed = parse_file(path, node, report)
+    location = parsed.root.location
+    if has_twin and parsed.is_conditional:
+        report.error(location, "import-twin-conditional", node=node, path=path)
+    if report.has_errors:  # lines are missing from the tree, so further problems would be misleading
+        return NodeSetup(node, location, (), (), ())
+    reader = VrrpReader(parsed.root, report)
+    units, services = reader.read_units(), read_virtual_services(parsed.root, report)
+    alert_urls = reader.read_alert_urls(has_real_servers=bool(services))
+    report_leftovers(parsed.root, report)
+    return NodeSetup(node, location, units, services, alert_urls)
+
+
+def _read_twin(setup: NodeSetup, twin: Twin, report: ImportReport) -> NodeSetup:
+    """Return the setup of the assumed second node, and report the assumption."""
+    for instance in (instance for unit in setup.units for instance in unit.instances):
+        report.warning(
+            instance.location,
+            "import-twin",
+            node=twin.node,
+            name=instance.name,
+            priority=_get_twin_priority(instance.priority, twin),
+            other=instance.priority,
+        )
+    # The file is read again because the priority decides which checks apply. Its problems are already known.
+    root = parse_file(setup.location.file, twin.node, ImportReport()).root
+    reader = VrrpReader(root, ImportReport(), lambda priority: _get_twin_priority(priority, twin))
+    return replace(setup, node=twin.node, units=reader.read_units())
+
+
+def _get_twin_priority(priority: int, twin: Twin) -> int:
+    return twin.priority or max(1, priority - 1)
+
+
+def _inspect_commands(plan: ClusterPlan, report: ImportReport) -> None:
+    """Inspect the programs of checks and hooks as `hbctl check` will.
+
+    This machine need not be a node, so the only error is a script that relies on stopping keepalived.
+    """
+    commands: list[tuple[str, str, str, SourceLocation, bool]] = []
+    for group in plan.groups:
+        for planned in (planned for planned in group.checks if planned.check.kind is CheckKind.RUN):
+            subject = format_message("subject-check", name=planned.check.name)
+            commands.append((subject, planned.check.target, planned.check.user, planned.location, planned.runs))
+        for hook, location in group.hooks:
+            commands.append((format_message("import-subject-notify"), hook.command, hook.user, location, True))
+    for subject, command, user, location, runs in commands:
+        if redact_secrets(command) != command:
+            report.warning(location, "import-secret")
+        findings = ProblemReport(location.file)
+        if runs:
+            inspect_command(ConfiguredCommand(subject, command, user, location.line), findings)
+        for problem in findings.finish():
+            args = dict(problem.args)
+            if problem.code == "program-stops-keepalived":
+                report.error(location, problem.code, **args)
+            else:
+                report.warning(
+                    location, "import-script-absent" if problem.code == "program-missing" else problem.code, **args
+                )
+
+
+def _validate(files: Mapping[str, RenderedFile], fallback: SourceLocation, report: ImportReport) -> None:
+    """Load the generated files as hbcored would, and report their problems at the directives that caused them."""
+    with tempfile.TemporaryDirectory(prefix="hbctl-import-") as temporary:
+        directory = Path(temporary)
+        with create_files(directory, {name: file.text for name, file in files.items()}):
+            problems = list(load_config(directory).problems)
+            for name in (name for name in files if name.startswith("ldirectord")):
+                problems += lvs_load.load(directory, name)[1]
+    for problem in (problem for problem in problems if problem.severity is not Severity.NOTE):
+        name, line = problem.location.file, problem.location.line
+        origin = files[name].origins.get(line, fallback) if name in files else fallback
+        report.add(origin, problem.severity, problem.code, **dict(problem.args))

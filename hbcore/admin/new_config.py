@@ -1,0 +1,70 @@
+"""Create the files of a new configuration, for `hbctl init` and `hbctl import`.
+
+Either all files are written or none, and no existing file is overwritten. The key is never printed.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import secrets
+from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path
+
+from hbcore.api.errors import ControlError
+from hbcore.config.load import HBCORE_YAML, REQUIRED_FILES
+from hbcore.messages import format_message
+from hbcore.messages.text_width import wrap_text
+
+KEY_BYTES = 32  # 256 bits, the size of a SHA-256 digest
+COMMENT_WIDTH = 100
+
+
+def format_comment(code: str, **args: object) -> list[str]:
+    """Return the message `code` as wrapped comment lines."""
+    return [f"# {line}" for line in wrap_text(format_message(code, **args), COMMENT_WIDTH - 2)]
+
+
+def render_authkeys() -> list[str]:
+    """Return the lines of an authkeys file with a newly generated key."""
+    return [*format_comment("file-keys"), "auth 1", f"1 sha256 {secrets.token_hex(KEY_BYTES)}"]
+
+
+def refuse_existing(directory: Path, other_names: Iterable[str] = ()) -> None:
+    """Raise ControlError if the directory contains a configuration, or a file with one of these names."""
+    names = dict.fromkeys((*REQUIRED_FILES, HBCORE_YAML, *other_names))
+    if existing := [name for name in names if os.path.lexists(directory / name)]:
+        raise ControlError("init-exists", files=", ".join(existing), dir=directory)
+
+
+@contextlib.contextmanager
+def create_files(directory: Path, texts: Mapping[str, str]) -> Iterator[None]:
+    """Create the directory and the files, and remove what was created if that or the `with` block fails.
+
+    Raises:
+        ControlError: A file exists or cannot be written.
+    """
+    refuse_existing(directory, texts)
+    new_dirs = [d for d in (directory, *directory.parents) if not os.path.lexists(d)]
+    written: list[Path] = []
+    try:
+        directory.mkdir(parents=True, exist_ok=True)
+        for name, text in texts.items():
+            mode = 0o600 if name == "authkeys" else 0o644
+            fd = os.open(directory / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC, mode)
+            written.append(directory / name)
+            with os.fdopen(fd, "w", encoding="utf-8") as stream:
+                os.fchmod(fd, mode)  # override the umask
+                stream.write(text)
+                stream.flush()
+                os.fsync(fd)
+        yield
+    except BaseException as error:
+        for path in written:
+            path.unlink(missing_ok=True)
+        for path in new_dirs:
+            with contextlib.suppress(OSError):
+                path.rmdir()
+        if isinstance(error, OSError):
+            raise ControlError("init-cannot-write", path=error.filename or directory, error=error.strerror) from None
+        raise

@@ -1,0 +1,111 @@
+"""`hbctl import keepalived`: write a configuration that is translated from the nodes' keepalived.conf files."""
+
+from __future__ import annotations
+
+import argparse
+import shlex
+from pathlib import Path
+
+from hbcore.admin import new_config
+from hbcore.admin.check import preflight
+from hbcore.admin.keepalived.importer import Twin, import_keepalived
+from hbcore.admin.keepalived.plan import PlannedGroup
+from hbcore.api.errors import ControlError
+from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.config.syntax import values
+from hbcore.messages import format_message
+from hbcore.model.config import Severity
+
+
+def run_import(args: argparse.Namespace) -> int:
+    """Translate and write the configuration, and print what was not translated.
+
+    Returns:
+        0, or 1 if the input is invalid or cannot be translated. Nothing is written then.
+
+    Raises:
+        ControlError: The arguments are invalid, or a file exists or cannot be written.
+    """
+    paths, twin = _parse_nodes(args)
+    directory = Path(args.output).absolute()
+    new_config.refuse_existing(directory)
+    result = import_keepalived(paths, twin)
+    written = [str(directory / name) for name in result.texts]
+    groups = result.plan.groups if result.plan else ()
+    if result.plan is None:
+        # A warning may explain an error, as an include that matches nothing does. The errors come last.
+        shown = [
+            p for severity in (Severity.WARNING, Severity.ERROR) for p in result.problems if p.severity is severity
+        ]
+        steps = []
+        lines = [*preflight.format_problems(shown), format_message("import-failed")]
+    else:
+        with new_config.create_files(directory, result.texts):
+            steps = [format_message("import-next", dir=shlex.quote(str(directory)))]
+        lines = [
+            *preflight.format_problems(result.problems),
+            *map(_describe_group, groups),
+            *(format_message("init-wrote", path=path) for path in written),
+            *steps,
+        ]
+    if args.json:
+        print_json(
+            {
+                "files": written,
+                "nodes": [*paths, *([twin.node] if twin else [])],
+                "groups": [_summarize_group(group) for group in groups],
+                "problems": preflight.problems_to_json(result.problems),
+                "next": steps,
+            }
+        )
+    else:
+        print_lines(lines)
+    return 0 if result.plan else 1
+
+
+def _parse_nodes(args: argparse.Namespace) -> tuple[dict[str, str], Twin | None]:
+    """Return the path of each node's file, and the node that --peer names."""
+    paths: dict[str, str] = {}
+    for source in args.sources:
+        name, _, path = source.partition("=")
+        if not path:
+            raise ControlError("import-usage-source", value=source)
+        paths[_parse_new_node(name, paths)] = path
+    if (len(paths) == 1) != (args.peer is not None) or (args.peer_priority and not args.peer):
+        raise ControlError("import-usage-peer")
+    return paths, Twin(_parse_new_node(args.peer, paths), args.peer_priority) if len(paths) == 1 else None
+
+
+def _parse_new_node(word: str, known: dict[str, str]) -> str:
+    node = values.parse_node_name(word)
+    if isinstance(node, values.ParseFailure):
+        error = format_message(node.code, option="NODE", **dict(node.args))
+        raise ControlError("init-option", option="NODE", error=error)
+    if node in known:
+        raise ControlError("import-usage-duplicate", node=node)
+    return node
+
+
+def _summarize_group(group: PlannedGroup) -> dict[str, object]:
+    return {
+        "name": group.title,
+        "prefer": group.prefer,
+        "addresses": [f"{address.ip}/{address.prefix}" for address in group.addresses],
+        "checks": [planned.check.name for planned in group.checks if planned.enabled],
+        "disabled_checks": [planned.check.name for planned in group.checks if not planned.enabled],
+        "hooks": len(group.hooks),
+        "virtual_services": len(group.services),
+    }
+
+
+def _describe_group(group: PlannedGroup) -> str:
+    checks = ", ".join(planned.check.name for planned in group.checks if planned.enabled)
+    return format_message(
+        "import-group",
+        group=group.title,
+        node=group.prefer[0],
+        addresses=len(group.addresses),
+        checks=checks or "-",
+        hooks=len(group.hooks),
+        services=len(group.services),
+    )
