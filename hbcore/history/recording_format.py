@@ -3,8 +3,9 @@
 A recording is a gzip stream with one JSON value per line: a `RecordingHeader` with a checkpoint of the engine, then one
 `RecordedStep` per step. Events and effects are JSON objects with their `tag` under the key "type".
 
-Resource arguments and fence device options may contain passwords, so they are never written. Arguments are replaced
-with salted hashes, which preserve equality. Reading an untrusted file takes bounded memory and executes no code.
+Resource arguments, hook commands, check targets and fence device options may contain passwords, so they are never
+written. The first three are replaced with salted hashes, which preserve equality. Reading an untrusted file takes
+bounded memory and executes no code.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from typing import Any, BinaryIO
 import msgspec
 from msgspec import Struct
 
-from hbcore.model.effects import Effect, PersistState, RunOperation
+from hbcore.model.effects import Effect, PersistState, RunHook, RunOperation
 from hbcore.model.events import Event
 
 FORMAT_VERSION = 1
@@ -120,7 +121,9 @@ class RecordingEncoder:
         if isinstance(item, RecordingHeader):
             return self._encode_redacted(item)
         effects = [
-            msgspec.Raw(self._encode_redacted(effect)) if isinstance(effect, RunOperation | PersistState) else effect
+            msgspec.Raw(self._encode_redacted(effect))
+            if isinstance(effect, RunOperation | RunHook | PersistState)
+            else effect
             for effect in item.effects
         ]
         line = {"at_ns": item.at_ns, "events": item.events, "effects": effects}
@@ -134,9 +137,16 @@ class RecordingEncoder:
 def _redact_object(salt: bytes, fields: dict[str, Any]) -> dict[str, Any]:
     """Redact one JSON object, such as a resource, a fence device or the whole configuration."""
     if "agent" in fields and fields.get("args"):
-        digest = hashlib.blake2b(repr(fields["args"]).encode("utf-8", "replace"), key=salt, digest_size=6)
-        fields["args"] = [f"#{digest.hexdigest()}"]
+        fields["args"] = [_hash_value(salt, fields["args"])]
+    elif "event" in fields and "command" in fields:  # a hook
+        fields["command"] = _hash_value(salt, fields["command"])
+    elif "fall" in fields and "target" in fields:  # a health check
+        fields["target"] = _hash_value(salt, fields["target"])
     return fields | {name: [] for name in REDACTED_KEYS if name in fields}
+
+
+def _hash_value(salt: bytes, value: object) -> str:
+    return "#" + hashlib.blake2b(repr(value).encode("utf-8", "replace"), key=salt, digest_size=6).hexdigest()
 
 
 # -- Reading -----------------------------------------------------------------------------------------------------------

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from hbcore.host.storage.secret_files import write_secret
 from tests.support.cluster.database import AUTHKEYS, HA_CF
 from tests.support.cluster.harness import VIP, Cluster, RunResult
 from tests.support.cluster.queries import HBCORED, alarms, until, write_file
@@ -36,6 +37,17 @@ esac
 FAILING_SCRIPT = """#!/bin/sh
 case $2 in status) echo stopped ;; start) echo "client -u app -p${1#*=}: denied"; exit 1 ;; esac
 """
+# A group whose check and hook print a secret.
+HBCORE_YAML = f"""schema: 1
+profile: vm
+witness: [{WITNESS}]
+checks: {{chatty: {{run: sed s/^/check-/ /etc/ha.d/secrets/initial, interval: 10, timeout: 10}}}}
+groups:
+  idle:
+    checks: [chatty]
+    hooks: {{active: "sed 's/^/hook-/;q1' /etc/ha.d/secrets/initial"}}
+    resources: {{idle: {{params: {{token_file: secrets/initial}}}}}}
+"""
 VAULT = f"ocf:test:vault::options={OPTIONS}::password=-"
 AS_NOBODY = ("setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups")
 
@@ -46,25 +58,28 @@ def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     for directory in ("resource.d", "ocf/resource.d/test"):
         (config / directory).mkdir(parents=True)
     write_file(config / "ha.cf", HA_CF.format(interface="eth0", nodes=" ".join(NODES)), 0o644)
-    write_file(config / "haresources", "", 0o644)
-    write_file(config / "hbcore.yaml", f"schema: 1\nprofile: vm\nwitness: [{WITNESS}]\n", 0o644)
+    write_file(config / "haresources", f"{SERVER1} idle\n", 0o644)
+    write_file(config / "hbcore.yaml", HBCORE_YAML, 0o644)
+    write_file(config / "resource.d/idle", "#!/bin/sh\necho stopped\n", 0o755)
     write_file(config / "authkeys", AUTHKEYS)
     write_file(config / "resource.d/leaky", FAILING_SCRIPT, 0o755)
     write_file(config / "ocf/resource.d/test/vault", OCF_AGENT, 0o755)
     command = ("sh", "-c", 'mount --bind /etc/ha.d/ocf /usr/lib/ocf; exec "$@"', "boot", *HBCORED)
     with Cluster(command, config, NODES) as cluster:
+        for node in (SERVER1, SERVER2):
+            write_secret(cluster.directory(node, "config") / "secrets/initial", b"CANARYinitial\n")
         cluster.start()
-        until(lambda: all(node["contact"] in ("self", "two-way") for node in _list_nodes(cluster)))
+        until(lambda: _list_contacts(cluster) == {"two-way"}, 60)
         options = ("--name", "vault", "--prefer", SERVER1, "--no-exclusive", "--policy", "vault:monitor=1")
         added = _edit_group(cluster, PASSWORD, "add", f"{VIP}/24", VAULT, *options)
         assert added.code == 0 and "CANARY" not in added.out + added.err, added
         yield cluster
 
 
-def _list_nodes(c: Cluster) -> list[dict[str, str]]:
+def _list_contacts(c: Cluster) -> set[str]:
     with suppress(OSError):
-        return [node for node in c.status(SERVER1)["nodes"] if node["name"] != SERVER1]
-    return [{"contact": "unknown"}]
+        return {node["contact"] for node in c.status(SERVER1)["nodes"] if node["name"] != SERVER1}
+    return set()
 
 
 def _edit_group(c: Cluster, password: str, *arguments: str) -> RunResult:
@@ -80,7 +95,7 @@ def _list_calls(c: Cluster, node: str) -> list[str]:
     return (c.directory(node, "log") / "received").read_text().splitlines()
 
 
-@pytest.mark.system
+@pytest.mark.slow
 def test_secret_appears_in_no_output_and_no_readable_file(c: Cluster) -> None:
     added = _edit_group(c, "CANARYtyped", "add", "leaky::password=-", "--prefer", SERVER1, "--no-exclusive")
     assert added.code == 1 and "-p****: denied" in added.err, added
@@ -91,6 +106,7 @@ def test_secret_appears_in_no_output_and_no_readable_file(c: Cluster) -> None:
         assert result.out, result
         outputs[command] = result.out + result.err
     assert all("-p****" in outputs[command] for command in ("events --json", "output leaky", "output vault"))
+    assert "check-****" in outputs["status --json"] and "hook-****" in outputs["events --json"]
     for node in NODES:
         outputs[f"API of {node}"] = json.dumps([c.status(node), c.call_api(node, "events", 10)])
         files = c.run(node, *AS_NOBODY, "grep", "-rsh", "", "/etc/ha.d", "/var/log", "/var/lib", "/run", "/tmp").out

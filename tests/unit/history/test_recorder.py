@@ -17,7 +17,17 @@ from hbcore.engine.engine import Engine
 from hbcore.history import recorder as module
 from hbcore.history.recording_format import GZIP_WBITS
 from hbcore.history.recording_retention import FILE_DURATION_S, RETENTION_S, RecordingFile, select_for_deletion
-from hbcore.model.config import SECOND, AlertTarget, FenceDevice, Resource, Respawn
+from hbcore.model.config import (
+    SECOND,
+    AlertTarget,
+    CheckDef,
+    CheckKind,
+    FenceDevice,
+    Hook,
+    HookEvent,
+    Resource,
+    Respawn,
+)
 from hbcore.model.effects import StoredState
 from hbcore.model.events import (
     GroupEnvironment,
@@ -53,9 +63,11 @@ def test_recording_contains_no_secrets(tmp_path: Path) -> None:
     """Redacted arguments must stay distinguishable, so that the replay still notices a changed resource."""
     (group,) = two_node_config().groups
     with_password = Resource("db", "ocf", "mysql", (f"password={SECRET}",))
+    checks = (CheckDef("page", CheckKind.HTTP, f"http://me:{SECRET}@localhost/"),)
+    hooks = tuple(Hook(event, f"/bin/notify -p{SECRET}") for event in HookEvent)
     config = replace(
         two_node_config(),
-        groups=(replace(group, resources=(*group.resources, with_password)),),
+        groups=(replace(group, resources=(*group.resources, with_password), checks=checks, hooks=hooks),),
         alerts=(AlertTarget(f"mailto://me:{SECRET}@example.org"),),
         respawn=(Respawn("root", ("/bin/watch", SECRET)),),
         fencing=(FenceDevice(NAMES[1], "fence_ipmilan", (("password", SECRET),), (("token", f"/etc/{SECRET}"),)),),
