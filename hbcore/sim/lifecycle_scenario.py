@@ -4,6 +4,9 @@ The clusters have two nodes, two and a witness, three or five, and every node ha
 excuses an overlap. The database must never run on two nodes, whichever group it belongs to. After all faults have been
 repaired, the running services must match the final configuration.
 
+In half of the runs the groups have health checks, and a non-exclusive group is added. Failing checks are repaired last:
+before that, each group must run on a healthy node if there is one, and otherwise as `all_fail` prescribes.
+
 `python -m hbcore.sim.lifecycle_scenario SEED` prints one run.
 """
 
@@ -15,12 +18,13 @@ from functools import partial
 from msgspec.structs import replace
 
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.model.config import SECOND, Address, ClusterConfig, GroupDef, Resource
+from hbcore.model.config import MS, SECOND, Address, AllFail, CheckDef, CheckKind, ClusterConfig, GroupDef, Resource
 from hbcore.model.heartbeat import GroupRunState
 from hbcore.sim import majority_scenario
 from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.invariants.health_checks import UnhealthyOwnerWatch, passes_checks
 from hbcore.sim.invariants.majority import MajorityChecker
 from hbcore.sim.majority_scenario import (
     DEVICE,
@@ -45,6 +49,9 @@ LAYOUTS: tuple[dict[str, tuple[str, ...]], ...] = (
     {"first": ("proxy",)},
 )
 GROUPS = ("first", "second", "renamed")
+FRONT_GROUP, FRONT_IP = "front", "192.168.100.110"  # the non-exclusive group, which has only an address
+GROUP_CHECK = CheckDef("backend", CheckKind.TCP, "backend:80", 300 * MS, 300 * MS)
+PROXY_CHECK = CheckDef("proxy", CheckKind.TCP, "127.0.0.1:80", SECOND, SECOND)
 FAULT_PHASE_MS, SETTLE_TIMEOUT_S, RELOAD_INTERVAL_NS = 25_000, 40, SECOND // 2
 
 
@@ -59,6 +66,9 @@ class ResourceExclusionChecker(MajorityChecker):
         if len(hosts) > 1:
             self._record_violation("S1", "mysqld", f"the database is running on {', '.join(hosts)}")
 
+    def watch_health_checks(self) -> None:
+        UnhealthyOwnerWatch(self.world, self._record_violation)
+
 
 class LifecycleScenario:
     """One cluster, and the configuration that its administrator is rolling out."""
@@ -69,9 +79,15 @@ class LifecycleScenario:
         self._base = replace(
             with_fence_devices(with_ping_node(build_cluster(nodes, witnesses=witnesses))), auto_failback=rng.chance(0.5)
         )
+        check_rng = RandomStream(seed, "health checks")
+        self.checks = (GROUP_CHECK,) if check_rng.chance(0.5) else ()
+        self._all_fail = AllFail.STOP if self.checks and check_rng.chance(0.4) else AllFail.KEEP
         self.desired_config = self.build_config(LAYOUTS[0])
         all_groups = self.build_config(dict.fromkeys(GROUPS, ()))
-        self.world = SimWorld(all_groups, ResourceExclusionChecker(), seed=seed, configs=(self.desired_config,) * nodes)
+        checker = ResourceExclusionChecker()
+        self.world = SimWorld(all_groups, checker, seed=seed, configs=(self.desired_config,) * nodes)
+        if self.checks:
+            checker.watch_health_checks()
         self.world.shared_services = {"mysqld": DATABASE, "proxy": PROXY}
         self.servers = [machine for machine in self.world.machines if machine.name not in self._base.witnesses]
 
@@ -81,9 +97,16 @@ class LifecycleScenario:
             index = GROUPS.index(name)
             ip, first = f"192.168.100.{100 + index}", min(index, 1)
             address = Resource(ip, "address", ip, (), Address(ip, 24, DEVICE))
-            scripts = (Resource(service, "script", service) for service in services)
+            scripts = (
+                Resource(service, "script", service, check=PROXY_CHECK if self.checks and service == "proxy" else None)
+                for service in services
+            )
             groups.append(GroupDef(name, servers[first:] + servers[:first], (address, *scripts)))
-        return with_hooks(replace(self._base, groups=tuple(groups)))
+        if self.checks:
+            address = Resource(FRONT_IP, "address", FRONT_IP, (), Address(FRONT_IP, 24, DEVICE))
+            groups.append(GroupDef(FRONT_GROUP, servers, (address,), exclusive=False))
+        checked = (replace(group, checks=self.checks, all_fail=self._all_fail) for group in groups)
+        return with_hooks(replace(self._base, groups=tuple(checked)))
 
     def roll_out(self, machine: SimMachine) -> None:
         """Keep reloading the machine until it has the desired configuration.
@@ -102,12 +125,21 @@ class LifecycleScenario:
             machine.run_command(verb, node, group.name)
 
     def is_serving(self) -> bool:
-        """True if every node has the desired configuration, and exactly its services run, once each."""
+        """True if every node has the desired configuration, and exactly its services run, once each.
+
+        They must run on healthy nodes if there are any. If not, `all_fail: stop` leaves them all stopped.
+        """
+        allowed = [server for server in self.servers if passes_checks(server, self.desired_config.groups[0])]
+        allowed = allowed or (self.servers if self._all_fail is AllFail.KEEP else [])
+        if any(server.kernel.services or server.kernel.addresses for server in self.servers if server not in allowed):
+            return False
+        if self.checks and len(self.world.active_nodes(FRONT_GROUP)) != bool(allowed):
+            return False
         expected = sorted(
             resource.name
             for group in self.desired_config.groups
             for resource in group.resources
-            if resource.address is None
+            if resource.address is None and allowed
         )
         running = sorted(name for machine in self.world.machines for _, name in machine.kernel.services)
         return running == expected and all(machine.config is self.desired_config for machine in self.world.machines)
@@ -240,6 +272,33 @@ def _failing_stop(scenario: LifecycleScenario, rng: RandomStream) -> None:
     machine.agents |= {(group, "mysqld"): AgentBehavior(failing=frozenset({"stop"})) for group in GROUPS}
 
 
+def _fail_group_check(scenario: LifecycleScenario, rng: RandomStream) -> None:
+    """Make the groups' check fail on one server or, with some skew, on all. It may last until the final repair."""
+    duration_ns = rng.duration_ns(200, 8_000) if rng.chance(0.7) else 0
+    for machine in scenario.servers if rng.chance(0.3) else [rng.choice(scenario.servers)]:
+        skew_ns = rng.duration_ns(0, 300)
+        scenario.world.schedule(skew_ns, partial(machine.failing_checks.add, GROUP_CHECK.name))
+        if duration_ns:
+            scenario.world.schedule(skew_ns + duration_ns, partial(machine.failing_checks.discard, GROUP_CHECK.name))
+
+
+def _fail_resource_check(scenario: LifecycleScenario, rng: RandomStream) -> None:
+    failing = rng.choice(scenario.servers).failing_checks
+    failing.add(PROXY_CHECK.name)
+    scenario.world.schedule(rng.duration_ns(1_000, 6_000), partial(failing.discard, PROXY_CHECK.name))
+
+
+def _crash_checker(scenario: LifecycleScenario, rng: RandomStream) -> None:
+    machine = rng.choice(scenario.servers)
+    machine.checker_down = True
+    scenario.world.schedule(rng.duration_ns(300, 8_000), partial(setattr, machine, "checker_down", False))
+
+
+CHECK_FAULTS: dict[Callable[[LifecycleScenario, RandomStream], None], float] = {
+    _fail_group_check: 5.0,
+    _fail_resource_check: 1.0,
+    _crash_checker: 1.0,
+}
 FAULTS: dict[Callable[[LifecycleScenario, RandomStream], None], float] = {
     _common: 6.0,
     _edit: 3.0,
@@ -253,7 +312,7 @@ FAULTS: dict[Callable[[LifecycleScenario, RandomStream], None], float] = {
 
 
 def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> MajorityRunResult:
-    """Boot a cluster, inject up to eight faults, repair everything, and wait for the services."""
+    """Boot a cluster, inject up to eight faults and five check faults, repair them, and wait for the services."""
     scenario, rng = LifecycleScenario(seed), RandomStream(seed, "course")
     world = scenario.world
     if on_start is not None:
@@ -266,16 +325,24 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
         scenario.roll_out(machine)
     if rng.chance(0.3):  # the database was started by hand, before the cluster
         rng.choice(scenario.servers).kernel.services.add(DATABASE)
-    for number in range(int(rng.uniform(1, 9))):
-        fault_rng = RandomStream(seed, f"fault {number}")
-        fault = fault_rng.weighted_choice(list(FAULTS.items()))
+    streams = [(f"fault {number}", FAULTS) for number in range(int(rng.uniform(1, 9)))]
+    if scenario.checks:
+        streams += [(f"check fault {number}", CHECK_FAULTS) for number in range(int(rng.uniform(1, 6)))]
+    for stream, faults in streams:
+        fault_rng = RandomStream(seed, stream)
+        fault = fault_rng.weighted_choice(list(faults.items()))
         world.checker.count(f"fault {majority_scenario.fault_kind(fault)}")
         world.schedule(
             2 * SECOND + fault_rng.duration_ns(0, FAULT_PHASE_MS - 11_000), partial(fault, scenario, fault_rng)
         )
     world.run(FAULT_PHASE_MS / 1000)
     repair_ns = world.now - world.started_ns
-    if not _settle(scenario):
+    settled = _settle(scenario)
+    if settled and any(machine.failing_checks for machine in world.machines):
+        for machine in world.machines:
+            machine.failing_checks.clear()
+        repair_ns, settled = world.now - world.started_ns, _settle(scenario)
+    if not settled:
         world.checker.fail_convergence()
     log = world.log if world.checker.violations else []
     duration_ns = world.now - world.started_ns
@@ -293,7 +360,7 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
 
 
 def _settle(scenario: LifecycleScenario) -> bool:
-    """Repair all faults, run the commands that an operator would, and return whether all services then run.
+    """Repair all faults but failing checks, run the commands that an operator would, and return `is_serving`.
 
     An edit takes effect when its group has stopped, and a failed stop must be cleared. Nothing else may need a command.
     The time limit is suspended while the result of a fence is unknown: if the fencer has restarted, its target starts

@@ -9,7 +9,7 @@ import pytest
 from hbcore.alerts.incidents import Incident
 from hbcore.api.analysis.health import GROUP_DOWN, ClusterHealth, evaluate_health
 from hbcore.model.config import SECOND, ClusterConfig
-from hbcore.sim import majority_scenario, scenario
+from hbcore.sim import lifecycle_scenario, majority_scenario, scenario
 from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
@@ -111,7 +111,7 @@ def test_slow_start_and_planned_move_send_no_alert() -> None:
 
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("runs", [pytest.param(3, marks=pytest.mark.system), pytest.param(100, marks=pytest.mark.slow)])
-@pytest.mark.parametrize("mode", ["two-node", "majority"])
+@pytest.mark.parametrize("mode", ["two-node", "majority", "lifecycle"])
 def test_health_is_not_ok_while_a_service_is_down_or_duplicated(mode: str, runs: int) -> None:
     observers: list[HealthObserver] = []
 
@@ -121,6 +121,8 @@ def test_health_is_not_ok_while_a_service_is_down_or_duplicated(mode: str, runs:
     for seed in range(runs):
         if mode == "majority":
             majority_scenario.run_seed(seed, attach_observer)
+        elif mode == "lifecycle":
+            lifecycle_scenario.run_seed(seed, attach_observer)
         else:
             run_plan(scenario.draw_plan(seed), on_start=attach_observer)
     assert [(seed, observer.violations) for seed, observer in enumerate(observers) if observer.violations] == []

@@ -90,6 +90,11 @@ def describe_failback(cluster: ClusterDescription) -> list[MessageSpec]:
                 {"groups": ", ".join(exceptions)},
             )
         )
+    messages += [
+        ("behavior-failback-delayed", {"group": group.display_name, "delay": format_time(group.failback_delay_ns)})
+        for group in config.groups
+        if group.failback_delay_ns
+    ]
     return messages
 
 

@@ -46,6 +46,7 @@ TWO_NODE = {
     "behavior-failback-off": "when the node returns, its groups do not fail back (auto_failback off)",
     "behavior-failback-manual": "exception: {groups} will not fail back until you run `hbctl group move` (failback: "
     "manual)",
+    "behavior-failback-delayed": "{group} fails back only after the node has been stable for {delay} (failback: after)",
     "behavior-failback-auto": "exception: {groups} will fail back automatically (failback: auto)",
     "behavior-frozen-guarded": "{groups}: the kernel blocks the virtual IP {delay} after the last lease renewal "
     "(requires nftables, see H6). The peer takes over about {takeover} after the last heartbeat, so the nodes never "

@@ -8,6 +8,7 @@
     L1  A group that a healthy node could serve is served within a time limit.
     L2  Nothing moves in a stable cluster, and failback does not happen too early.
     L3  A live peer is not declared lost.
+    L4  A group does not stay on a node where a health check fails while a healthy node is eligible (`health_checks`).
     K   Hooks run in a valid sequence (see `hooks`).
     G   A gate closes with its lease, and a flushed guard is rebuilt.
 

@@ -86,7 +86,7 @@ class DatabaseCluster(Cluster):
     # -- Faults --------------------------------------------------------------------------------------------------------
 
     def configure(self, node: str, setting: str, value: object = "") -> None:
-        """Set `boot-seconds`, `fsync-ms`, `next-boot` (a script that runs once) or a `db-*` file (see ledger.py)."""
+        """Set `boot-seconds`, `fsync-ms`, `check-fails`, `next-boot` (a one-time script) or `db-*` (ledger.py)."""
         write_file(self.directory(node, "log") / setting, str(value))
 
     def start_at_next_boot(self, node: str, service: str) -> None:
@@ -116,6 +116,7 @@ class DatabaseCluster(Cluster):
         """Undo every fault. Slow disks and slow stops remain."""
         for node in self.nodes:
             (self.directory(node, "log") / "db-stop-fails").unlink(missing_ok=True)
+            (self.directory(node, "log") / "check-fails").unlink(missing_ok=True)
             (self.directory(node, "state") / "fill").unlink(missing_ok=True)
         try:
             repair(self)

@@ -12,6 +12,7 @@ from hbcore.model.events import AlarmsChanged
 from hbcore.model.heartbeat import AlarmFlag
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.invariants.health_checks import passes_checks
 
 INTERVAL_NS = 500 * MS
 
@@ -31,8 +32,8 @@ def _status_inputs(machine: SimMachine) -> StatusInputs:
 class HealthObserver:
     """A check that no node reports OK for longer than the detection time while a group is down or duplicated.
 
-    Only groups that should be running count. The observer also passes each node's alarm summary to its engine, as the
-    daemon does, so it can change the course of a run.
+    A group is also down if a health check fails on its node. Only groups that should be running count. The observer
+    also passes each node's alarm summary to its engine, as the daemon does, so it can change the course of a run.
 
     Attributes:
         violations: A description of each violation.
@@ -86,7 +87,7 @@ class HealthObserver:
                 or (not group.can_be_gated and services & machine.kernel.services)
             )
         ]
-        return len(owners) == 1 and services <= owners[0].kernel.services
+        return len(owners) == 1 and services <= owners[0].kernel.services and passes_checks(owners[0], group)
 
     @staticmethod
     def _report_alarms(machine: SimMachine) -> None:

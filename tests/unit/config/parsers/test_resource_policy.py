@@ -87,12 +87,15 @@ def test_takeover_setting_is_parsed_as_a_delay(said: str, takeover_ns: int) -> N
     assert group.takeover_delay_ns == takeover_ns
 
 
-@pytest.mark.parametrize(("said", "failback"), [("auto", True), ("manual", False)])
-def test_group_failback_setting_decides_when_auto_failback_is_off(said: str, failback: bool) -> None:
+@pytest.mark.parametrize(
+    ("said", "failback", "delay_s"), [("auto", True, 0), ("manual", False, 0), ("after 10s", True, 10)]
+)
+def test_group_failback_setting_decides_when_auto_failback_is_off(said: str, failback: bool, delay_s: int) -> None:
     config = parse_valid(
         "auto_failback off\n", f"groups: {{10.0.0.1: {{failback: {said}}}}}\n", "node1 10.0.0.1 httpd\n"
     )
     assert config.has_auto_failback(config.groups[0]) is failback
+    assert config.groups[0].failback_delay_ns == delay_s * SECOND
 
 
 @pytest.mark.parametrize(
