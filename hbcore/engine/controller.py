@@ -306,7 +306,7 @@ def _conclude_move(state: EngineState, group: Group, now_ns: int) -> None:
     now_s, is_target = state.unix_s(now_ns), pin.value == state.node_name
     if is_target and group.phase is GroupPhase.RUNNING:
         state.overrides.put(MOVED_OVERRIDE, group.name, str(pin.version), now_s=now_s, by=state.node_name)
-    elif is_target and group.lifecycle.failed and group.phase is GroupPhase.IDLE:
+    elif is_target and (group.lifecycle.failed or group.checks.failing) and group.phase is GroupPhase.IDLE:
         state.overrides.put("pin", group.name, "", now_s=now_s, by=state.node_name)
         group.log.add("pin-removed", "warning", "move")
     elif group.is_owner and pin.value in state.peers and state.peers[pin.value].state(now_ns) in ABSENT_PEER_BLOCKERS:

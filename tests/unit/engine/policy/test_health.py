@@ -104,6 +104,15 @@ def test_unhealthy_owner_hands_over_despite_a_pin(topology: Topology) -> None:
     assert owners_after(sim, 2, seconds=2) == ["node1"]
 
 
+def test_move_is_abandoned_if_the_check_fails_on_its_target_first() -> None:
+    sim = start((2, 0), failback=False)
+    sim.node(1).agents[SERVICE] = AgentBehavior(stop_ns=SECOND)
+    assert sim.node(1).run_command("group-move", "node2", GROUP) == ""
+    assert owners_after(sim, 2, seconds=1.5) == ["node1"]
+    assert [unmet.code for unmet in engine_of(sim, 1).pending_commands[1].unmet] == ["check-failed-on-node"]
+    assert (owners_after(sim, seconds=1), sim.checker.counts["moving"]) == (["node1"], 1)
+
+
 @pytest.mark.parametrize("fault", ["check", "power"])
 def test_healthy_candidate_goes_before_a_preferred_one(fault: str) -> None:
     sim = start((3, 0), 2)
