@@ -86,7 +86,8 @@ def withdraw_claim(state: EngineState, group: Group, now_ns: int) -> None:
 def release(state: EngineState, group: Group, now_ns: int) -> None:
     group.ownership.lose(group.ownership.epoch)
     withdraw_claim(state, group, now_ns)
-    group.election.hold_off_until_ns = now_ns + HOLD_OFF_DEADTIMES * state.lease.deadtime_ns
+    if not group.checks.failing:  # such a node defers to healthy ones anyway, and is needed if they fail too
+        group.election.hold_off_until_ns = now_ns + HOLD_OFF_DEADTIMES * state.lease.deadtime_ns
 
 
 def forfeit(state: EngineState, group: Group, epoch: int, now_ns: int) -> None:
