@@ -6,9 +6,11 @@ hbcored and keepalived, and includes no operator command.
 
 from __future__ import annotations
 
+import os
+import signal
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -18,27 +20,29 @@ from tests.support.cluster.harness import TUTORIAL, VIP, Cluster
 from tests.support.cluster.queries import HBCORED, HOST
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
 
-HEALTH_URL = "http://127.0.0.1/health"
-HANGING_URL = "http://127.0.0.1/hang"
+HEALTH_URL = "http://127.0.0.1:8404/health"
+HANGING_URL = "http://127.0.0.1:8404/hang"
 CHECK_LOG = "haproxy-checks"  # in /var/log; grows with each request for HEALTH_URL
 HAPROXY_CFG = """global
     nbthread 1
     maxconn 200
     log stdout format raw daemon
-frontend web
+defaults
     mode http
-    bind :80
-    log global
-    log-format %HU
     timeout client 10s
     timeout tarpit 3s
-    http-request set-log-level silent unless { path /health }
+frontend health
+    bind 127.0.0.1:8404
+    log global
+    log-format %HU
     http-request tarpit if { path /hang }
+    http-request return status 200
+frontend web
+    bind :80
     http-request return status 200 content-type text/html string "<h1>${NODE}</h1>"
 """
 START_HAPROXY = (
-    "NODE=$(uname -n) setsid -f sh -c 'echo $$ >/run/haproxy.pid; exec haproxy -db -f /etc/ha.d/haproxy.cfg' "
-    f"</dev/null >>/var/log/{CHECK_LOG} 2>&1"
+    f"NODE=$(uname -n) setsid -f haproxy -db -f /etc/ha.d/haproxy.cfg </dev/null >>/var/log/{CHECK_LOG} 2>&1"
 )
 BOOT_SCRIPT = f'[ -e /etc/ha.d/haproxy.broken ] || {START_HAPROXY}; exec "$@"'
 
@@ -75,6 +79,17 @@ def haproxy_cluster(directory: Path, files: dict[str, str], command: Sequence[st
         yield cluster
 
 
+def _find_haproxy_pids(c: Cluster) -> dict[str, int]:
+    """Return the host PID of HAProxy on each node that runs it."""
+    pids = {}
+    for node, state in c.call_lab("state")["nodes"].items():
+        for pid in c.pids(node, "all") if state["power"] == "on" else ():
+            with suppress(OSError):
+                if Path(f"/proc/{pid}/comm").read_text() == "haproxy\n":
+                    pids[node] = pid
+    return pids
+
+
 def run_fault_series(
     c: Cluster, settle_s: float, timeout_s: float, before_fault: Callable[[], object] = lambda: None
 ) -> Iterator[StepResult]:
@@ -86,9 +101,10 @@ def run_fault_series(
         timeout_s: How long to wait for the expected node to serve the page.
         before_fault: Called immediately before HAProxy fails on node1.
     """
+    pids: dict[str, int] = {}
 
-    def signal(node: str, name: str) -> None:
-        assert c.run(node, "sh", "-c", f"kill -{name} $(cat /run/haproxy.pid)").code == 0
+    def send(node: str, signum: signal.Signals) -> None:
+        os.kill(pids[node], signum)  # not with `c.run`, whose delay would shift the fault within the check interval
 
     def start(node: str) -> None:
         assert c.run(node, "sh", "-c", START_HAPROXY).code == 0
@@ -99,12 +115,12 @@ def run_fault_series(
         time.sleep(settle_s)
 
     steps: list[tuple[str, Callable[[], object], str]] = [
-        ("killed on node1", lambda: signal("node1", "KILL"), "node2"),
+        ("killed on node1", lambda: send("node1", signal.SIGKILL), "node2"),
         ("restarted on node1", lambda: start("node1"), "node1"),
-        ("killed on node2", lambda: signal("node2", "KILL"), "node1"),
+        ("killed on node2", lambda: send("node2", signal.SIGKILL), "node1"),
         ("healthy on both", lambda: start("node2"), "node1"),
-        ("frozen on node1", lambda: signal("node1", "STOP"), "node2"),
-        ("thawed on node1", lambda: signal("node1", "CONT"), "node1"),
+        ("frozen on node1", lambda: send("node1", signal.SIGSTOP), "node2"),
+        ("thawed on node1", lambda: send("node1", signal.SIGCONT), "node1"),
         ("node1 loses power", lambda: c.power_off("node1"), "node2"),
         ("node1 boots without HAProxy", boot_without_haproxy, "node2"),
     ]
@@ -112,7 +128,7 @@ def run_fault_series(
     c.wait_served(by="node1", timeout=40, steady=settle_s)
     serving = "node1"
     for name, action, expected in steps:
-        moves = expected != serving
+        moves, pids = expected != serving, _find_haproxy_pids(c)
         if moves and serving == "node1":
             before_fault()
         started = time.monotonic()

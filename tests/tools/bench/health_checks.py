@@ -39,6 +39,7 @@ SCRIPTS = {
     "HTTP": f"#!/bin/sh\nexec curl -fsS -o /dev/null {HEALTH_URL}\n",
 }
 HBCORE_CHECKS = {"process": "run: /etc/ha.d/check", "HTTP": f'http: "{HEALTH_URL}"'}
+# "@NAME" compares with the host name up to its first dot (keepalived(8), --config-id).
 KEEPALIVED_CONF = f"""global_defs {{
   script_user root
 }}
@@ -52,7 +53,7 @@ vrrp_script haproxy {{
 vrrp_instance VIP {{
   interface eth0
   virtual_router_id 1
-  @{HOST["node1"]} priority 150
+  @node1 priority 150
   virtual_ipaddress {{
     {VIP}/24
   }}
