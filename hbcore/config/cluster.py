@@ -181,7 +181,8 @@ def merge_params(parsed: ParsedFiles, report: ProblemReport) -> ParsedFiles:
         for entry in entries:
             if entry.params and entry.resource in resources:
                 resources[entry.resource] = apply_params(resources[entry.resource], entry.params, report)
-        groups[index] = replace(group, resources=tuple(resources.values()))
+        # A duplicate address has no unique name. It must stay, so that `_check_addresses` reports it.
+        groups[index] = replace(group, resources=tuple(r if r.address else resources[r.name] for r in group.resources))
         all_options.append(replace(options, policies=entries))
     return replace(parsed, groups=tuple(groups), yaml=replace(parsed.yaml, groups=tuple(all_options)))
 

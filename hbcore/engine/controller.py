@@ -208,7 +208,7 @@ def _finish_probe(state: EngineState, group: Group, now_ns: int) -> None:
     released.
     """
     lifecycle = group.lifecycle
-    lifecycle.return_to_idle_or_found(now_ns)
+    lifecycle.finish_probe(now_ns)
     if not lifecycle.running:
         return
     if group.ownership.released:
@@ -457,8 +457,9 @@ def on_address_used_by_peer(state: EngineState, group: Group, now_ns: int) -> No
     misconfigured one. The same applies to a started exclusive group while the peer is in contact: the peer stops what
     it finds running (`_probe_stray_resources`), which is far cheaper than moving a database.
 
-    A stop suspends failback to this node. Whatever restored the address on the peer, such as keepalived, would do so
-    again, and each attempt has two owners until the next probe.
+    A second such stop in a row suspends failback to this node. Something on the peer, such as keepalived, keeps
+    restoring the address, and each attempt has two owners until the next probe. A single one may only mean that the
+    peer took over while pulse was stalled here.
     """
     probe = group.address_probe
     peer_cleans_up = group.exclusive and group.lifecycle.has_started and state.peer.is_in_contact(now_ns)
@@ -466,5 +467,6 @@ def on_address_used_by_peer(state: EngineState, group: Group, now_ns: int) -> No
         group.record_conflict(now_ns, probe.peer_macs[0])
     elif group.phase in (GroupPhase.STARTING, GroupPhase.RUNNING, GroupPhase.RECOVERING):
         group.log.add("peer-answers", "error", "failure", peer=state.peer.name, ip=abbreviate_names(probe.ips))
+        if group.lifecycle.stop_reason[0] == OwnershipLoss.PEER_ANSWERS:
+            group.lifecycle.suspend_failback()
         group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, OwnershipLoss.PEER_ANSWERS)
-        group.lifecycle.suspend_failback()

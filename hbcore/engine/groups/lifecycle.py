@@ -116,6 +116,7 @@ class GroupLifecycle:
     failure_streak: int = 0  # failures that were not separated by a lasting success
     restart_from: str = ""  # the service from which an operator asked the current recovery to restart
     removing_addresses: bool = False  # remove the addresses at once, regardless of other operations
+    found_complete: bool = False  # the probe found every resource running, and no start or stop has begun since
     has_started: bool = False  # the group has reached RUNNING since its start was last authorized
     opened_ns: int = 0  # when this node was last authorized to open the gate for the addresses
     expired_ns: int = 0  # when the lease expired; reset when ownership is confirmed again
@@ -183,6 +184,11 @@ class GroupLifecycle:
         if phase is not self.phase:
             self.phase, self.since_ns = phase, now_ns
 
+    def finish_probe(self, now_ns: int) -> None:
+        """Leave PROBING, and record whether the whole group was found running."""
+        self.found_complete = self.fully_running
+        self.return_to_idle_or_found(now_ns)
+
     def return_to_idle_or_found(self, now_ns: int) -> None:
         """Enter FOUND if any resource is running, otherwise IDLE."""
         self.enter_phase(GroupPhase.FOUND if self.running else GroupPhase.IDLE, now_ns)
@@ -199,7 +205,7 @@ class GroupLifecycle:
                 self.log.add("status-unconfirmed", "warning", resource=entry.resource.name)
             entry.presumed_running = False
         self.opened_ns, self.expired_ns, self.removing_addresses = now_ns, 0, False
-        self.has_started, self.failed_since_ns = False, 0
+        self.has_started, self.found_complete, self.failed_since_ns = False, False, 0
         self.enter_phase(GroupPhase.STARTING, now_ns)
 
     def begin_recovery(self, now_ns: int, restart_from: str = "") -> None:
@@ -218,7 +224,7 @@ class GroupLifecycle:
             code: The message code of the reason. An `OwnershipLoss` may require removing the addresses first.
             **args: The arguments of the message.
         """
-        self.has_started = False
+        self.has_started = self.found_complete = False
         self.after_stop, self.stop_reason = after_stop, (code, tuple(args.items()))
         self.removing_addresses = self.removing_addresses or (
             isinstance(code, OwnershipLoss) and code.removes_addresses_first

@@ -93,8 +93,8 @@ def find_blocker(state: EngineState, group: Group, node: str, now_ns: int) -> st
     if group.definition.all_fail is not AllFail.STOP:
         return ""
     code = find_target_blocker(state, group, node)
-    if code == Blocker.CHECK_UNKNOWN and group.lifecycle.fully_running:
-        return ""  # adopting a running group starts nothing
+    if code == Blocker.CHECK_UNKNOWN and _is_adopting(state, group, now_ns):
+        return ""
     return (
         Blocker.CHECK_PENDING if code == Blocker.CHECK_UNKNOWN and _is_result_due(state, group, node, now_ns) else code
     )
@@ -111,7 +111,7 @@ def find_deferral(state: EngineState, group: Group, now_ns: int) -> str:
     peers = (node for node in state.rank_nodes(group) if node != state.node_name)
     rivals = [node for node in peers if not state.find_blocker(node, group, now_ns, (Blocker.PEER_CHECK_UNKNOWN,))]
     healthy = [node for node in rivals if is_healthy(state, group, node)]
-    if group.phase in UNSTARTED_PHASES and not group.lifecycle.fully_running:
+    if group.phase in UNSTARTED_PHASES and not _is_adopting(state, group, now_ns):
         if rivals and _is_choice_pending(state, group, rivals, now_ns):
             return Blocker.CHECK_PENDING
         return Blocker.LESS_HEALTHY if healthy and group.checks.health is not CheckHealth.PASSING else ""
@@ -120,6 +120,17 @@ def find_deferral(state: EngineState, group: Group, now_ns: int) -> str:
     if not quorum.is_quorate(state, quorum.contact_peers(state, now_ns)):
         return ""  # nobody could start the group again
     return Blocker.LESS_HEALTHY if any(_is_worth_moving(state, group, node, now_ns) for node in healthy) else ""
+
+
+def _is_adopting(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if this node already serves the group, and so need not wait for its first results.
+
+    That includes a group that was found running, but whose addresses pulse removed before ownership was decided.
+    """
+    lifecycle = group.lifecycle
+    return lifecycle.fully_running or (
+        lifecycle.found_complete and _is_result_due(state, group, state.node_name, now_ns)
+    )
 
 
 def _is_worth_moving(state: EngineState, group: Group, node: str, now_ns: int) -> bool:

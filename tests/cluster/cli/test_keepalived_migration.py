@@ -88,8 +88,8 @@ def find_keepalived_findings(c: Cluster) -> set[str]:
 
 @pytest.fixture
 def c(tmp_path: Path) -> Iterator[Cluster]:
-    """Two nodes that run keepalived with the guide's configuration, and a stand-in for its check."""
-    config = read_block("Import the configuration", "text").replace("/usr/bin/killall -0 haproxy", "/bin/true")
+    """Two nodes that run keepalived with the guide's configuration, and a slow stand-in for its check."""
+    config = read_block("Import the configuration", "text").replace("/usr/bin/killall -0 haproxy", "/bin/sleep 1.2")
     with Cluster(command=(), config=tmp_path, nodes=("lb1", "lb2")) as cluster:
         cluster.start()
         for node, priority in (("node1", 101), ("node2", 100)):

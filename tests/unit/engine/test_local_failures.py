@@ -502,7 +502,7 @@ def test_running_exclusive_group_stays_if_the_peer_answers_for_its_address() -> 
     assert "vip-conflict" in node.codes
 
 
-def test_group_does_not_fail_back_again_while_the_peer_restores_its_address() -> None:
+def test_failback_is_suspended_while_the_peer_restores_its_address() -> None:
     """Keepalived adds its address again as soon as hbcored has removed it for a failback."""
     sim = TwoNodeSim()
     sim.boot(1)
@@ -511,7 +511,7 @@ def test_group_does_not_fail_back_again_while_the_peer_restores_its_address() ->
     for _ in range(60):
         sim.run(0.5)
         sim.nodes[1].machine.kernel.addresses.add(VIP)
-    assert sim.nodes[0].codes().count("peer-answers") == 1
+    assert sim.nodes[0].codes().count("peer-answers") == 2
     assert sim.vip_owners() == (1,) and web_group(sim, 1).phase is GroupPhase.RUNNING
     sim.command(0, "group-clear", group="web")
     sim.until(lambda: sim.vip_owners() == (0,))

@@ -300,6 +300,7 @@ def test_script_that_stops_keepalived_is_an_error_and_an_absent_one_a_warning(ru
         (instance("advert_int often"), "import-bad-number", 2),
         (instance(address="VIP"), "import-bad-address", 5),
         (instance(address="10.0.0.0/24"), "ip-is-network", 1),
+        (instance("virtual_ipaddress_excluded { 10.0.0.100/25 }"), "vip-duplicate", 1),
         (instance("track_file { state }"), "import-tracker", 2),
         (instance("virtual_routes { blackhole 10.1.0.0/16 }"), "import-route-option", 2),
         (instance("track_scripts { ok }"), "import-misplaced-block", 2),
