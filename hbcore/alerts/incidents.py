@@ -54,6 +54,7 @@ SUPPRESSED_CODES = (
     "alarm-membership-change",
     "why-config-differs",
 )  # expected during a configuration change
+MAINTENANCE_CODES = ("maintenance-running", "maintenance-partly-running", "maintenance-not-running")  # as planned
 UNAVAILABLE_CODES = (GROUP_DOWN, GROUP_OWNER_LOST, GROUP_PENDING)  # a group should be running but is not
 # Reasons for a stopped group that normally end by themselves, after a time that depends on deadtime.
 STARTS_SOON_CODES = (
@@ -315,7 +316,7 @@ def _assign_subjects(
         )
         if is_contact_alarm and (loss_planned or alarm.subject in planned):
             continue
-        if alarm.code in SUPPRESSED_CODES or (alarm.severity == "warning" and planned):
+        if alarm.code in (*SUPPRESSED_CODES, *MAINTENANCE_CODES) or (alarm.severity == "warning" and planned):
             continue
         subject = (
             f"{SEPARATE_INCIDENT_TOPICS[alarm.code]} of {alarm.subject}"
@@ -339,7 +340,7 @@ def _build_unavailable_alarms(status: ClusterStatus) -> Iterator[Alarm]:
     answering = {alarm.subject for alarm in status.alarms if alarm.code in PEER_ALIVE_CODES}
     for problem in find_group_problems(status):
         group = groups[problem.subject]
-        if group.target_state == "started" and group.name not in answering:
+        if group.target_state == "started" and group.name not in answering and group.state != "maintenance":
             code = GROUP_PENDING if busy and group.state == "stopped" else problem.code
             severity: Literal["warning", "critical"] = "warning" if code == GROUP_PENDING else "critical"
             text = describe_group_problem(problem.code, group)

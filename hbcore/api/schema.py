@@ -34,8 +34,8 @@ MAX_PIN_DURATION_S = 365 * 86400
 
 NodeState = Literal["online", "standby", "maintenance", "offline", "joining", "unclean", "fencing"]
 LinkState = Literal["up", "late", "one-way", "down"]
-GroupState = Literal["started", "starting", "stopped", "stopping", "failed", "blocked", "unknown"]
 CheckState = Literal["passing", "failing", "unknown"]
+GroupState = Literal["started", "starting", "stopped", "stopping", "failed", "blocked", "unknown", "maintenance"]
 ProtectionLevel = Literal["full", "address", "two-node", "none"]
 Role = Literal["viewer", "operator", "admin"]
 Scope = Literal["all", "local", "foreign", "failback"]
@@ -149,7 +149,7 @@ class NodeStatus(ApiStruct, frozen=True, kw_only=True):
 
     Attributes:
         state: "joining" if the node has not been heard yet or has not finished joining. "unclean" if resources may be
-            running there unmanaged. "maintenance" and "fencing" occur only with Pacemaker.
+            running there unmanaged. "fencing" occurs only with Pacemaker.
         contact: The responding node's heartbeat contact with this node.
             "self": It is the responding node.
             "two-way": Each receives the other's heartbeats.
@@ -330,6 +330,7 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
         title: The name to display; "" if none is configured.
         state: The actual state. "blocked" means that the cluster cannot proceed with the group, usually because a
             resource failed to stop. "unknown" means that it has not been probed yet, or may be running on a lost node.
+            "maintenance" means that hbcored does not manage it; `resources` and `reasons` show what is running.
         node: The node on which it runs or may be running. Null if there is none, or if there are several; `placements`
             then lists them.
         prefer: The nodes on which it should run, most preferred first.
@@ -349,6 +350,8 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
         failover_blocker: Why the group could not fail over now. Null if it could, or if it is not started.
         health: The combined result of the group's health checks on each node, from the heartbeats. Empty if it has no
             checks.
+        maintenance: With hbcored, "pending" until a requested maintenance has taken effect, then "on", and "ending"
+            from `hbctl maintenance off` until the group is managed again. Otherwise "off".
     """
 
     name: str
@@ -370,6 +373,7 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
     takeover: Literal["auto", "manual"] = "auto"
     failover_blocker: Message | None = None
     health: dict[str, CheckState] = {}
+    maintenance: Literal["off", "pending", "on", "ending"] = "off"
 
     @property
     def display_name(self) -> str:
@@ -411,7 +415,7 @@ class StateOverride(ApiStruct, frozen=True, kw_only=True):
     """An operator's override of the state of a node or group. It lasts until it is reverted.
 
     Attributes:
-        kind: "standby" for a node, or "stopped" for a group.
+        kind: "standby" or "maintenance" for a node, and "stopped" or "group-maintenance" for a group.
         subject: The name of the node or group.
         by: The user who set it; "" if unknown.
         at: When it was set, in ISO 8601 format and UTC; "" if unknown.
@@ -748,6 +752,7 @@ class Action(ApiStruct, frozen=True, kw_only=True):
             "cleanup": Clear the failures of `group`, which contains `resource`.
             "fence": Fence `node`.
             "force-quorum": Let the responding node run groups without a majority.
+            "maintenance-on", "maintenance-off": Begin or end the maintenance of `node`, `group` or else the cluster.
             "acknowledge": Record that an operator has seen `alarm`.
             "group-inherit": Transfer overrides to `group` when a configuration change renames it. Requires admin.
             "if-off": Forecast the failure of `node`. Preview only.

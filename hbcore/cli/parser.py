@@ -149,7 +149,9 @@ def build_parser() -> HbctlParser:
     maintenance.add_argument(
         "act", choices=("on", "off"), metavar="on|off", help=format_message("help-maintenance-mode")
     )
-    maintenance.add_argument("node", nargs="?", metavar="NODE", help=format_message("help-maintenance-node"))
+    scope = maintenance.add_mutually_exclusive_group()
+    scope.add_argument("--node", metavar="NODE", help=format_message("help-maintenance-node"))
+    scope.add_argument("--group", metavar="GROUP", help=format_message("help-maintenance-group"))
     _add_group_commands(add_command("group"), global_options, config_dir)
     cleanup = _add_action_options(add_command("cleanup"))
     cleanup.add_argument("resource", metavar="RESOURCE", help=format_message("help-resource"))

@@ -13,7 +13,12 @@ from msgspec.structs import replace
 from hbcore.daemon.state_writer import StateWriter
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.log_buffer import abbreviate_names
-from hbcore.engine.policy.reconfiguration import check_membership_change, find_lost_exclusion, find_orphaned_resources
+from hbcore.engine.policy.reconfiguration import (
+    check_membership_change,
+    find_frozen_change,
+    find_lost_exclusion,
+    find_orphaned_resources,
+)
 from hbcore.ipc.protocol import HandoverRequest
 from hbcore.model.config import SECOND
 from hbcore.model.effects import LogEvent
@@ -50,6 +55,8 @@ class HandoverCoordinator:
         self._engine.state.extend_steady_state(now_ns)  # otherwise peers look late, as pulse forwards no heartbeats
         if group := find_lost_exclusion(self._engine.state, request.groups, request.digest, now_ns):
             refusal = _make_refusal("reload-exclusive-resource-moved", group)
+        elif group := find_frozen_change(self._engine.state, request.groups, request.voters):
+            refusal = _make_refusal("reload-group-in-maintenance", group)
         elif request.voters != self._engine.state.config.voters:
             refusal = self._check_membership(request, now_ns)
             if refusal is None and (unready := self._find_unready_peers(request, now_ns)):

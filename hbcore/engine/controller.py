@@ -5,6 +5,7 @@
     Recovery:      RUNNING -> RECOVERING -> STARTING, after a failure or for an operator's restart
     Lease expiry:  any active phase -> SUSPENDED -> STARTING, or STOPPING after a deadtime
     Stop:          any active phase -> STOPPING -> IDLE, or BLOCKED if a resource does not stop
+    Maintenance:   IDLE, FOUND or RUNNING -> MAINTENANCE -> FOUND or PROBING
 
 The controller probes and adopts resources, applies changed definitions, and starts, recovers, moves and stops the
 group. An `OwnershipPolicy` decides whether this node owns the group, `placement` decides where it should run, and
@@ -27,7 +28,7 @@ from hbcore.engine.groups.lifecycle import (
 )
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.operator import restart
-from hbcore.engine.policy import delayed_takeover, health, majority, reconfiguration, two_node
+from hbcore.engine.policy import delayed_takeover, health, maintenance, majority, reconfiguration, two_node
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, OwnershipPolicy, Wait, Yield
 from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement
 from hbcore.engine.state import ABSENT_PEER_BLOCKERS, MOVED_OVERRIDE, EngineState
@@ -56,6 +57,8 @@ def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
 def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
     policy = select_policy(state)
     group.ownership.verified = False
+    if maintenance.update(state, group, policy, now_ns):
+        return
     delayed_takeover.update_reservation(state, group, now_ns)
     if group.phase in INACTIVE_PHASES and not group.lifecycle.running and state.find_resource_holder(group):
         _await_resource_holder(state, group, now_ns)
@@ -181,8 +184,16 @@ def _resume_or_stop(state: EngineState, group: Group, now_ns: int) -> None:
         group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, select_policy(state).LEASE_LOSS)
 
 
+def _must_wait_for_maintenance(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True until the group's maintenance has ended on every live node, and that is on this node's disk."""
+    is_saving = group.maintenance_seq > state.durable_seq and not state.disk_unusable
+    return is_saving or state.is_held_for_maintenance(group, now_ns)
+
+
 def _follow_placement(state: EngineState, group: Group, now_ns: int) -> None:
     """Start, recover, move or stop a group that this node owns."""
+    if group.phase in UNSTARTED_PHASES and _must_wait_for_maintenance(state, group, now_ns):
+        return
     placement = choose_placement(state, group, now_ns)
     if placement.node is None:
         if group.phase in ACTIVE_PHASES:
@@ -416,7 +427,7 @@ def _has_fault(group: Group) -> bool | None:
 def on_abandoned(state: EngineState, group: Group, epoch: int, now_ns: int) -> None:
     """Stop the remaining resources of a group that pulse released while the daemon was unresponsive."""
     select_policy(state).forfeit(state, group, epoch, now_ns)
-    if group.phase not in (GroupPhase.PROBING, GroupPhase.IDLE):
+    if group.phase not in (GroupPhase.PROBING, GroupPhase.IDLE, GroupPhase.MAINTENANCE):
         group.log.add("abandoned", "error", "failure")
         group.lifecycle.begin_stop(now_ns, AfterStop.YIELD, "abandoned")
 

@@ -408,13 +408,15 @@ class Engine:
         state, stored = self.state, self.state.to_stored()
         ownerships = [group.ownership for group in state.groups.values()]
         awaited_seqs = [max(ownership.start_after_seq, ownership.release_after_seq) for ownership in ownerships] + [
-            group.election.after_seq for group in state.groups.values()
+            max(group.election.after_seq, group.maintenance_seq) for group in state.groups.values()
         ]
-        # Votes and claims for exclusive groups need a working disk, so a failed write is repeated with each report.
+        # Maintenance, and votes for exclusive groups, need a working disk, so each report repeats a failed write.
         retry = (
             state.failed_seq == state.persist_seq > state.durable_seq
-            and state.uses_majority
-            and any(group.exclusive for group in state.groups.values())
+            and any(
+                (state.uses_majority and group.exclusive) or group.maintenance_seq > state.durable_seq
+                for group in state.groups.values()
+            )
             and now_ns >= self._next_report_ns()
         )
         if retry or stored != self._stored or max(awaited_seqs, default=0) > state.persist_seq:
@@ -616,7 +618,7 @@ class Engine:
             return
         groups = [group for group in state.groups.values() if not _is_blocked(state, group)]
         if any(
-            group.phase is not GroupPhase.IDLE
+            group.phase not in (GroupPhase.IDLE, GroupPhase.MAINTENANCE)
             or group.lifecycle.busy
             or group.ownership.release_after_seq
             or group.is_owner
@@ -625,7 +627,8 @@ class Engine:
             return
         self._shutdown_emitted = True
         clean = len(groups) == len(state.groups)
-        state.membership.left = clean
+        # A goodbye tells the peers that nothing runs here, which nobody can promise for a frozen group.
+        state.membership.left = clean and (state.is_witness or not any(group.frozen for group in groups))
         self._update_pulse(list(state.groups.values()), now_ns, out)
         out.append(Shutdown(clean))
 

@@ -86,6 +86,10 @@ def _is_idle_with_majority(state: EngineState, group: Group, now_ns: int) -> boo
 
 
 def _is_idle(state: EngineState, group: Group, now_ns: int) -> bool:
+    if max(group.maintenance_seq, group.election.after_seq if group.frozen else 0) > state.durable_seq:
+        return False
+    if override := state.maintenance_of(group.name):
+        return group.frozen and not override.ending and now_ns >= state.membership.abstain_until_ns
     if state.uses_majority:
         return _is_idle_with_majority(state, group, now_ns)
     peer, ownership, lifecycle = state.peer, group.ownership, group.lifecycle

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, LOCAL_CHECK_BLOCKERS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.policy.maintenance import ADOPTED
 from hbcore.engine.state import EngineState
 from hbcore.model.effects import HeldLease, PublishReport, SetLeases
 from hbcore.model.heartbeat import CheckHealth, GroupReport, NodeReport
@@ -39,6 +40,8 @@ class GroupSnapshot(Struct, frozen=True):
         lease: The lease for pulse to renew, if any.
         unprobed: It is not yet known whether the group runs on this node.
         at_risk: The group is exclusive and some of its resources may be running on this node.
+        frozen: The group is in maintenance.
+        needs_watchdog: The group is exclusive and not frozen.
     """
 
     group: str
@@ -47,6 +50,8 @@ class GroupSnapshot(Struct, frozen=True):
     lease: HeldLease | None
     unprobed: bool
     at_risk: bool
+    frozen: bool
+    needs_watchdog: bool
 
 
 def snapshot_group(state: EngineState, group: Group, now_ns: int) -> GroupSnapshot:
@@ -61,7 +66,9 @@ def snapshot_group(state: EngineState, group: Group, now_ns: int) -> GroupSnapsh
         group.environment.ping_target,
         lease,
         group.phase is GroupPhase.PROBING,
-        group.exclusive and not (group.lifecycle.fully_probed and group.lifecycle.stopped),
+        group.exclusive and not group.frozen and not (group.lifecycle.fully_probed and group.lifecycle.stopped),
+        group.frozen,
+        group.exclusive and not group.frozen,
     )
 
 
@@ -92,13 +99,26 @@ def build_leases(snapshots: Iterable[GroupSnapshot]) -> SetLeases:
     snapshots = tuple(snapshots)
     leases = tuple(snapshot.lease for snapshot in snapshots if snapshot.lease is not None)
     unprobed = tuple(snapshot.group for snapshot in snapshots if snapshot.unprobed)
-    return SetLeases(leases, unprobed, tuple(snapshot.group for snapshot in snapshots if snapshot.at_risk))
+    at_risk = tuple(snapshot.group for snapshot in snapshots if snapshot.at_risk)
+    frozen = tuple(snapshot.group for snapshot in snapshots if snapshot.frozen)
+    disarm_watchdog = bool(frozen) and not any(snapshot.needs_watchdog for snapshot in snapshots)
+    return SetLeases(leases, unprobed, at_risk, frozen, disarm_watchdog)
 
 
 def urgent_fields(report: NodeReport) -> object:
     """Return the fields of a report whose change warrants an immediate heartbeat."""
     groups = [
-        (entry.group, entry.ownership, entry.epoch, entry.failed, entry.state, entry.ready, entry.vote, entry.health)
+        (
+            entry.group,
+            entry.ownership,
+            entry.epoch,
+            entry.failed,
+            entry.state,
+            entry.ready,
+            entry.vote,
+            entry.health,
+            entry.frozen,
+        )
         for entry in report.groups
     ]
     return report.mode, groups, report.overrides_digest, report.config_digest
@@ -124,6 +144,7 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         located=state.can_report_located(group, now_ns),
         unhealthy=group.checks.health is not CheckHealth.PASSING,
         unchecked=group.checks.health is CheckHealth.UNKNOWN,
+        frozen=state.reports_frozen(group),
     )
 
 
@@ -133,6 +154,8 @@ def _is_armed(state: EngineState, group: Group) -> bool:
     For a non-exclusive group, the kernel guard (nftables rules) blocks the addresses. For an exclusive group, the
     watchdog resets the node.
     """
+    if group.frozen:
+        return False
     if not state.uses_majority or (state.quorum_forced and group.exclusive):  # the watchdog is fed without votes
         return False
     return not state.pulse.watchdog_error if group.exclusive else group.gated and not state.pulse.guard_error
@@ -145,7 +168,9 @@ def _build_lease(state: EngineState, group: Group) -> HeldLease | None:
     """
     if state.uses_majority and group.exclusive and not state.config.watchdog:
         return None
-    opened_ns = 0 if group.phase in (GroupPhase.FOUND, GroupPhase.CLAIMING) else group.lifecycle.opened_ns
+    is_adopted = group.is_owner and group.ownership.acquired_by == ADOPTED  # its addresses are not blocked now
+    is_found = group.phase in (GroupPhase.FOUND, GroupPhase.CLAIMING) and not is_adopted
+    opened_ns = 0 if is_found else group.lifecycle.opened_ns
     removable, grace_ns = group.definition.can_be_gated, state.lease.grace_ns if group.exclusive else 0
     if state.uses_majority:
         return HeldLease(

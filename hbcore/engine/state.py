@@ -21,7 +21,13 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import grace
 from hbcore.engine.membership.connectivity import ConnectivityCheck
 from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
-from hbcore.engine.operator.overrides import OverrideSet
+from hbcore.engine.operator.overrides import (
+    FROZEN_OVERRIDE,
+    NODE_MAINTENANCE_OVERRIDE,
+    MaintenanceOverride,
+    OverrideSet,
+    decode_maintenance,
+)
 from hbcore.engine.policy import constraints, health
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.two_node_table import DecisionInputs, PeerState, VipStatus
@@ -308,7 +314,7 @@ class EngineState:
         These are the nodes that last reported it as active. If there is none, as after a boot, they are the node that
         has this node's vote and any non-witness node that is not known to have checked for the group's resources.
         """
-        if not group.exclusive or group.holds_lease:
+        if not (group.exclusive or group.frozen) or group.holds_lease:
             return []
         reports = self.peer_reports(group).items()
         holders = [self.peers[name] for name, report in reports if report.state in ACTIVE_STATES]
@@ -402,7 +408,7 @@ class EngineState:
             if other is group or (not group.exclusive and not other.exclusive)
         }
         for report in peer.report.groups:
-            if report.group not in harmless and report.state in ACTIVE_STATES:
+            if report.group not in harmless and (report.state in ACTIVE_STATES or report.frozen):
                 definition = known.get((report.group, report.digest))
                 if definition is None or not dropped.isdisjoint(definition.resource_keys):
                     return True
@@ -544,6 +550,30 @@ class EngineState:
     def is_standby(self, node: str) -> bool:
         return self.overrides.value("mode", node) == "standby"
 
+    def is_in_maintenance(self, node: str) -> bool:
+        return bool(self.overrides.value(NODE_MAINTENANCE_OVERRIDE, node))
+
+    def maintenance_of(self, group: str) -> MaintenanceOverride | None:
+        """Return the group's maintenance override, or None. It is set before the group freezes on any node."""
+        override = self.overrides.get(FROZEN_OVERRIDE, group)
+        return decode_maintenance(override, self.config.nodes) if override is not None and override.value else None
+
+    def reports_frozen(self, group: Group) -> bool:
+        """True if the group is frozen here, on disk too, and its reported state reflects the current override."""
+        if not group.frozen or group.maintenance_seq > self.durable_seq:
+            return False
+        override = self.maintenance_of(group.name)
+        return override is None or override.version == group.maintenance_version
+
+    def is_held_for_maintenance(self, group: Group, now_ns: int) -> bool:
+        """True if the group is in maintenance according to this node or a live peer, so that it must not start."""
+        return self.maintenance_of(group.name) is not None or any(
+            (report := peer.group_report(group.wire_id)) is not None
+            and report.frozen
+            and peer.state(now_ns) in REACHABLE_STATES
+            for peer in self.peers.values()
+        )
+
     def is_enabled(self, group: str) -> bool:
         """True unless an operator has stopped the group."""
         return self.overrides.value("run", group) != "stopped"
@@ -622,6 +652,7 @@ class EngineState:
 
     def _node_blockers(self, node: str, group: Group, now_ns: int) -> Iterator[str]:
         """Yield the codes of the reasons why the group cannot run on `node`, ignoring constraints between groups."""
+        yield from self._maintenance_blockers(node, group, now_ns)
         if node == self.node_name:
             yield from self._local_blockers(group, now_ns)
         else:
@@ -630,6 +661,19 @@ class EngineState:
             yield Blocker.FENCING
         if code := health.find_blocker(self, group, node, now_ns):
             yield code
+
+    def _maintenance_blockers(self, node: str, group: Group, now_ns: int) -> Iterator[str]:
+        if node != self.node_name:
+            if self.maintenance_of(group.name) is not None:
+                yield Blocker.MAINTENANCE
+        elif group.maintenance_seq > self.durable_seq and self.disk_unusable:
+            yield Blocker.MAINTENANCE  # after a restart, this node would consider the group frozen and drop its lease
+        elif group.lifecycle.running and not group.frozen:
+            return  # resources that run here may still be claimed, which starts nothing
+        elif self.is_held_for_maintenance(group, now_ns):
+            yield Blocker.MAINTENANCE
+        if self.is_in_maintenance(node):
+            yield Blocker.NODE_MAINTENANCE
 
     def is_being_fenced(self, node: str) -> bool:
         return bool(self.overrides.value(FENCING_OVERRIDE, node))
@@ -673,6 +717,8 @@ class EngineState:
 
         A node can hold a group without having started it: `planner.locate_group` returns the holder.
         """
+        if override := self.maintenance_of(name):  # groups that depend on it must not react to the maintenance
+            return override.owner
         group = self.groups[name]
         if group.phase in (GroupPhase.RUNNING, GroupPhase.RECOVERING):
             return self.node_name

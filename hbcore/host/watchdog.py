@@ -75,6 +75,12 @@ class Watchdog:
                 os.close(self._fd)
             self._fd = -1
 
+    def suspend(self) -> None:
+        """Disarm the watchdog until it is next fed."""
+        if self._fd >= 0:
+            self.stop()
+            self.error, self._due_ns = "not yet", 0
+
     def stop(self) -> None:
         """Disarm the watchdog and close the device."""
         if self._fd >= 0:

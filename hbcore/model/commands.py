@@ -24,11 +24,14 @@ class CommandVerb(StrEnum):
     CLEANUP = "cleanup"
     FENCE = "fence"
     FORCE_QUORUM = "force-quorum"
+    MAINTENANCE_ON = "maintenance-on"
+    MAINTENANCE_OFF = "maintenance-off"
     IF_OFF = "if-off"  # preview only: the impact of a node failure
     SHUTDOWN = "shutdown"  # preview only: the impact of stopping hbcored on this node
 
 
 PREVIEW_ONLY = (CommandVerb.IF_OFF, CommandVerb.SHUTDOWN)
+MAINTENANCE_VERBS = (CommandVerb.MAINTENANCE_ON, CommandVerb.MAINTENANCE_OFF)
 
 
 class Command(Struct, frozen=True):

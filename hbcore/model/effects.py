@@ -64,11 +64,15 @@ class SetLeases(Struct, frozen=True, tag="set-leases"):
         held: All current leases.
         undetermined: Groups whose local state a restarted daemon does not know yet. Pulse keeps their existing leases.
         at_risk: Exclusive groups that may have a resource running on this node, with or without a lease.
+        frozen: Groups in maintenance. They have no lease, and their addresses must neither be blocked nor expire.
+        disarm_watchdog: Every exclusive group is in maintenance, so nothing relies on the watchdog.
     """
 
     held: tuple[HeldLease, ...]
     undetermined: tuple[str, ...] = ()
     at_risk: tuple[str, ...] = ()
+    frozen: tuple[str, ...] = ()
+    disarm_watchdog: bool = False
 
 
 class ReportEvidence(Struct, frozen=True, tag="report-evidence"):
@@ -96,6 +100,7 @@ class StoredGroup(Struct, frozen=True):
     located_resources: tuple[str, ...] = ()  # see Group.located_resources; ignored after a restart of hbcored
     hook_state: str = ""  # see GroupHooks.state; ignored after a restart of hbcored, like the next field
     failed_hooks: tuple[HookEvent, ...] = ()
+    frozen: bool = False  # see Group.frozen
 
 
 class StoredConfirmation(Struct, frozen=True):

@@ -193,6 +193,8 @@ class Override(Struct, frozen=True):
         off       node     the incarnation that is confirmed to have ended
         fencing   node     the node that is fencing it; nothing starts on it meanwhile
         reserved  group    the only node that may currently run it
+        frozen    group    "on:NODE" during maintenance and "end:NODE" while it ends; NODE is the owner, if any
+        maint     node     "on" while the node is in maintenance
     """
 
     kind: str

@@ -98,8 +98,9 @@ def build_command(action: Action) -> CrmCommand | None:
     cluster_maintenance = ["crm_attribute", "--type", "crm_config", "--name", "maintenance-mode"]
     node_attribute = ["crm_attribute", "--type", "nodes", "--node", node, "--name"]  # crm_standby is a shell script
     node_maintenance = [*node_attribute, "maintenance"]
-    on, off = (f"hbctl maintenance {mode} {node}".rstrip() for mode in ("on", "off"))
     member = (action.resource or group).partition("@")[0]  # a clone instance is NAME@NODE
+    scope = f" --group {group}" if group else f" --node {node}" if node else ""
+    on, off = (f"hbctl maintenance {mode}{scope}" for mode in ("on", "off"))
     commands = {
         "standby": CrmCommand([*node_attribute, "standby", "--update", "on"], standby, online),
         "online": CrmCommand([*node_attribute, "standby", "--delete"], online, standby),
@@ -128,6 +129,10 @@ def build_command(action: Action) -> CrmCommand | None:
         ),
         "fence": CrmCommand(["stonith_admin", "--reboot", node], f"hbctl fence {node}", direct=True, long_running=True),
     }
+    if group:
+        set_maintenance = ["--meta", "--parameter-value", "true", "--set-parameter", "maintenance"]
+        commands["maintenance-on"] = CrmCommand([*resource, *set_maintenance], on, off)
+        commands["maintenance-off"] = CrmCommand([*resource, "--meta", "--delete-parameter", "maintenance"], off, on)
     if action.confirm_off:
         commands["fence"] = CrmCommand(
             ["stonith_admin", "--confirm", node], f"hbctl fence {node} --confirm-off", direct=True

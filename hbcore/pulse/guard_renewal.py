@@ -22,6 +22,8 @@ from hbcore.ipc.protocol import AddressBinding
 from hbcore.model.config import MS, NEVER
 
 CHECK_INTERVAL_NS = 105 * MS  # a flushed ruleset is detected only by polling (decision 4)
+# A permanent IPv6 address could not be given a lifetime again. The kernel's route timers overflow after 497 days.
+MAINTENANCE_LIFETIME_S = 365 * 24 * 3600
 
 
 class GuardRenewer:
@@ -49,6 +51,7 @@ class GuardRenewer:
         self._checked_ns = 0
         self._installed: set[str] = set()  # addresses whose gates this process maintains
         self._removed: set[str] = set()  # addresses whose gates the daemon removed, until restored or newly owned
+        self._unguarded: set[str] = set()  # addresses that may carry traffic without a gate, because of maintenance
 
     def export_state(self) -> tuple[tuple[AddressBinding, ...], tuple[str, ...], tuple[str, ...]]:
         """Return the state that the new pulse needs in a hot restart.
@@ -102,19 +105,25 @@ class GuardRenewer:
                 self._leases.pop(renewal.group, None)
         leases = self._renewed = {renewal: self._leased_addresses(renewal.group) for renewal in renewals}
         missing = [renewal.group for renewal, ips in leases.items() if not self._installed.issuperset(ips)]
-        self._install(binding for group in missing for binding in self._gated_placements(group))
+        bindings = [binding for group in missing for binding in self._gated_placements(group)]
+        # A new gate is closed unless its lease exists already, so an address that is in use gets its gate last.
+        in_use = [binding for binding in bindings if binding.ip in self._unguarded]
+        if in_use:
+            self._guard.install_tables()
+        self._install(binding for binding in bindings if binding.ip not in self._unguarded)
+        ready = self._installed | self._unguarded if in_use else self._installed
         results: RenewalResults = {
             renewal: RenewalResult.GUARD_MISSING if ips else RenewalResult.FAILED for renewal, ips in leases.items()
         }
-        transaction = run_renewals(
-            [r for r, ips in leases.items() if ips and self._installed.issuperset(ips)], token_ns
-        )
+        transaction = run_renewals([r for r, ips in leases.items() if ips and ready.issuperset(ips)], token_ns)
         try:
             steps = next(transaction)
             while True:
                 steps = transaction.send((self._execute_steps(steps, token_ns), clock.now_ns()))
         except StopIteration as done:
             results.update(done.value)
+        self._unguarded.difference_update(binding.ip for binding in in_use)
+        self._install(in_use)
         return results
 
     def _execute_steps(self, steps: RenewalSteps, token_ns: int) -> RenewalResults:
@@ -150,6 +159,16 @@ class GuardRenewer:
             for valid_s in lifetimes
         }
         self._submit("refresh", lambda: self._refresh(by_lifetime))
+
+    def unguard(self, groups: Sequence[str]) -> None:
+        """Keep the groups' addresses up without a lease. The next renewal and refresh undo this."""
+        placements = [binding for group in groups for binding in self._placements.get(group, ())]
+        if gated := [binding.ip for binding in placements if binding.gated]:
+            self._guard.remove_gates(gated)
+            self._installed.difference_update(gated)
+            self._unguarded.update(gated)
+        if expiring := [_to_netlink_address(binding) for binding in placements if binding.valid_lifetime_s]:
+            self._submit(f"unguard {groups}", lambda: self._refresh({MAINTENANCE_LIFETIME_S: expiring}))
 
     def _refresh(self, by_lifetime: dict[int, list[rtnetlink.InterfaceAddress]]) -> None:
         for valid_s, addresses in by_lifetime.items():
@@ -187,6 +206,7 @@ class GuardRenewer:
         removed = set(ips)
         self._guard.forget_gates(removed)
         self._removed |= removed
+        self._unguarded -= removed
         self._leases = {}
         self._installed -= removed
 

@@ -31,6 +31,7 @@ from hbcore.engine.pulse.effects import (
     RenewLeases,
     SendHeartbeat,
     SendPing,
+    UnguardAddresses,
 )
 from hbcore.engine.pulse.leases import RenewalResult, RenewalResults
 from hbcore.engine.pulse.peer_session import HeartbeatClass
@@ -227,7 +228,9 @@ class PulseLoop:
             self._handle_signals(now)
         self._execute(self._core.on_timer(now))
         self._supervise_daemon(now)
-        if self._exit_status is None and self._core.can_feed_watchdog(now):
+        if self._core.daemon.disarm_watchdog:
+            self._watchdog.suspend()
+        elif self._exit_status is None and self._core.can_feed_watchdog(now):
             self._watchdog.feed(now)
         if self._daemon.pipe is not None and self._watchdog_error != self._watchdog.error:
             self._watchdog_error = self._watchdog.error
@@ -465,6 +468,8 @@ class PulseLoop:
                     self._execute(self._core.leases.on_guard_rebuilt(clock.now_ns(), error))
                 case RefreshAddresses(groups):
                     self._gates.refresh(groups)
+                case UnguardAddresses(groups):
+                    self._gates.unguard(groups)
                 case CloseGates(groups):
                     self._gates.close_gates(groups)
                 case RemoveAddresses(groups):

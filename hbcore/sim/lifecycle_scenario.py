@@ -6,6 +6,7 @@ repaired, the running services must match the final configuration.
 
 In half of the runs the groups have health checks, and a non-exclusive group is added. Failing checks are repaired last:
 before that, each group must run on a healthy node if there is one, and otherwise as `all_fail` prescribes.
+In half of the runs, an administrator also uses maintenance mode, and stops, starts or moves the database by hand.
 
 `python -m hbcore.sim.lifecycle_scenario SEED` prints one run.
 """
@@ -17,8 +18,11 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from hbcore.engine.engine import Engine
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.policy.maintenance import DUPLICATE, find_exit_obstacle, find_unfrozen_nodes
 from hbcore.model.config import MS, SECOND, Address, AllFail, CheckDef, CheckKind, ClusterConfig, GroupDef, Resource
+from hbcore.model.effects import Effect, RunOperation
 from hbcore.model.heartbeat import GroupRunState
 from hbcore.sim import majority_scenario
 from hbcore.sim.cluster.daemon import AgentBehavior
@@ -61,6 +65,8 @@ class ResourceExclusionChecker(MajorityChecker):
     The scenario's other service, a proxy, is exempt because the init system may start it at boot.
     """
 
+    in_maintenance: tuple[str, ...] = ()  # the groups whose maintenance has taken effect and has not been turned off
+
     def check_single_owner(self, machine: SimMachine, group: str) -> None:
         hosts = [other.name for other in self.world.machines if DATABASE in other.kernel.services]
         if len(hosts) > 1:
@@ -68,6 +74,18 @@ class ResourceExclusionChecker(MajorityChecker):
 
     def watch_health_checks(self) -> None:
         UnhealthyOwnerWatch(self.world, self._record_violation)
+
+    def on_step(self, machine: SimMachine, engine: Engine, effects: list[Effect]) -> None:
+        """Also check M1: no node starts or stops the database while its administrator has it in maintenance."""
+        super().on_step(machine, engine, effects)
+        for effect in effects:
+            if (
+                type(effect) is RunOperation
+                and effect.operation != "status"
+                and effect.resource.name == DATABASE[1]
+                and effect.group in self.in_maintenance
+            ):
+                self._record_violation("M1", effect.group, f"{machine.name}: {effect.operation} in maintenance")
 
 
 class LifecycleScenario:
@@ -84,10 +102,10 @@ class LifecycleScenario:
         self._all_fail = AllFail.STOP if self.checks and check_rng.chance(0.4) else AllFail.KEEP
         self.desired_config = self.build_config(LAYOUTS[0])
         all_groups = self.build_config(dict.fromkeys(GROUPS, ()))
-        checker = ResourceExclusionChecker()
-        self.world = SimWorld(all_groups, checker, seed=seed, configs=(self.desired_config,) * nodes)
+        self.checker = ResourceExclusionChecker()
+        self.world = SimWorld(all_groups, self.checker, seed=seed, configs=(self.desired_config,) * nodes)
         if self.checks:
-            checker.watch_health_checks()
+            self.checker.watch_health_checks()
         self.world.shared_services = {"mysqld": DATABASE, "proxy": PROXY}
         self.servers = [machine for machine in self.world.machines if machine.name not in self._base.witnesses]
 
@@ -299,6 +317,62 @@ CHECK_FAULTS: dict[Callable[[LifecycleScenario, RandomStream], None], float] = {
     _fail_resource_check: 1.0,
     _crash_checker: 1.0,
 }
+
+
+def _maintenance(scenario: LifecycleScenario, rng: RandomStream) -> None:
+    """Turn maintenance on and, if it takes effect, work on the database by hand. Then turn it off again."""
+    world, checker, console = scenario.world, scenario.checker, rng.choice(scenario.world.machines)
+    node = rng.choice(scenario.servers).name if rng.chance(0.2) else ""
+    end_ns = world.now + rng.duration_ns(1, 300 if rng.chance(0.3) else 9_000)
+
+    def work() -> None:
+        if world.now >= end_ns:
+            checker.in_maintenance = ()
+            rng.choice(world.machines).run_command("maintenance-off")
+            return
+        if checker.in_maintenance:
+            _work_by_hand(scenario, rng)
+        elif not node and _is_maintenance_in_effect(scenario, console):
+            checker.in_maintenance = tuple(group.name for group in console.config.groups)
+            checker.count("maintenance in effect")
+        world.schedule(min(rng.duration_ns(50, 1_200), end_ns - world.now), work)
+
+    console.run_command("maintenance-on", node)
+    work()
+
+
+def _is_maintenance_in_effect(scenario: LifecycleScenario, console: SimMachine) -> bool:
+    """True if `hbctl maintenance on` would report success for all groups, and no edit is being rolled out."""
+    engine = console.engine
+    if engine is None or not console.awake or console.daemon_hung:
+        return False
+    return all(machine.config is scenario.desired_config for machine in scenario.world.machines) and all(
+        (override := engine.state.maintenance_of(name)) is not None
+        and not override.ending
+        and group.is_current
+        and not find_unfrozen_nodes(engine.state, group, console.now)
+        for name, group in engine.state.groups.items()
+    )
+
+
+def _work_by_hand(scenario: LifecycleScenario, rng: RandomStream) -> None:
+    """Stop or start hbcored on a server, stop the database, or start it on any server if it runs nowhere."""
+    machine = rng.choice(scenario.servers)
+    hosts = [server for server in scenario.servers if DATABASE in server.kernel.services]
+    if not machine.powered or machine.paused:
+        return
+    frozen = (group for group in machine.config.groups if group.name in scenario.checker.in_maintenance)
+    if rng.chance(0.6) and any(entry.name == DATABASE[1] for group in frozen for entry in group.resources):
+        for host in hosts:
+            host.kernel.services.discard(DATABASE)
+        if not hosts:
+            machine.kernel.services.add(DATABASE)
+    elif machine.pulse is not None:
+        (machine.request_shutdown if rng.chance(0.5) else machine.kill_hbcored)()
+    elif not machine.restart_pending:
+        machine.start_hbcored()
+
+
 FAULTS: dict[Callable[[LifecycleScenario, RandomStream], None], float] = {
     _common: 6.0,
     _edit: 3.0,
@@ -335,6 +409,10 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
         world.schedule(
             2 * SECOND + fault_rng.duration_ns(0, FAULT_PHASE_MS - 11_000), partial(fault, scenario, fault_rng)
         )
+    maintenance_rng = RandomStream(seed, "maintenance")
+    for begin_ms in (2_000, 13_000) if maintenance_rng.chance(0.5) else ():  # the two periods cannot overlap
+        delay_ns = maintenance_rng.duration_ns(begin_ms, begin_ms + 2_000)
+        world.schedule(delay_ns, partial(_maintenance, scenario, RandomStream(seed, f"maintenance {begin_ms}")))
     world.run(FAULT_PHASE_MS / 1000)
     repair_ns = world.now - world.started_ns
     settled = _settle(scenario)
@@ -359,6 +437,29 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
     )
 
 
+def _end_maintenance(scenario: LifecycleScenario) -> bool:
+    """Turn off any maintenance, and stop the duplicates that prevent its end. Return True if a group is still in it."""
+    found = False
+    for machine in scenario.world.machines:
+        if machine.engine is None:
+            continue
+        state = machine.engine.state
+        overrides = {name: override for name in state.groups if (override := state.maintenance_of(name))}
+        if any(not override.ending for override in overrides.values()) or state.is_in_maintenance(machine.name):
+            machine.run_command("maintenance-off")
+        for name in overrides:
+            found, group = True, state.groups[name]
+            if group.phase is GroupPhase.BLOCKED:
+                machine.run_command("group-clear", "", name)
+            if group.phase is GroupPhase.FOUND and machine.config is not scenario.desired_config:
+                machine.run_command("group-stop", "", name)
+            if group.frozen and find_exit_obstacle(state, group, machine.now)[0] == DUPLICATE:
+                machine.kernel.services -= {
+                    scenario.world.shared_services.get(r.name) for r in group.definition.resources
+                }
+    return found
+
+
 def _settle(scenario: LifecycleScenario) -> bool:
     """Repair all faults but failing checks, run the commands that an operator would, and return `is_serving`.
 
@@ -374,6 +475,8 @@ def _settle(scenario: LifecycleScenario) -> bool:
         waited_s += not any(node.engine and node.engine.state.is_being_fenced(node.name) for node in world.machines)
         repair_all(world)
         world.run(1)
+        if _end_maintenance(scenario):
+            continue
         if scenario.is_serving():
             world.run(3)
             if scenario.is_serving():

@@ -105,8 +105,9 @@ def _parse_action(args: Sequence[str]) -> Action | None:
     match args:
         case ["standby" | "online" as verb, node]:
             return Action(verb=verb, node=node)
-        case ["maintenance", "on" | "off" as mode, *node]:
-            return Action(verb=f"maintenance-{mode}", node=node[0] if node else None)
+        case ["maintenance", "on" | "off" as mode, *scope]:
+            options = dict(zip(scope[::2], scope[1::2], strict=False))
+            return Action(verb=f"maintenance-{mode}", node=options.get("--node"), group=options.get("--group"))
         case ["group", subcommand, group, *node]:
             return Action(verb=f"group-{subcommand}", group=group, node=node[0] if node else None)
     return None

@@ -133,6 +133,7 @@ GROUP_STYLES = {
     "stopping": StateStyle("busy", "busy", "stopping"),
     "failed": StateStyle("bad", "bad", "FAILED"),
     "blocked": StateStyle("warn", "bad", "BLOCKED"),
+    "maintenance": StateStyle("pause", "warn", "maint"),
     "unknown": _UNKNOWN_STYLE,
 }
 SERVER_STYLES = {

@@ -76,6 +76,8 @@ def _iter_actions(status: ClusterStatus) -> Iterator[tuple[str, Action]]:
         yield f"maintenance {mode}", Action(verb=f"maintenance-{mode}")
     for group in status.groups:
         name = group.display_name
+        for mode in ("on", "off"):
+            yield f"maintenance {mode} {name}", Action(verb=f"maintenance-{mode}", group=group.name)
         for verb in ("start", "stop", "clear", "restart", "unmanage", "manage"):
             yield f"{verb} {name}", Action(verb=f"group-{verb}", group=group.name)
         for node in status.nodes:

@@ -286,7 +286,7 @@ def prepare(
 
     Raises:
         ControlError: A node cannot take part or has a different configuration, a resource still runs under another
-            group, or there is no quorum (`Rollout.require_quorum`).
+            group, a changed group is in maintenance, or there is no quorum (`Rollout.require_quorum`).
     """
     has_changes = node_change is not None or any(before[name] != after[name] for name in VERSIONED_FILES)
     rollout = Rollout.from_config_dir(config_dir) if has_changes and not local_only else None
@@ -313,6 +313,8 @@ def prepare(
                 raise ControlError(
                     "resource-still-in-use", resource=resource, group=rollout.display_name(former_owners[0])
                 )
+        old_groups = _parse_groups(before)
+        rollout.require_managed([name for name in rollout.groups if old_groups.get(name) != new_groups.get(name)])
     draft = Changeset(store, before, after, rollout, validations, node_change, needs_quorum)
     draft.require_quorum()
     return draft

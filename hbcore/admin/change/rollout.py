@@ -190,7 +190,7 @@ class Rollout:
                     group=group.display_name,
                     reason=coded("group-start-failed", node=failure.node, failure=failure.coded),
                 )
-            if group.target_state != "started" or group.state == "started":
+            if group.target_state != "started" or group.state in ("started", "maintenance"):
                 return
             waited_s = time.monotonic() - began_s
             if group.state == "failed" or waited_s > (
@@ -234,6 +234,12 @@ class Rollout:
         else:
             directors = self._call_peer(node, ApiClient.get_directors)
         return [director for director in directors if director.node == node]
+
+    def require_managed(self, groups: Iterable[str]) -> None:
+        """Raise ControlError if one of these groups is in maintenance."""
+        for name in groups:
+            if (group := self._fetch_group(name)) is not None and group.maintenance != "off":
+                raise ControlError("group-in-maintenance", group=group.display_name)
 
     def stop_groups(self, groups: Iterable[str], reason: str) -> list[str]:
         """Stop the groups and wait until they are down. Return those whose target state was "started".

@@ -185,6 +185,7 @@ def _build_group_metrics(status: ClusterStatus) -> Iterator[Metric]:
         [s for labels, g in groups for s in _make_state_samples(g.state, get_args(GroupState), **labels)],
     )
     yield Metric("hbcore_group_enabled", [Sample(labels, group.target_state == "started") for labels, group in groups])
+    yield Metric("hbcore_group_maintenance", [Sample(labels, group.maintenance != "off") for labels, group in groups])
     single_instance = [(labels, group) for labels, group in groups if not group.placements]
     yield Metric(
         "hbcore_group_active",

@@ -404,7 +404,7 @@ def _is_planned_stop(event: ClusterEvent) -> bool:
 
 
 def _is_group_started(groups: Iterable[GroupStatus], name: str) -> bool:
-    return any(group.name == name and group.state == "started" for group in groups)
+    return any(group.name == name and group.state in ("started", "maintenance") for group in groups)
 
 
 def _find_cause(outage: ServiceOutage, faults: Sequence[TimelineFault]) -> TimelineFault | None:

@@ -147,8 +147,8 @@ def _format_section(code: str, lines: Sequence[str]) -> Iterator[str]:
 def _format_verdict(timeline: FaultTimeline, status: ClusterStatus) -> str:
     """Return the headline that states whether the cluster needs attention now."""
     not_running = [group for group in status.groups if group.target_state == "started" and group.state != "started"]
-    kinds = {"unknown": "unsure", "starting": "moving", "stopping": "moving"}
-    for kind in ("down", "unsure", "moving"):
+    kinds = {"unknown": "unsure", "starting": "moving", "stopping": "moving", "maintenance": "maintenance"}
+    for kind in ("down", "unsure", "moving", "maintenance"):
         if groups := [group.display_name for group in not_running if kinds.get(group.state, "down") == kind]:
             return format_message(f"report-verdict-{kind}", groups=", ".join(groups))
     if any(fault.until is None for fault in timeline.faults):
@@ -169,6 +169,7 @@ def _format_current_state(status: ClusterStatus) -> list[str]:
             "starting": "report-group-starting",
             "stopping": "report-group-stopping",
             "unknown": "report-group-unknown",
+            "maintenance": "report-group-maintenance",
         }.get(group.state)
         fallback_code = "report-stopped" if group.target_state == "stopped" else "report-down"
         name = f"{group.title} ({group.name})" if group.title else group.name
@@ -181,7 +182,9 @@ def _format_current_state(status: ClusterStatus) -> list[str]:
 def _format_action_items(timeline: FaultTimeline, status: ClusterStatus, labels: Mapping[str, str]) -> Iterator[str]:
     """Yield the recommended actions, the most urgent first."""
     for group in status.groups:
-        if group.state != "started" and group.target_state == "started":
+        if group.state == "maintenance":
+            yield from (reason.text for reason in group.reasons)
+        elif group.state != "started" and group.target_state == "started":
             code = "report-action-unknown" if group.state == "unknown" else "report-action-down"
             reason = group.reasons[0].text if group.reasons else format_message("report-no-reason")
             yield format_message(code, group=group.display_name, node=group.node or "-", reason=reason)

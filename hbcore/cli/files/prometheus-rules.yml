@@ -21,7 +21,7 @@ groups:
       - alert: HbtuiGroupDown
         expr: |
           max by (cluster, group) (hbcore_group_enabled) == 1
-            unless on (cluster, group) max by (cluster, group) (hbcore_group_state{state="started"}) == 1
+            unless on (cluster, group) max by (cluster, group) (hbcore_group_state{state=~"started|maintenance"}) == 1
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -162,7 +162,7 @@ zabbix_export:
                 key: 'vfs.file.contents["{$HBTUI.FILE}"]'
           trigger_prototypes:
             - uuid: 5d7786df74a9496e8d8579bb49da1e68
-              expression: 'count(/hbtui by Zabbix agent/hbtui.group.state["{#GROUP}"],#3,"ne","started")=3 and last(/hbtui by Zabbix agent/hbtui.group.enabled["{#GROUP}"])=1'
+              expression: 'count(/hbtui by Zabbix agent/hbtui.group.state["{#GROUP}"],#3,"ne","started")=3 and last(/hbtui by Zabbix agent/hbtui.group.state["{#GROUP}"])<>"maintenance" and last(/hbtui by Zabbix agent/hbtui.group.enabled["{#GROUP}"])=1'
               name: 'hbtui: group {#GROUP} is not running on any node'
               opdata: '{ITEM.LASTVALUE1}'
               priority: HIGH

@@ -41,6 +41,7 @@ def build_action(args: argparse.Namespace, status: ClusterStatus) -> Action:
         group = name_matching.resolve_cluster_group(args.group, status)
     if args.command == "maintenance":
         verb = f"maintenance-{args.act}"
+        group = args.group and name_matching.resolve_cluster_group(args.group, status)
     if getattr(args, "resource", None) is not None:
         group, resource = name_matching.resolve_resource(args.resource, args.group, status)
     if node is not None:

@@ -215,6 +215,8 @@ def _list_running_groups(status: ClusterStatus) -> set[str]:
 def _describe_group(name: str, group: GroupStatus | None) -> str:
     if group is None or group.state == "unknown":
         return format_message("stop-group-unknown", group=name)
+    if group.state == "maintenance":
+        return format_message("stop-group-maintenance", group=group.display_name)
     if group.state == "started":
         return format_message("stop-group-running", group=group.display_name, node=group.node)
     return format_message("stop-group-not-running", group=group.display_name, state=group.state)

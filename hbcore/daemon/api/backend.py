@@ -36,7 +36,7 @@ from hbcore.messages.coded_text import coded, split_first_sentence
 from hbcore.messages.group_names import name_groups
 from hbcore.messages.time_format import format_duration, format_duration_option
 from hbcore.model import events
-from hbcore.model.commands import PREVIEW_ONLY, Command, CommandPlan, CommandVerb, PlanStep
+from hbcore.model.commands import MAINTENANCE_VERBS, PREVIEW_ONLY, Command, CommandPlan, CommandVerb, PlanStep
 from hbcore.model.effects import LogEvent
 
 POLL_INTERVAL_S = 0.05
@@ -357,7 +357,9 @@ def _format_args(args: Iterable[tuple[str, str]], display_names: Mapping[str, st
 
 def _name_groups_in_commands(commands: str, display_names: Mapping[str, str]) -> str:
     """Replace the group ID in each `hbctl group VERB ID` command with the group's display name."""
-    return re.sub(r"(hbctl group \S+ )(\S+)", lambda match: match[1] + display_names.get(match[2], match[2]), commands)
+    return re.sub(
+        r"(hbctl group \S+ |--group )(\S+)", lambda match: match[1] + display_names.get(match[2], match[2]), commands
+    )
 
 
 def _format_command(action: Action, display_names: Mapping[str, str]) -> str:
@@ -372,6 +374,8 @@ def _format_command(action: Action, display_names: Mapping[str, str]) -> str:
     if action.verb == CommandVerb.FORCE_QUORUM:
         return "hbctl cluster force-quorum"
     argv = ["hbctl", *action.verb.split("-", 1)]
+    if action.verb in MAINTENANCE_VERBS and (action.group or action.node):
+        argv.append("--group" if action.group else "--node")
     if action.verb == "cleanup":
         argv += [action.resource or "-", "--group"]
     argv += [arg for arg in (display_names.get(action.group or "", action.group), action.node) if arg]

@@ -34,8 +34,9 @@ from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.groups.resource_state import ResourcePhase, ResourceState
 from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.operator.planner import locate_group
-from hbcore.engine.policy import delayed_takeover, health
+from hbcore.engine.policy import delayed_takeover, health, maintenance
 from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.policy.protection_gaps import find_protection_gaps, protection_level
 from hbcore.engine.policy.two_node_table import PeerState
@@ -168,6 +169,8 @@ def _build_node(state: EngineState, name: str, inputs: StatusInputs, now_ns: int
         node_state = "unclean"
     elif mode in (NodeMode.JOINING, NodeMode.REFUSED):
         node_state = "joining"
+    elif state.is_in_maintenance(name):
+        node_state = "maintenance"
     else:
         node_state = "standby" if state.is_standby(name) or mode is NodeMode.STANDBY else "online"
     if peer is None:
@@ -301,6 +304,8 @@ def _build_group(
 ) -> dict[str, object]:
     definition = group.definition
     holder = locate_group(state, group, now_ns) or _find_possible_holder(state, group, now_ns)
+    if group.frozen:
+        holder = _find_maintained_holder(state, group, now_ns)
     run_state = _group_run_state(state, group, holder, now_ns)
     since = _to_unix_time(group.lifecycle.since_ns, now_ns)
     if holder in state.peers:
@@ -310,9 +315,9 @@ def _build_group(
     resources = [_build_resource(state, group, m, holder, since, now_ns) for m in group.lifecycle.resources]
     if (run_state, holder) == ("started", state.node_name) and (uptime := inputs.uptimes.local.get(group.name)):
         since = uptime.since
-        for member, fields in zip(group.lifecycle.resources, resources, strict=True):
-            fields["since"] = uptime.resources.get(member.resource.name, fields["since"])
-    return {
+        for member, resource in zip(group.lifecycle.resources, resources, strict=True):
+            resource["since"] = uptime.resources.get(member.resource.name, resource["since"])
+    fields: dict[str, object] = {
         "name": group.name,
         "title": definition.title,
         "state": run_state,
@@ -331,6 +336,12 @@ def _build_group(
         "failover_blocker": _find_failover_blocker(state, group, holder, now_ns) if run_state == "started" else None,
         "health": _build_health(state, group, now_ns) if definition.checks else {},
     }
+    if stage := _maintenance_stage(state, group, now_ns):
+        code, _, args = _describe_maintenance(state, group, now_ns)
+        fields |= {"maintenance": stage, "reasons": [make_message(code, **args)], "failover_blocker": None}
+        if group.frozen and stage != "pending":
+            fields |= {"state": "maintenance", "node": holder or None}
+    return fields
 
 
 def _build_health(state: EngineState, group: Group, now_ns: int) -> dict[str, str]:
@@ -340,6 +351,45 @@ def _build_health(state: EngineState, group: Group, now_ns: int) -> dict[str, st
         node: health.node_health(state, group, node).value if node in live else "unknown"
         for node in group.definition.prefer
     }
+
+
+def _maintenance_stage(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the value for `GroupStatus.maintenance`, or "" if the group is not in maintenance."""
+    override = state.maintenance_of(group.name)
+    if override is None:
+        return ""
+    if override.ending:
+        return "ending"
+    # Only the owner has to wait. A node that is lost after the owner has frozen changes nothing.
+    if override.owner in state.peers:
+        report = state.peers[override.owner].group_report(group.wire_id)
+        return "on" if group.frozen and (report is None or report.frozen) else "pending"
+    waiting = not group.frozen if override.owner else maintenance.find_unfrozen_nodes(state, group, now_ns)
+    return "pending" if waiting else "on"
+
+
+def _find_maintained_holder(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the node on which a group in maintenance runs or, if there is not exactly one, its recorded owner."""
+    instances = maintenance.find_instances(state, group, now_ns)
+    return instances[0] if len(instances) == 1 else state.running_node(group.name, now_ns)
+
+
+def _describe_maintenance(state: EngineState, group: Group, now_ns: int) -> tuple[str, str, dict[str, str]]:
+    """Return the message code, alarm severity and message arguments for a group in maintenance."""
+    stage, holder = _maintenance_stage(state, group, now_ns), _find_maintained_holder(state, group, now_ns)
+    args = {"group": group.definition.display_name, "node": holder}
+    instances = maintenance.find_instances(state, group, now_ns)
+    if holder in state.peers and state.peers[holder].state(now_ns) in (PeerState.LOST, PeerState.LEFT):
+        return "maintenance-owner-lost", "critical", args
+    if stage == "ending":
+        code, nodes = maintenance.find_exit_obstacle(state, group, now_ns)
+        return code or "maintenance-adopting", "warning", args | {"nodes": ", ".join(nodes)}
+    if stage == "pending":
+        nodes = maintenance.find_unfrozen_nodes(state, group, now_ns)
+        return "maintenance-pending", "warning", args | {"nodes": ", ".join(nodes) or "-"}
+    if _group_run_state(state, group, holder, now_ns) == "started":
+        return "maintenance-running", "warning", args
+    return "maintenance-partly-running" if instances else "maintenance-not-running", "warning", args
 
 
 def _find_possible_holder(state: EngineState, group: Group, now_ns: int) -> str:
@@ -545,12 +595,15 @@ def _build_pin(state: EngineState, group: Group, now_ns: int) -> dict[str, objec
 
 
 def _build_overrides(state: EngineState) -> Iterator[dict[str, object]]:
-    """Yield the standby and stop overrides whose node or group is still in the configuration."""
+    """Yield the standby, stop and maintenance overrides whose node or group is still in the configuration."""
     subjects = {"standby": tuple(state.config.nodes), "stopped": tuple(state.groups)}
+    subjects |= {"maintenance": subjects["standby"], "group-maintenance": subjects["stopped"]}
+    kinds = {NODE_MAINTENANCE_OVERRIDE: "maintenance", FROZEN_OVERRIDE: "group-maintenance"}
     for override in state.overrides.all():
-        if override.subject in subjects.get(override.value, ()):
+        kind = override.value and kinds.get(override.kind, override.value)
+        if override.subject in subjects.get(kind, ()):
             yield {
-                "kind": override.value,
+                "kind": kind,
                 "subject": override.subject,
                 "by": override.by,
                 "at": _format_iso_time(override.at_s),
@@ -783,6 +836,14 @@ def _add_group_alarms(
     name, display_name = group.name, group.definition.display_name
     if events := ", ".join(group.hooks.failed):
         alarm("alarm-hook-failed", name, "warning", group=display_name, events=events, node=state.node_name)
+    if state.maintenance_of(name) is not None:
+        code, severity, args = _describe_maintenance(state, group, now_ns)
+        alarm(code, name, severity, **args)
+    if group.frozen:
+        if len(nodes := _running_nodes(state, group, now_ns)) > 1:
+            severity = "critical" if group.exclusive else "warning"
+            alarm("alarm-duplicate", name, severity, group=display_name, nodes=", ".join(nodes))
+        return
     code = "" if group.is_owner else _explain_not_running(state, group, now_ns)
     # This applies even while a peer runs the group, because this node could not take it over.
     if group.environment.problem in SEVERITY_BY_BLOCKER:

@@ -23,6 +23,7 @@ class GateManager:
         definitions: Callable[[], tuple[GroupDef, ...]],
         on_remove: Callable[[tuple[str, ...]], None],
         on_restore: Callable[[tuple[str, ...]], None] = lambda ips: None,
+        frozen_ips: Callable[[], Collection[str]] = tuple,
     ) -> None:
         """Connect to nftables. No address is blocked until `on_guard_status` reports that pulse can unblock it.
 
@@ -31,11 +32,13 @@ class GateManager:
             definitions: Returns the group definitions in use on this node.
             on_remove: Called with the addresses whose gates are about to be removed.
             on_restore: Called with the addresses whose removed gates have been reinstalled.
+            frozen_ips: Returns the addresses of the groups in maintenance, whose gates pulse has removed.
         """
         self._guard = Guard()
         self._usable = False
         self._on_remove = on_remove
         self._on_restore = on_restore
+        self._frozen_ips = frozen_ips
         self._removed: set[str] = set()
         self._definitions = definitions
         self._lifetime_s = address_lifetime_s(compute_lease_timing(timing))
@@ -74,6 +77,7 @@ class GateManager:
         Returns:
             "" on success. Otherwise the name of an errno, and the addresses must not be added.
         """
+        self._guard.forget_gates(self._frozen_ips())  # otherwise they would be repaired, and thereby blocked
         needed = list(self._find_gates(frozenset(ips)))
         # Loading a saved ruleset can restore the gate of an address that is no longer guarded. It would never open.
         if stale := self.list_gated_addresses().intersection(ips).difference(gate.ip for gate in needed):
@@ -94,6 +98,8 @@ class GateManager:
 
         Callers must then not send packets for it in ways that bypass nftables, such as through a packet socket.
         """
+        if ip in self._frozen_ips():
+            return False
         return self._usable and self._guard.read_remaining_ns(ip) is None and self.get_gate(ip) is not None
 
     def remove_gates(self, ips: Sequence[str]) -> None:

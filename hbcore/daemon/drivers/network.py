@@ -49,6 +49,7 @@ class NetworkDriver:
             lambda: engine.definitions,
             lambda ips: send(protocol.GatesRemoved(ips)),
             lambda ips: send(protocol.GatesRemoved(ips, restored=True)),
+            lambda: [ip for group in groups if group.frozen for ip in group.address_probe.ips],
         )
         labels = [address.labeled_device or "" for address in self._vips if address.label]
         self.addresses = VipManager(

@@ -16,6 +16,8 @@ class Blocker(StrEnum):
     DUPLICATE_NAME = "duplicate-name"  # another host uses this node's name
     LEAVING = "leaving"  # hbcored is shutting down
     STOPPED = "stopped-by-operator"
+    MAINTENANCE = "maintenance"  # the group is in maintenance (hbcore.engine.policy.maintenance)
+    NODE_MAINTENANCE = "node-maintenance"
     STANDBY_HERE = "standby-here"
     FAILED_HERE = "start-failed-here"
     CUT_OFF = "isolated-here"  # this node cannot reach the group's network, but another eligible node can
@@ -62,6 +64,8 @@ NOT_STOPPED_BLOCKERS = frozenset({Blocker.UNPROBED, Blocker.ACTIVE_ELSEWHERE, Bl
 START_ONLY_BLOCKERS = frozenset(
     {
         Blocker.HOST_NOT_INSPECTED,
+        Blocker.MAINTENANCE,
+        Blocker.NODE_MAINTENANCE,
         Blocker.DUPLICATE_NAME,
         Blocker.AFTER,
         Blocker.UNLISTED,

@@ -20,7 +20,7 @@ from hbcore.engine.groups.vote import ElectionState
 from hbcore.model.config import RELATIONS, SECOND, GroupDef
 from hbcore.model.effects import StoredGroup
 from hbcore.model.events import CheckChanged, GroupEnvironment, OperationFinished, OperationOutcome
-from hbcore.model.heartbeat import OwnershipState
+from hbcore.model.heartbeat import GroupRunState, OwnershipState
 
 CONFLICT_EXPIRY_NS = 10 * SECOND  # a conflict ends when the foreign host has not been seen for this long
 
@@ -78,6 +78,8 @@ class Group:
     idle_until_ns: int = 0  # until then only new input can change a decision (hbcore/engine/idle_groups.py)
     # Majority mode: names of the resources whose location is known for every server (hbcore.engine.policy.majority).
     located_resources: tuple[str, ...] = ()
+    maintenance_version: int = 0  # while frozen, the version of the maintenance override that has been applied
+    maintenance_seq: int = 0  # the state write that records the latest change of `frozen`
 
     @classmethod
     def from_definition(cls, definition: GroupDef, deadtime_ns: int) -> Group:
@@ -147,6 +149,11 @@ class Group:
         return self.ownership.is_owner
 
     @property
+    def frozen(self) -> bool:
+        """True while this node leaves the group alone, because it is in maintenance. It then has no owner or lease."""
+        return self.phase is GroupPhase.MAINTENANCE
+
+    @property
     def exclusive(self) -> bool:
         """True if the group must never run on two nodes at once."""
         return self.definition.exclusive
@@ -175,6 +182,8 @@ class Group:
         """The ownership advertised in heartbeats. A released group shows as held while its state write is pending."""
         if self.is_owner or self.ownership.release_after_seq or self.phase is GroupPhase.FOUND:
             return OwnershipState.HOLDS
+        if self.frozen and self.lifecycle.run_state in (GroupRunState.STARTING, GroupRunState.STARTED):
+            return OwnershipState.HOLDS
         if self.phase is GroupPhase.CLAIMING:
             return OwnershipState.CLAIMS
         return OwnershipState.RELEASED if self.ownership.released else OwnershipState.NONE
@@ -200,6 +209,7 @@ class Group:
             self.located_resources,
             hook_state=self.hooks.stored_state,
             failed_hooks=self.hooks.failed,
+            frozen=self.frozen,
         )
 
     def restore(self, stored: StoredGroup, *, resumed: bool) -> None:
@@ -218,11 +228,13 @@ class Group:
         self.lifecycle.failed_earlier = stored.failed_earlier or (stored.failed and not resumed)
         if self.configured.hooks:
             self.hooks.restore(stored, self.log, resumed=resumed)
+        # Running resources must be monitored and stopped with the definition that started them.
+        if (resumed or stored.frozen) and stored.active_definition is not None:
+            self.use_definition(self.without_removed_names(stored.active_definition, self.configured))
+        if stored.frozen:
+            self.lifecycle.enter_phase(GroupPhase.MAINTENANCE, 0)
         if resumed:
             self.lifecycle.resume(failed=stored.failed)
-            # Running resources must be monitored and stopped with the definition that started them.
-            if stored.active_definition is not None:
-                self.use_definition(self.without_removed_names(stored.active_definition, self.configured))
             names = {resource.name for resource in (*self.definition.resources, *self.configured.resources)}
             self.located_resources = tuple(name for name in stored.located_resources if name in names)
 

@@ -31,6 +31,7 @@ NOTIFY_TIMEOUT_NS = 5 * SECOND  # the longest that a notifier may delay the reso
 STOP_RETRIES = 10  # as in Linux-HA heartbeat: ten retries, each one second after the previous attempt ended
 FAILURE_BACKOFF_NS = 10 * SECOND  # a group avoids a node for this long after its first failure there
 MAX_BACKOFF_DOUBLINGS = 5
+MAINTENANCE_PROBE_NS = 5 * SECOND  # interval of the status checks of a frozen group
 
 
 class OwnershipLoss(StrEnum):
@@ -66,6 +67,7 @@ class GroupPhase(StrEnum):
     SUSPENDED = "suspended"  # the lease expired: addresses are removed until ownership is confirmed or deadtime ends
     STOPPING = "stopping"
     BLOCKED = "blocked"  # a resource could not be stopped
+    MAINTENANCE = "maintenance"  # frozen: the resources are probed for display, but never started or stopped
 
 
 ACTIVE_PHASES = (GroupPhase.RUNNING, GroupPhase.STARTING, GroupPhase.RECOVERING, GroupPhase.FOUND)
@@ -174,9 +176,24 @@ class GroupLifecycle:
     @property
     def run_state(self) -> GroupRunState:
         """The group's state as reported in heartbeats and by the control API."""
+        if self.phase is GroupPhase.MAINTENANCE:
+            return self._observed_state
         if self.needs_recovery or (self.phase is GroupPhase.FOUND and len(self.running) < len(self.resources)):
             return GroupRunState.STARTING
         return GroupRunState.FAILED if self.phase is GroupPhase.IDLE and self.failed else RUN_STATE_BY_PHASE[self.phase]
+
+    @property
+    def _observed_state(self) -> GroupRunState:
+        """The state of a frozen group according to its probes. STARTING means that only some resources run.
+
+        A script that may report "running" in any case is no evidence of an instance. The probe after the maintenance
+        deals with it, as at startup.
+        """
+        if not self.fully_probed:
+            return GroupRunState.UNKNOWN
+        if all(entry.presumed_running for entry in self.running):
+            return GroupRunState.STOPPED
+        return GroupRunState.STARTED if len(self.running) == len(self.resources) else GroupRunState.STARTING
 
     # -- Transitions and operations ------------------------------------------------------------------------------------
 
@@ -232,6 +249,26 @@ class GroupLifecycle:
         for entry in self.resources:
             entry.stop_failures, entry.retry_ns = 0, 0
         self.enter_phase(GroupPhase.SUSPENDED if after_stop is AfterStop.SUSPEND else GroupPhase.STOPPING, now_ns)
+
+    def begin_maintenance(self, now_ns: int) -> None:
+        """Stop managing the resources. The result of a monitor in progress is discarded."""
+        for entry in self.resources:
+            entry.op = entry.retry_ns = 0
+            entry.next_monitor_ns = now_ns + MAINTENANCE_PROBE_NS
+        self.expired_ns, self.removing_addresses, self.has_started = 0, False, False
+        self.enter_phase(GroupPhase.MAINTENANCE, now_ns)
+
+    def forget_states(self) -> None:
+        """Discard all results for a frozen group, including those of checks in progress, so that it is probed again."""
+        for entry in self.resources:
+            entry.state, entry.op, entry.retry_ns, entry.next_monitor_ns = ResourcePhase.UNKNOWN, 0, 0, 0
+
+    def adopt(self, now_ns: int) -> None:
+        """Manage the running resources of a frozen group again, and keep its addresses unblocked under a new lease."""
+        for entry in self.resources:
+            entry.op = entry.next_monitor_ns = 0
+        self.opened_ns = now_ns
+        self.enter_phase(GroupPhase.FOUND, now_ns)
 
     def set_lease_expiry(self, at_ns: int) -> None:
         """Record when the lease expired. Pass 0 to clear a recorded expiry."""
@@ -323,6 +360,9 @@ class GroupLifecycle:
                 if entry.state is ResourcePhase.UNKNOWN and not entry.op and now_ns >= entry.retry_ns
             ]
             return [self._query_status(entry, "status", next_op + offset) for offset, entry in enumerate(due)]
+        if self.phase is GroupPhase.MAINTENANCE:
+            due = [entry for entry in self.resources if not entry.op and now_ns >= entry.next_monitor_ns]
+            return [self._query_status(entry, MONITOR, next_op + offset) for offset, entry in enumerate(due)]
         if self.phase is GroupPhase.STARTING:
             return self._next_start(now_ns, next_op, not_after_ns) if may_start or self.fully_running else []
         if self.phase is GroupPhase.RUNNING:
@@ -409,7 +449,7 @@ class GroupLifecycle:
     def next_due_ns(self) -> int:
         """Return when the next retry or monitor is due, or 0 if none is scheduled."""
         due = [entry.retry_ns for entry in self.resources if entry.retry_ns and not entry.op]
-        if self.phase is GroupPhase.RUNNING:
+        if self.phase in (GroupPhase.RUNNING, GroupPhase.MAINTENANCE):
             due += [entry.next_monitor_ns for entry in self.resources if entry.next_monitor_ns and not entry.op]
         return min(due, default=0)
 
@@ -451,6 +491,11 @@ class GroupLifecycle:
             self.log.add("status-unknown", "warning", "failure", resource=entry.resource.name, detail=event.detail)
 
     def _monitor_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
+        if self.phase is GroupPhase.MAINTENANCE:
+            entry.set_state(PHASE_BY_STATUS.get(event.outcome, ResourcePhase.UNKNOWN), now_ns)
+            entry.presumed_running = event.outcome is OperationOutcome.RUNNING_UNVERIFIED and not self.resumed
+            entry.next_monitor_ns = now_ns + MAINTENANCE_PROBE_NS
+            return
         entry.schedule_monitor(now_ns)
         if self.phase is not GroupPhase.RUNNING or entry.state is not ResourcePhase.STARTED:
             return

@@ -11,9 +11,30 @@ from collections.abc import Iterable
 
 import msgspec
 
-from hbcore.model.heartbeat import MAX_OVERRIDES, MAX_REASON, Override, is_valid_name
+from hbcore.model.heartbeat import MAX_NAME, MAX_OVERRIDES, MAX_REASON, Override, is_valid_name
 
 MAX_STORED_OVERRIDES = 256
+FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE = "frozen", "maint"
+
+
+class MaintenanceOverride(msgspec.Struct, frozen=True):
+    """The decoded FROZEN_OVERRIDE of a group in maintenance."""
+
+    version: int
+    owner: str  # the node that ran the group when the maintenance began; "" if none did
+    ending: bool  # the operator has turned the maintenance off, but that has not taken effect yet
+
+
+def encode_maintenance(owner: str, *, ending: bool) -> str:
+    """Return the value of a FROZEN_OVERRIDE. A very long node name is truncated to fit into a heartbeat."""
+    return f"{'end' if ending else 'on'}:{owner}"[:MAX_NAME]
+
+
+def decode_maintenance(override: Override, nodes: Iterable[str]) -> MaintenanceOverride:
+    """Decode a FROZEN_OVERRIDE that is set. An owner that is not among `nodes` counts as none."""
+    ending = override.value.startswith("end:")
+    owner = next((node for node in nodes if encode_maintenance(node, ending=ending) == override.value), "")
+    return MaintenanceOverride(override.version, owner, ending)
 
 
 class OverrideSet:
@@ -79,6 +100,15 @@ class OverrideSet:
         self._overrides[kind, subject] = override
         self._digest = None
         return True
+
+    def amend(self, kind: str, subject: str, value: str, *, by: str = "") -> None:
+        """Change the value of an existing override, using the lowest version that replaces it.
+
+        A removal made in this way never outranks a command from a node that had seen the override, however late the
+        removal is replicated.
+        """
+        current = self._overrides[kind, subject]
+        self.merge([msgspec.structs.replace(current, value=value, version=current.version + 1, by=by or current.by)])
 
     def merge(self, overrides: Iterable[Override]) -> list[Override]:
         """Merge overrides received from a peer and return those that were new or replaced a local one.

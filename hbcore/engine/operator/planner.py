@@ -23,7 +23,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership import quorum
-from hbcore.engine.operator import restart
+from hbcore.engine.operator import maintenance_plans, restart
 from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES
 from hbcore.engine.operator.postconditions import PendingCommand, is_started_on
 from hbcore.engine.operator.what_if import forecast_node_loss, list_targets, warn_of_unhealthy_targets
@@ -31,7 +31,7 @@ from hbcore.engine.policy import constraints, forced_quorum, health
 from hbcore.engine.policy.placement import FAILBACK_DELAYED, FAILBACK_FAILED_EARLIER
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import FORCED_QUORUM_OVERRIDE, EngineState, definition_differs
-from hbcore.model.commands import Command, CommandPlan, CommandVerb, MessageArgs, PlanStep
+from hbcore.model.commands import MAINTENANCE_VERBS, Command, CommandPlan, CommandVerb, MessageArgs, PlanStep
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import CommandReceived
 from hbcore.model.heartbeat import MAX_NAME, CheckHealth, GroupRunState, OwnershipState, is_valid_name
@@ -58,6 +58,8 @@ class CommandRefusedError(Exception):
 
 def plan_command(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Return what `command` would do in the current state. A refusal is reported in the plan's `refused` field."""
+    if refusal := maintenance_plans.find_conflict(state, command, now_ns):
+        return refusal
     try:
         if command.verb in QUORUM_VERBS:
             _require_quorum(state, now_ns)
@@ -90,7 +92,8 @@ def execute_plan(
         state.peers[command.node].fence_attempt.requested = True
     elif command.verb is CommandVerb.FENCE:
         state.peers[command.node].confirm_off(now_ns, by_device=False)
-    log_subject = command.group or command.node or state.node_name
+    default_subject = (state.config.cluster or "*") if command.verb in MAINTENANCE_VERBS else state.node_name
+    log_subject = command.group or command.node or default_subject
     args = (("verb", command.verb), ("about", log_subject), ("scope", command.scope))
     code = "asked-power-off" if command.device else f"asked-{command.verb}"
     state.log.append(LogEvent(code, args, "info", LOG_KIND_BY_VERB.get(command.verb, "other"), log_subject, actor))
@@ -144,6 +147,8 @@ def locate_group(state: EngineState, group: Group, now_ns: int) -> str:
     The holder has not necessarily started the group. Under majority voting, a lost node does not count as the holder of
     a non-exclusive group, because its lease has expired by then.
     """
+    if group.frozen:
+        return state.running_node(group.name, now_ns)
     if group.is_owner or (group.holds_lease and (group.exclusive or not state.uses_majority)):
         return state.node_name
     holders = [
@@ -315,7 +320,9 @@ def _plan_shutdown(state: EngineState, command: Command, now_ns: int) -> Command
     active_groups = {
         name: group
         for name, group in state.groups.items()
-        if state.is_enabled(name) and (group.phase is not GroupPhase.IDLE or locate_group(state, group, now_ns) != node)
+        if state.is_enabled(name)
+        and not group.frozen
+        and (group.phase is not GroupPhase.IDLE or locate_group(state, group, now_ns) != node)
     }
     lost_groups = ", ".join(
         step.subject for step in forecast.steps if step.kind == "stop" and step.subject in active_groups
@@ -328,6 +335,11 @@ def _plan_shutdown(state: EngineState, command: Command, now_ns: int) -> Command
     steps = _build_evacuation_steps(state, local_groups, node, now_ns)
     if lost_groups:  # colocated groups that cannot follow
         raise CommandRefusedError("shutdown-stops-groups", node=node, groups=lost_groups)
+    steps += [
+        PlanStep("keep", name, node, code="plan-maintenance-unmanaged")
+        for name, group in state.groups.items()
+        if group.frozen and group.lifecycle.running
+    ]
     steps.append(PlanStep("mode", node, node, "", -1, "mode-shutdown", (("node", node),)))
     return CommandPlan(command, tuple(steps), forecast.warnings)
 
@@ -819,6 +831,8 @@ PLANNERS: dict[CommandVerb, Callable[[EngineState, Command, int], CommandPlan]] 
     CommandVerb.CLEANUP: _plan_clear,
     CommandVerb.FENCE: _plan_fence,
     CommandVerb.FORCE_QUORUM: _plan_force_quorum,
+    CommandVerb.MAINTENANCE_ON: maintenance_plans.plan_on,
+    CommandVerb.MAINTENANCE_OFF: maintenance_plans.plan_off,
     CommandVerb.IF_OFF: _plan_node_loss,
     CommandVerb.SHUTDOWN: _plan_shutdown,
 }

@@ -15,8 +15,9 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.operator.restart import RESTART_OVERRIDE, RestartStage, parse_value
-from hbcore.engine.policy import health
+from hbcore.engine.policy import health, maintenance
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.model.commands import CommandPlan, CommandVerb, MessageArgs
@@ -100,7 +101,10 @@ def _check_replicated(state: EngineState, pending: PendingCommand, now_ns: int) 
         return
     for kind, subject, value, _ in plan.overrides:
         # The engine itself replaces the other kinds once they have served their purpose.
-        if kind not in ("mode", "run", "pin") or state.overrides.value(kind, subject) == value:
+        if (
+            kind not in ("mode", "run", "pin", NODE_MAINTENANCE_OVERRIDE)
+            or state.overrides.value(kind, subject) == value
+        ):
             continue
         # A node removes a pin when the group fails there, which `_check_planned_locations` reports.
         current = state.overrides.get(kind, subject)
@@ -203,6 +207,39 @@ def _check_group_restarted(state: EngineState, pending: PendingCommand, now_ns: 
         yield _unmet("restart-not-completed" if failed else "not-restarted-yet", final=failed, group=name, node=node)
 
 
+def _maintained_groups(state: EngineState, pending: PendingCommand) -> list[Group]:
+    return [state.groups[subject] for kind, subject, _, _ in pending.plan.overrides if kind == FROZEN_OVERRIDE]
+
+
+def _check_frozen(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
+    """Check that each group is frozen on every node that could run it."""
+    for group in _maintained_groups(state, pending):
+        override = state.maintenance_of(group.name)
+        if override is None or override.ending:
+            yield _unmet("command-superseded", final=True, subject=group.name)
+        elif nodes := maintenance.find_unfrozen_nodes(state, group, now_ns):
+            yield _unmet("maintenance-pending", group=group.name, nodes=", ".join(nodes))
+
+
+def _check_thawed(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
+    """Check that each group has left maintenance, and runs unless an operator has stopped it."""
+    for group in _maintained_groups(state, pending):
+        override = state.maintenance_of(group.name)
+        if override is None:
+            is_started = any(is_started_on(state, group, node, now_ns) for node in group.definition.prefer)
+            if state.is_enabled(group.name) and not is_started:
+                yield _unmet("not-started-yet", group=group.name)
+        elif not override.ending:
+            yield _unmet("command-superseded", final=True, subject=group.name)
+        else:
+            code, nodes = maintenance.find_exit_obstacle(state, group, now_ns)
+            # Until every live node has probed, a report of a running instance may be outdated.
+            states = _current_states(state, group, now_ns)
+            is_probed = GroupRunState.UNKNOWN not in states.values()
+            final = is_probed and group.frozen and code == maintenance.DUPLICATE
+            yield _unmet(code or "maintenance-adopting", final=final, group=group.name, nodes=", ".join(nodes))
+
+
 def is_started_on(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
     """True if the group is fully started on `node`.
 
@@ -297,4 +334,6 @@ POSTCONDITIONS: dict[CommandVerb, tuple[Check, ...]] = {
     CommandVerb.INHERIT: (),  # its overrides are its whole effect
     CommandVerb.FENCE: (_check_node_off, _check_planned_locations),
     CommandVerb.FORCE_QUORUM: (_check_quorum, _check_planned_locations),
+    CommandVerb.MAINTENANCE_ON: (_check_frozen,),
+    CommandVerb.MAINTENANCE_OFF: (_check_thawed,),
 }

@@ -100,6 +100,10 @@ def _forecast_group(
     `source` is its current node and `target` its predicted node; "" means none. `can_decide` is true if the survivors
     can choose an owner for it.
     """
+    if state.maintenance_of(group.name) is not None:
+        if source and source not in survivors:
+            yield PlanStep("stop", group.name, source, code="plan-maintenance-no-takeover")
+        return
     if source in survivors and can_decide and target != source:
         yield PlanStep("move", group.name, source, target, code="plan-moves-with-other-group")
     # Without quorum, an exclusive group keeps running on a survivor unless a watchdog is armed there.

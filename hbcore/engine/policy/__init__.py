@@ -15,6 +15,7 @@ The other modules serve both modes:
 * `health` turns the results of health checks into eligibility and ranking.
 * `constraints` evaluates `together`, `after` and `apart`.
 * `delayed_takeover` reserves a group for its lost owner.
+* `maintenance` freezes a group, and adopts it again afterwards.
 * `fencing` decides when to fence a node that is unreachable or has failed to stop a group.
 * `reconfiguration` decides when a new node list may be loaded.
 * `protection_gaps` lists the faults that a group is not protected against.

@@ -196,7 +196,7 @@ def _find_causes(state: EngineState, peer: PeerView, now_ns: int) -> list[tuple[
 
 def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> FenceCause | None:
     """Return why the peer keeps an exclusive group from running, provided that this node could run it."""
-    if not group.exclusive:
+    if not group.exclusive or state.maintenance_of(group.name) is not None:
         return None
     cause = None
     if _is_blocked_on(peer, group, now_ns):

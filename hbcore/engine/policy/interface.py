@@ -75,6 +75,12 @@ class OwnershipPolicy(Protocol):
     def on_found_running(self, state: EngineState, group: Group, now_ns: int) -> None:
         """Confirm the ownership of resources that the initial probe found running, if that needs no new evidence."""
 
+    def vote_in_maintenance(self, state: EngineState, group: Group, now_ns: int, *, adopt: bool) -> bool:
+        """Keep this node's vote on a frozen group up to date, and return True if it may now own the group.
+
+        `adopt` means that the maintenance is ending, and that every other server is known not to run the group.
+        """
+
     def withdraw_claim(self, state: EngineState, group: Group, now_ns: int) -> None:
         """Stop trying to acquire a group that this node does not own."""
 

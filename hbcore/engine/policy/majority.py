@@ -21,7 +21,7 @@ from hbcore.engine.policy.forced_quorum import elect_self
 from hbcore.engine.policy.interface import Keep, Lose, Verdict, Wait, Yield
 from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.engine.state import REACHABLE_STATES, EngineState
+from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import Connectivity, GroupReport, GroupRunState, OwnershipState
 from hbcore.model.timing import address_lifetime_s
@@ -76,6 +76,24 @@ def on_found_running(state: EngineState, group: Group, now_ns: int) -> None:
         group.ownership.confirm(group.ownership.epoch, "found")
 
 
+def vote_in_maintenance(state: EngineState, group: Group, now_ns: int, *, adopt: bool) -> bool:
+    """Vote only for a node that already runs the group: it needs a majority for its lease before and after freezing."""
+    observe(state, group, now_ns)
+    election, node = group.election, state.node_name
+    is_stopped, override = group.lifecycle.run_state is GroupRunState.STOPPED, state.maintenance_of(group.name)
+    if election.vote == node and is_stopped and (override is None or override.ending or override.owner != node):
+        election.withdraw()
+    if not election.vote and not election.unlisted_node and now_ns >= state.membership.abstain_until_ns:
+        reports = state.peer_reports(group)
+        running = [name for name in _peer_candidates(state, group, now_ns) if reports[name].state in ACTIVE_STATES]
+        if adopt or (running and is_stopped):
+            _cast_vote(state, group, node if adopt else running[0], now_ns)
+    if not adopt or election.vote != node:
+        return False
+    elect_self(state, group, now_ns)
+    return election.elected_ns > 0 and _count_fresh_votes(state, group, node, now_ns) >= state.majority
+
+
 def withdraw_claim(state: EngineState, group: Group, now_ns: int) -> None:
     if group.election.vote == state.node_name:
         group.election.withdraw()
@@ -106,7 +124,7 @@ def _update_located_resources(state: EngineState, group: Group, now_ns: int) -> 
     live peer: a silent one may be running those resources, possibly in a group that has since been renamed, split or
     deleted. A non-owner forgets the result when it loses quorum, because the others may then elect an owner unnoticed.
     """
-    if not group.exclusive:
+    if not group.exclusive or group.frozen:
         return
     live_peers = state.live_peers(now_ns)
     if not quorum.is_quorate(state, live_peers):
@@ -130,7 +148,7 @@ def _is_accounted_for(state: EngineState, group: Group, peer: PeerView, now_ns: 
     """
     if peer.state(now_ns) in REACHABLE_STATES:
         report = _probed_report(peer, group)
-        return report is not None and report.digest == group.digest
+        return report is not None and report.digest == group.digest and not report.frozen
     return peer.left or state.is_down(peer, group, now_ns)
 
 

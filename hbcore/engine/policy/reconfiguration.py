@@ -45,6 +45,22 @@ def find_lost_exclusion(state: EngineState, definitions: Iterable[GroupDef], dig
     return ""
 
 
+def find_frozen_change(state: EngineState, definitions: Iterable[GroupDef], voters: Voters) -> str:
+    """Return a group in maintenance whose resources or owner a new configuration would change; "" if there is none."""
+    new = {definition.name: definition for definition in definitions}
+    for name, group in state.groups.items():
+        if (override := state.maintenance_of(name)) is None:
+            continue
+        old, definition = group.configured, new.get(name)
+        if (
+            definition is None
+            or (definition.resource_keys, definition.exclusive) != (old.resource_keys, old.exclusive)
+            or (override.owner and override.owner not in {*voters.nodes} & {*definition.prefer})
+        ):
+            return name
+    return ""
+
+
 def would_lose_exclusion(state: EngineState, group: Group, definition: GroupDef) -> bool:
     """True if an earlier exclusive `definition` has a resource that this node's configuration has made non-exclusive.
 

@@ -50,6 +50,11 @@ def on_found_running(state: EngineState, group: Group, now_ns: int) -> None:
     """Do nothing: only the peer's report or a claim can confirm the ownership of resources found running."""
 
 
+def vote_in_maintenance(state: EngineState, group: Group, now_ns: int, *, adopt: bool) -> bool:
+    """Return `adopt`: as for any resources found running, it suffices that the peer neither holds nor claims them."""
+    return adopt
+
+
 def withdraw_claim(state: EngineState, group: Group, now_ns: int) -> None:
     if group.phase is GroupPhase.CLAIMING:
         group.lifecycle.return_to_idle_or_found(now_ns)

@@ -336,10 +336,14 @@ class PulseCore:
                 )
                 self.released_epochs.clear()
                 return self._send_heartbeat(now_ns) if urgent and self.daemon.is_presumed_alive(now_ns) else []
-            case SetLeases(specs, undetermined, at_risk):
+            case SetLeases(specs, undetermined, at_risk, frozen, disarm_watchdog):
                 self._record_expired_leases()  # the daemon withdraws them
                 self._last_renewal_ns, self.daemon.at_risk = 0, at_risk
-                return self.leases.set_leases(now_ns, specs, undetermined)
+                self.daemon.disarm_watchdog = disarm_watchdog
+                adopted = any(spec.group in self.leases.frozen for spec in specs)
+                effects = self.leases.set_leases(now_ns, specs, undetermined, frozen)
+                # The guard must be in place before any heartbeat announces the end of the maintenance.
+                return effects + self._renew_leases(now_ns) if adopted else effects
             case ReportEvidence(group, kind, sent_ns):
                 self.leases.record_evidence(group, kind, sent_ns)
         return []

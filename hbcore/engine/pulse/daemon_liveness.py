@@ -28,6 +28,7 @@ class DaemonLiveness(Struct):
         last_alive_ns: The start of the current grace period, normally the time of the daemon's last message.
         was_alive: The result of `is_presumed_alive()` at the last timer run.
         final_heartbeats_left: How many more heartbeats must announce the release of a dead daemon's groups.
+        disarm_watchdog: See `SetLeases.disarm_watchdog`.
     """
 
     report: NodeReport | None = None
@@ -36,6 +37,7 @@ class DaemonLiveness(Struct):
     last_alive_ns: int = 0
     was_alive: bool = False
     final_heartbeats_left: int = 0
+    disarm_watchdog: bool = False
 
     def is_presumed_alive(self, now_ns: int) -> bool:
         """True if there is a report and the daemon was alive within DAEMON_GRACE_NS.

@@ -113,6 +113,12 @@ class RefreshAddresses(Struct, frozen=True):
     groups: tuple[str, ...]
 
 
+class UnguardAddresses(Struct, frozen=True):
+    """Keep the addresses of groups in maintenance up without hbcored: remove their gates and extend their lifetime."""
+
+    groups: tuple[str, ...]
+
+
 PulseEffect = (
     SendHeartbeat
     | SendPing
@@ -122,4 +128,5 @@ PulseEffect = (
     | CloseGates
     | RemoveAddresses
     | RefreshAddresses
+    | UnguardAddresses
 )

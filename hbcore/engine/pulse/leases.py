@@ -25,6 +25,7 @@ from hbcore.engine.pulse.effects import (
     RefreshAddresses,
     RemoveAddresses,
     RenewLeases,
+    UnguardAddresses,
 )
 from hbcore.model.config import MS, NEVER
 from hbcore.model.effects import HeldLease
@@ -158,6 +159,7 @@ class LeaseTable:
 
     def __init__(self, timing: LeaseTiming, *, grace_ns: int, guard_error: str) -> None:
         self.by_group: dict[str, Lease] = {}
+        self.frozen: tuple[str, ...] = ()  # the groups in maintenance
         self.guard_error = guard_error
         self._timing = timing
         self._grace_ns = grace_ns
@@ -167,13 +169,17 @@ class LeaseTable:
         self._unchanged_until_ns = 0  # until then, only new evidence can change a lease
 
     def set_leases(
-        self, now_ns: int, specs: tuple[HeldLease, ...], undetermined: tuple[str, ...] = ()
+        self,
+        now_ns: int,
+        specs: tuple[HeldLease, ...],
+        undetermined: tuple[str, ...] = (),
+        frozen: tuple[str, ...] = (),
     ) -> list[PulseEffect]:
         """Replace the leases with `specs`, and return the effects that silence the addresses of dropped groups.
 
         The `undetermined` groups, whose state the daemon does not know yet, keep their existing leases. An expired
         lease stays expired unless its spec has a newer `opened_ns`, and is reported again because the daemon may have
-        missed the first event.
+        missed the first event. The addresses of `frozen` groups stay up without a lease.
         """
         self._unchanged_until_ns = 0
         previous, self.by_group = self.by_group, {}
@@ -190,8 +196,11 @@ class LeaseTable:
             for name, lease in self.by_group.items()
             if lease.expired_ns
         ]
-        if released := tuple(name for name, lease in previous.items() if lease.spec.gated):
+        if released := tuple(name for name, lease in previous.items() if lease.spec.gated and name not in frozen):
             effects.append(CloseGates(released))
+        if unguarded := tuple(name for name in frozen if name not in self.frozen):
+            effects.append(UnguardAddresses(unguarded))
+        self.frozen = frozen
         return effects
 
     def _initial_expiry_ns(self, spec: HeldLease, now_ns: int) -> int:

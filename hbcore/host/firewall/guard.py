@@ -144,6 +144,11 @@ class Guard:
             return self._set_error(error.errno)
         return self._set_error(code)
 
+    def install_tables(self) -> None:
+        """Create the guard's tables without guarding an address, so that a lease can begin before its gate exists."""
+        if not self._has_structure():
+            self._commit(guard_ruleset.build_ruleset())
+
     def remove_gates(self, ips: Iterable[str]) -> str:
         """Stop guarding these addresses, and delete the guard's tables if no guarded address remains.
 

@@ -85,6 +85,8 @@ class _WireOverrideKind(StrEnum):
     OFF = "off"  # the value is the node's incarnation that is confirmed to have ended
     RESERVED = "reserved"
     FENCING = "fencing"
+    FROZEN = "frozen"
+    NODE_MAINTENANCE = "maint"
 
 
 _ALLOWED_VALUES = {  # the other kinds take any valid name, or ""

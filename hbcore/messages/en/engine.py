@@ -287,6 +287,49 @@ MESSAGES: dict[str, str] = {
     # -- Forced quorum -------------------------------------------------------------------------------------------------
     "alarm-forced-quorum": "quorum is forced on {node}, so there is no failover and no protection against split "
     "brain. Restore the offline nodes, or replace them with `hbctl node replace`",
+    "asked-maintenance-on": "maintenance requested for {about}",
+    "asked-maintenance-off": "end of maintenance requested for {about}",
+    "maintenance-began": "{group} is in maintenance and is no longer managed",
+    "maintenance-adopted": "{group} was found running after maintenance and is adopted",
+    "maintenance-ended": "maintenance of {group} has ended",
+    "maintenance-running": "{group} is in maintenance on {node}: no recovery and no failover until `hbctl maintenance"
+    " off`",
+    "maintenance-partly-running": "{group} is in maintenance, and only some of its resources are running. It is not "
+    "recovered until `hbctl maintenance off`",
+    "maintenance-not-running": "{group} is in maintenance and is not known to be running. It is not started until "
+    "`hbctl maintenance off`",
+    "maintenance-owner-lost": "{group} is in maintenance, and its node {node} is unreachable; no other node takes "
+    "over. Start hbcored on {node}. If the machine is off, run `hbctl fence {node} --confirm-off` and `hbctl "
+    "maintenance off`",
+    "maintenance-pending": "maintenance of {group} is not in effect yet: waiting for {nodes} to store it. Do not "
+    "touch the service. Confirm a node that is off with `hbctl fence NODE --confirm-off`",
+    "maintenance-duplicate": "{group} stays in maintenance: its resources are running on {nodes}. It is adopted once "
+    "they run on only one node",
+    "maintenance-unaccounted": "{group} stays in maintenance: it may be running on {nodes}, which cannot be reached. "
+    "Start hbcored there, or run `hbctl fence NODE --confirm-off` if the machine is off",
+    "maintenance-probing": "{group} stays in maintenance: its state on {nodes} is not known yet. If that lasts, check"
+    " the status action of its resources with `hbctl output`",
+    "maintenance-adopting": "{group} is leaving maintenance; that needs quorum and a working state disk",
+    "maintenance-no-failover": "groups in maintenance are not recovered and do not fail over, even if their node dies",
+    "maintenance-waits": "maintenance stays pending until {nodes} can be reached or is confirmed off",
+    "maintenance-may-fence": "a node can still be fenced or reset by its watchdog because of these groups, which also"
+    " stops the groups in maintenance: {groups}",
+    "maintenance-no-majority": "maintenance needs a majority of the nodes; forced quorum is not enough",
+    "maintenance-mixed-versions": "{node} runs another version of hbcored. Finish the upgrade first",
+    "maintenance-one-scope": "name either a node or a group, not both",
+    "maintenance-of-node": "{group} is on {node}, which is in maintenance. Run `hbctl maintenance off --node {node}`",
+    "already-in-maintenance": "maintenance is already on",
+    "not-in-maintenance": "maintenance is not on",
+    "group-in-maintenance": "{group} is in maintenance. Run `hbctl maintenance off` first",
+    "reload-group-in-maintenance": "reload refused: the new configuration changes the resources or removes the node "
+    "of {name}, which is in maintenance. Run `hbctl maintenance off`, then `hbctl restart`",
+    "mode-maintenance": "{node} accepts no groups until `hbctl maintenance off --node {node}`",
+    "plan-maintenance-on": "left as it is: not started, stopped, restarted or moved",
+    "plan-maintenance-off": "probed on every node, then adopted where it runs, or started if it runs nowhere",
+    "plan-maintenance-unmanaged": "in maintenance: keeps running without hbcored",
+    "plan-maintenance-no-takeover": "in maintenance: no other node takes over",
+    "why-maintenance": "the group is in maintenance",
+    "why-node-maintenance": "the node is in maintenance and accepts no groups",
     "asked-force-quorum": "quorum is forced on {about}",
     "forced-quorum-ended": "forced quorum has ended",
     "mode-forced": "{node} runs groups without quorum until it reboots or a majority of the nodes is back",

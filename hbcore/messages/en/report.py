@@ -38,6 +38,8 @@ MESSAGES: dict[str, str] = {
     "report-action-down": "Restore {group}: {reason}.",
     "report-action-unknown": "Check whether {group} is still running on {node} before starting it elsewhere: running "
     "it twice can corrupt data. Status: {reason}.",
+    "report-group-maintenance": "{group} is in maintenance.",
+    "report-verdict-maintenance": "In maintenance, without failover: {groups}.",
     "report-action-left": "Start hbcored on {node} when maintenance is finished: `systemctl start hbcored`.",
     "report-action-standby": "Bring {node} out of standby when maintenance is finished: `hbctl online {node}`.",
     "report-no-reason": "see `hbctl status` for the cause",

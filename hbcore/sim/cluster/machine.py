@@ -15,7 +15,12 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.engine.engine import Engine
-from hbcore.engine.policy.reconfiguration import check_membership_change, find_lost_exclusion, find_orphaned_resources
+from hbcore.engine.policy.reconfiguration import (
+    check_membership_change,
+    find_frozen_change,
+    find_lost_exclusion,
+    find_orphaned_resources,
+)
 from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.daemon_liveness import RestartThrottle
 from hbcore.engine.pulse.renumbering import renumber_state
@@ -130,7 +135,8 @@ class SimMachine:
         return self.powered and not self.paused and not self.frozen
 
     def gated_groups(self) -> list[str]:
-        return [group.name for group in self.config.groups if self.world.is_gated[group.name]]
+        frozen = self.pulse.core.leases.frozen if self.pulse is not None else ()
+        return [g.name for g in self.config.groups if self.world.is_gated[g.name] and g.name not in frozen]
 
     # -- Starting and killing processes --------------------------------------------------------------------------------
 
@@ -187,6 +193,8 @@ class SimMachine:
             return "busy"
         if find_lost_exclusion(engine.state, config.groups, config.digest(), self.now):
             return "reload-exclusive-resource-moved"
+        if find_frozen_change(engine.state, config.groups, config.voters):
+            return "reload-group-in-maintenance"
         if code := check_membership_change(engine.state, config.voters, config.digest(), self.now)[0]:
             return code
         self._keep_running_definitions(engine, config)

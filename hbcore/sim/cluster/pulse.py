@@ -24,6 +24,7 @@ from hbcore.engine.pulse.effects import (
     RenewLeases,
     SendHeartbeat,
     SendPing,
+    UnguardAddresses,
 )
 from hbcore.engine.pulse.leases import (
     GateUpdate,
@@ -148,7 +149,9 @@ class SimPulse:
             self._drain_queues()
         now = machine.now
         self.execute_effects(self.core.on_timer(now))
-        if machine.config.watchdog and self.core.can_feed_watchdog(now):
+        if self.core.daemon.disarm_watchdog:
+            machine.kernel.watchdog_fed_ns = 0
+        elif machine.config.watchdog and self.core.can_feed_watchdog(now):
             machine.feed_watchdog()
         if self.alive and machine.awake:
             self.due_ns = machine.to_world_time(self.core.next_deadline(now)) + 1
@@ -196,6 +199,10 @@ class SimPulse:
                 case RefreshAddresses():
                     # address lifetimes are not simulated: runs must pass without this second line of defense
                     pass
+                case UnguardAddresses(groups):
+                    for group in groups:
+                        machine.kernel.remove_gate(group)
+                        machine.world.checker.check_single_owner(machine, group)
                 case CloseGates(groups):
                     for group in groups:
                         machine.kernel.close_gate(group)

@@ -98,7 +98,7 @@ FIELDS: dict[type, FieldSpec] = {
         constant="ping_targets",
         verbatim="was_alive",
         custom="report last_alive_ns",
-        reset={"final_heartbeats_left": int, "at_risk": lambda: None},
+        reset={"final_heartbeats_left": int, "at_risk": lambda: None, "disarm_watchdog": bool},
     ),
     StallDetector: _field_spec(custom="expected_ns", reset={"last_wakeup_ns": int, "stall_ended_ns": int}),
     DuplicateNameDetector: _field_spec(
@@ -124,7 +124,13 @@ FIELDS: dict[type, FieldSpec] = {
         constant="_timing",
         verbatim="guard_error _grace_ns",
         custom="by_group",
-        reset={"_last_rebuild_ns": int, "_next_rebuild_ns": int, "_last_evidence": tuple, "_unchanged_until_ns": int},
+        reset={
+            "frozen": tuple,
+            "_last_rebuild_ns": int,
+            "_next_rebuild_ns": int,
+            "_last_evidence": tuple,
+            "_unchanged_until_ns": int,
+        },
     ),
     Lease: _field_spec(
         verbatim="needs_reopen",
@@ -214,6 +220,8 @@ FIELDS: dict[type, FieldSpec] = {
             "hooks": GroupHooks,
             "cleared_version": int,
             "located_resources": tuple,
+            "maintenance_version": int,
+            "maintenance_seq": int,
             "decision": str,
             "conflict": AddressConflict,
             "stray_address": bool,

@@ -45,7 +45,7 @@ READ_ONLY = {
 }
 LOCAL_FILES_ONLY = {"init", "install-compat", "install-service", "install-monitoring", "lvs real-server"}
 TRANSPORTS = {"stdio", "receive"}
-PACEMAKER_ONLY = {"maintenance on", "maintenance off", *(f"group {verb}" for verb in parser.PACEMAKER_ACTIONS)}
+PACEMAKER_ONLY = {f"group {verb}" for verb in parser.PACEMAKER_ACTIONS}
 
 
 def execute(machine: SimMachine, verb: str, node: str = "", group: str = "") -> PendingCommand:

@@ -1,0 +1,151 @@
+"""Plan `hbctl maintenance on` and `off` for the cluster, a node or a group.
+
+Every scope comes down to a set of groups, which `hbcore.engine.policy.maintenance` freezes. A node in maintenance also
+receives no groups.
+"""
+
+from __future__ import annotations
+
+from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.membership import quorum
+from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE, encode_maintenance
+from hbcore.engine.policy import maintenance
+from hbcore.engine.state import EngineState
+from hbcore.model.commands import MAINTENANCE_VERBS, Command, CommandPlan, CommandVerb, MessageArgs, PlanStep
+from hbcore.model.heartbeat import GroupRunState
+
+SETTLED_STATES = (GroupRunState.STOPPED, GroupRunState.FAILED, GroupRunState.STARTED)
+
+
+def plan_on(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Plan freezing the groups in the command's scope."""
+    if refusal := _check_scope(state, command) or _check_cluster(state, command, now_ns):
+        return refusal
+    steps, overrides, awaited = [], [], set[str]()
+    for group in _select_groups(state, command):
+        current, owner = state.maintenance_of(group.name), _find_owner(state, group, now_ns)
+        states = _live_states(state, group, now_ns)
+        if (current is not None and not current.ending) or (
+            command.node and command.node != owner and states.get(command.node, SETTLED_STATES[0]) in SETTLED_STATES
+        ):
+            continue
+        for node, run_state in states.items() if current is None else ():
+            if run_state not in SETTLED_STATES:
+                return _refuse(
+                    command, "group-in-transition", group=group.name, node=node, state=run_state.name.lower()
+                )
+        steps.append(PlanStep("keep", group.name, owner, code="plan-maintenance-on"))
+        overrides.append((FROZEN_OVERRIDE, group.name, encode_maintenance(owner, ending=False), 0))
+        awaited.update(set(maintenance.find_unfrozen_peers(state, group, now_ns)) - state.live_peers(now_ns))
+    frozen = {step.subject for step in steps}
+    warnings: list[tuple[str, MessageArgs]] = [("maintenance-no-failover", ())] if frozen else []
+    if awaited := awaited - set(state.config.witnesses):
+        warnings.append(("maintenance-waits", (("nodes", ", ".join(sorted(awaited))),)))
+    others = [
+        group.definition.display_name
+        for name, group in state.groups.items()
+        if group.exclusive and name not in frozen and state.maintenance_of(name) is None
+    ]
+    if frozen and others and (state.config.fenceable_nodes or state.config.watchdog):
+        warnings.append(("maintenance-may-fence", (("groups", ", ".join(others)),)))
+    if command.node and not state.is_in_maintenance(command.node):
+        steps.append(
+            PlanStep("mode", command.node, command.node, code="mode-maintenance", args=(("node", command.node),))
+        )
+        overrides.append((NODE_MAINTENANCE_OVERRIDE, command.node, "on", 0))
+    if not overrides:
+        return _refuse(command, "already-in-maintenance")
+    return CommandPlan(command, tuple(steps), tuple(warnings), overrides=tuple(overrides), undo=_undo(command, "off"))
+
+
+def plan_off(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Plan ending the maintenance of the groups and nodes in the command's scope."""
+    if refusal := _check_scope(state, command):
+        return refusal
+    steps, overrides = [], []
+    warnings: list[tuple[str, MessageArgs]] = []
+    for group in _select_groups(state, command):
+        current = state.maintenance_of(group.name)
+        if current is None or command.node not in ("", current.owner):
+            continue
+        if command.group and state.is_in_maintenance(current.owner):
+            return _refuse(command, "maintenance-of-node", group=group.name, node=current.owner)
+        code, nodes = maintenance.find_exit_obstacle(state, group, now_ns)
+        if code in (maintenance.DUPLICATE, maintenance.UNACCOUNTED):
+            warnings.append((code, (("group", group.name), ("nodes", ", ".join(nodes)))))
+        owner = _find_owner(state, group, now_ns)
+        steps.append(PlanStep("override", group.name, owner, code="plan-maintenance-off"))
+        overrides.append((FROZEN_OVERRIDE, group.name, encode_maintenance(current.owner, ending=True), 0))
+    for node in () if command.group else state.config.nodes:
+        if state.is_in_maintenance(node) and command.node in ("", node):
+            steps.append(PlanStep("mode", node, node, code="mode-online", args=(("node", node),)))
+            overrides.append((NODE_MAINTENANCE_OVERRIDE, node, "", 0))
+    if not overrides:
+        return _refuse(command, "not-in-maintenance")
+    return CommandPlan(command, tuple(steps), tuple(warnings), overrides=tuple(overrides), undo=_undo(command, "on"))
+
+
+def find_conflict(state: EngineState, command: Command, now_ns: int) -> CommandPlan | None:
+    """Return the refusal of any other command for a group in maintenance, or None.
+
+    A failed stop may be cleared, because it keeps the maintenance from beginning or ending. For the same reason,
+    resources that were found running without an owner may be stopped while it ends.
+    """
+    group = state.groups.get(command.group)
+    if group is None or (override := state.maintenance_of(group.name)) is None:
+        return None
+    if command.verb is CommandVerb.STOP and override.ending and group.phase is GroupPhase.FOUND and not group.is_owner:
+        return None
+    blocked = GroupRunState.BLOCKED in _live_states(state, group, now_ns).values()
+    if command.verb in MAINTENANCE_VERBS or (blocked and command.verb in (CommandVerb.CLEAR, CommandVerb.CLEANUP)):
+        return None
+    return _refuse(command, "group-in-maintenance", group=group.name)
+
+
+def _check_scope(state: EngineState, command: Command) -> CommandPlan | None:
+    if command.node and command.group:
+        return _refuse(command, "maintenance-one-scope")
+    if command.group and command.group not in state.groups:
+        return _refuse(command, "no-such-group", group=command.group, known=", ".join(state.groups))
+    return None
+
+
+def _check_cluster(state: EngineState, command: Command, now_ns: int) -> CommandPlan | None:
+    if state.find_forced_node(now_ns) or not quorum.can_accept_commands(state, now_ns):
+        return _refuse(command, "maintenance-no-majority")
+    for node in state.config.nodes:
+        if state.is_being_fenced(node):
+            return _refuse(command, "fence-in-progress", node=node)
+    for node in sorted(state.live_peers(now_ns)):  # an older release rejects heartbeats with an unknown override
+        if state.peers[node].report.release != state.version:
+            return _refuse(command, "maintenance-mixed-versions", node=node)
+    return None
+
+
+def _select_groups(state: EngineState, command: Command) -> list[Group]:
+    return [group for name, group in state.groups.items() if command.group in ("", name)]
+
+
+def _live_states(state: EngineState, group: Group, now_ns: int) -> dict[str, GroupRunState]:
+    live = state.live_peers(now_ns)
+    states = {name: report.state for name, report in state.peer_reports(group).items() if name in live}
+    return {state.node_name: group.lifecycle.run_state, **states}
+
+
+def _find_owner(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the node that runs the group, or the lost node that last did; "" if there is none."""
+    if instances := maintenance.find_instances(state, group, now_ns):
+        return instances[0]
+    if current := state.maintenance_of(group.name):
+        return current.owner
+    return next(iter(state.active_nodes(group, now_ns)), "")
+
+
+def _undo(command: Command, mode: str) -> str:
+    scope = f" --node {command.node}" if command.node else f" --group {command.group}" if command.group else ""
+    return f"hbctl maintenance {mode}{scope}"
+
+
+def _refuse(command: Command, code: str, **args: str) -> CommandPlan:
+    return CommandPlan(command, refused=code, refused_args=tuple(args.items()), level=0)

@@ -1,0 +1,214 @@
+"""Freeze a group for maintenance, and take it back under control afterwards (safety.md 13).
+
+A replicated override (`MaintenanceOverride`) requests both. Each node then decides for itself:
+
+- Entry: a node on which nothing runs freezes at once. The node that runs the group freezes last, because freezing ends
+  its lease.
+- Exit: the frozen nodes probe the group. The node that has the only instance thaws first, and removes the override once
+  it has a lease again. The other nodes thaw only then.
+
+A node without a lease is therefore always surrounded by nodes that have promised, on disk, not to start the group.
+"""
+
+from __future__ import annotations
+
+from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.membership import quorum
+from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, MaintenanceOverride, encode_maintenance
+from hbcore.engine.policy.interface import OwnershipPolicy
+from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
+from hbcore.model.heartbeat import GroupRunState
+
+ADOPTED = "maintenance"  # `Ownership.acquired_by` of an instance that was adopted at the end of maintenance
+SETTLED_PHASES = (GroupPhase.FOUND, GroupPhase.RUNNING)
+UNACCOUNTED, DUPLICATE, PROBING = "maintenance-unaccounted", "maintenance-duplicate", "maintenance-probing"
+
+
+def update(state: EngineState, group: Group, policy: OwnershipPolicy, now_ns: int) -> bool:
+    """Freeze or thaw the group if that is due. Return True if it is frozen, so that nothing else may act on it."""
+    override = state.maintenance_of(group.name)
+    if override is None:
+        if group.frozen:
+            _thaw(state, group, now_ns)
+        return False
+    if group.phase is GroupPhase.CLAIMING and not group.lifecycle.running:
+        policy.withdraw_claim(state, group, now_ns)
+    if not group.frozen and _can_freeze(state, group, override, now_ns):
+        override = _freeze(state, group, override, now_ns)
+    if group.frozen:
+        _update_frozen(state, group, policy, override, now_ns)
+    elif override.ending and _is_adoption_complete(state, group, override, now_ns):
+        _end(state, group, override, now_ns)
+    return group.frozen
+
+
+# -- Entry -------------------------------------------------------------------------------------------------------------
+
+
+def find_unfrozen_peers(state: EngineState, group: Group, now_ns: int) -> list[str]:
+    """Return the peers that must still store the group's current maintenance override.
+
+    These are the servers that are not known to be off and, while the others are no majority, every other node too.
+    """
+    frozen = [name for name, peer in state.peers.items() if _has_frozen(state, peer, group, now_ns)]
+    has_majority = not state.uses_majority or quorum.is_real_majority(state, frozen)
+    return [
+        name
+        for name, peer in state.peers.items()
+        if name not in frozen
+        and not (has_majority and (name in state.config.witnesses or _is_off(state, peer, now_ns)))
+    ]
+
+
+def find_unfrozen_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
+    """Return the nodes, possibly including this one, for which the group's maintenance is still waiting."""
+    return [*([] if state.reports_frozen(group) else [state.node_name]), *find_unfrozen_peers(state, group, now_ns)]
+
+
+def _has_frozen(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if the peer is frozen under the same override as this node, and not under that of an earlier maintenance."""
+    report = peer.group_report(group.wire_id)
+    return report is not None and report.frozen and _is_in_sync(state, peer, now_ns)
+
+
+def _is_in_sync(state: EngineState, peer: PeerView, now_ns: int) -> bool:
+    return peer.state(now_ns) is PeerState.TWO_WAY and peer.report.overrides_digest == state.overrides.digest()
+
+
+def _is_off(state: EngineState, peer: PeerView, now_ns: int) -> bool:
+    """True if the peer is confirmed off, or has left. A server with a frozen group never announces that it has left.
+
+    A watchdog proves nothing here, because a frozen group does not arm it.
+    """
+    return peer.left or (peer.state(now_ns) is PeerState.LOST and (peer.fenced or state.is_confirmed_off(peer)))
+
+
+def _can_freeze(state: EngineState, group: Group, override: MaintenanceOverride, now_ns: int) -> bool:
+    """True if no operation is under way and, if the group runs here, no other node can take it over anymore."""
+    if group.phase is GroupPhase.IDLE:
+        return group.lifecycle.stopped
+    return (
+        group.phase in SETTLED_PHASES
+        and not override.ending
+        and not group.lifecycle.busy
+        and not group.hooks.pending
+        and not state.is_being_fenced(state.node_name)
+        and not find_unfrozen_peers(state, group, now_ns)
+    )
+
+
+def _freeze(state: EngineState, group: Group, override: MaintenanceOverride, now_ns: int) -> MaintenanceOverride:
+    """Give up control of the group, and return its override, corrected if a move has completed since the command."""
+    if group.is_owner and group.phase is GroupPhase.RUNNING and override.owner != state.node_name:
+        value = encode_maintenance(state.node_name, ending=False)
+        state.overrides.amend(FROZEN_OVERRIDE, group.name, value)
+    group.ownership.lose(group.ownership.epoch)
+    group.ownership.record_release_taken()
+    group.ownership.set_contested(False)
+    group.located_resources, group.takeover_delayed, group.isolated_since_ns = (), False, 0
+    group.maintenance_seq = state.next_persist_seq
+    group.lifecycle.begin_maintenance(now_ns)
+    group.log.add("maintenance-began", "warning")
+    return state.maintenance_of(group.name) or override
+
+
+# -- Exit --------------------------------------------------------------------------------------------------------------
+
+
+def find_instances(state: EngineState, group: Group, now_ns: int) -> list[str]:
+    """Return the live nodes, including this one, on which some resource of the group is running."""
+    live = state.live_peers(now_ns)
+    states = {name: report.state for name, report in state.peer_reports(group).items() if name in live}
+    states[state.node_name] = group.lifecycle.run_state
+    return sorted(name for name, run_state in states.items() if run_state in ACTIVE_STATES)
+
+
+def find_exit_obstacle(state: EngineState, group: Group, now_ns: int) -> tuple[str, list[str]]:
+    """Return the message code of what keeps the group in maintenance and the nodes concerned, or ("", [])."""
+    instances = find_instances(state, group, now_ns)
+    if len(instances) > 1:
+        return DUPLICATE, instances
+    servers = [
+        peer
+        for name, peer in state.peers.items()
+        if name not in state.config.witnesses and not _is_off(state, peer, now_ns)
+    ]
+    probing = [] if group.lifecycle.fully_probed else [state.node_name]
+    silent = []
+    for peer in servers:
+        report = peer.group_report(group.wire_id)  # None if its configuration has no such group
+        if peer.state(now_ns) not in REACHABLE_STATES:
+            silent.append(peer.name)
+        elif not _is_in_sync(state, peer, now_ns) or (
+            report is not None and (not report.frozen or report.state is GroupRunState.UNKNOWN)
+        ):
+            probing.append(peer.name)
+    return (PROBING, probing) if probing else (UNACCOUNTED, silent) if silent else ("", [])
+
+
+def _update_frozen(
+    state: EngineState, group: Group, policy: OwnershipPolicy, override: MaintenanceOverride, now_ns: int
+) -> None:
+    lifecycle = group.lifecycle
+    if group.maintenance_version != override.version:
+        group.maintenance_version = override.version
+        lifecycle.resumed = override.owner == state.node_name  # elsewhere, an unverified status is no instance
+        if override.ending:
+            lifecycle.forget_states()
+    if state.is_witness:
+        lifecycle.skip_probe()
+    may_end = override.ending and not state.membership.leaving and not find_exit_obstacle(state, group, now_ns)[0]
+    instances = find_instances(state, group, now_ns) if may_end else []
+    if policy.vote_in_maintenance(state, group, now_ns, adopt=instances == [state.node_name]):
+        _adopt(state, group, now_ns)
+    elif may_end and not instances and not state.is_witness:
+        _end(state, group, override, now_ns)
+        _thaw(state, group, now_ns)
+
+
+def _adopt(state: EngineState, group: Group, now_ns: int) -> None:
+    """Own the running instance and lease it again. The other nodes stay frozen until that is on disk."""
+    group.ownership.confirm(state.next_epoch(group), ADOPTED)
+    _reset_history(state, group, now_ns)
+    group.lifecycle.adopt(now_ns)
+    group.log.add("maintenance-adopted", kind="start")
+
+
+def _is_adoption_complete(state: EngineState, group: Group, override: MaintenanceOverride, now_ns: int) -> bool:
+    """True if this node owns the only instance under a lease, and would not be frozen again after a restart."""
+    if not group.is_owner or group.phase not in SETTLED_PHASES or group.maintenance_seq > state.durable_seq:
+        return False
+    code, _ = find_exit_obstacle(state, group, now_ns)
+    # An owner that never froze need not wait for the silent node that kept the maintenance from taking effect.
+    never_frozen = group.phase is GroupPhase.RUNNING and override.owner == state.node_name
+    return not code or (code == UNACCOUNTED and never_frozen)
+
+
+def _end(state: EngineState, group: Group, override: MaintenanceOverride, now_ns: int) -> None:
+    """Remove the override. An instance that the administrator has moved is pinned, so that it does not fail back."""
+    node = state.node_name
+    state.overrides.amend(FROZEN_OVERRIDE, group.name, "", by=node)
+    if group.is_owner and node not in (override.owner, state.rank_nodes(group)[0]):
+        state.overrides.put("pin", group.name, node, now_s=state.unix_s(now_ns), by=node)
+    group.log.add("maintenance-ended")
+
+
+def _thaw(state: EngineState, group: Group, now_ns: int) -> None:
+    """Return to normal operation, beginning with the same probe as at startup."""
+    _reset_history(state, group, now_ns)
+    group.lifecycle.resumed = False
+    group.lifecycle.forget_states()
+    group.lifecycle.enter_phase(GroupPhase.PROBING, now_ns)
+    if state.is_witness:
+        group.lifecycle.skip_probe()
+
+
+def _reset_history(state: EngineState, group: Group, now_ns: int) -> None:
+    group.maintenance_version, group.maintenance_seq = 0, state.next_persist_seq
+    group.lifecycle.clear_failures(now_ns)
+    group.stray_address = False
+    for peer in state.peers.values():
+        peer.group_history(group.wire_id).set_eligible(False, now_ns)

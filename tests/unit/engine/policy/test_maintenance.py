@@ -1,0 +1,239 @@
+"""Maintenance mode on every topology (safety.md 13), judged by what runs on the simulated hosts."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.api.analysis.health import evaluate_health
+from hbcore.daemon.api.status import StatusInputs, build_status
+from hbcore.engine.engine import Engine
+from hbcore.engine.operator.postconditions import PendingCommand
+from hbcore.model.commands import Command, CommandVerb
+from hbcore.model.config import SECOND
+from hbcore.model.effects import StoredState
+from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.sim.majority_scenario import build_cluster, with_fence_devices, with_ping_node
+from tests.support.engine.majority import DB, PROXY, MajoritySim, database_config, nodes_running, run_exclusively
+
+every_topology = pytest.mark.parametrize(
+    ("nodes", "witnesses"),
+    [pytest.param(2, 0, id="two nodes"), pytest.param(3, 1, id="two and a witness"), pytest.param(3, 0, id="three")],
+)
+WEB, DATABASE = "httpd0", "mysqld0"
+
+
+def engine(sim: MajoritySim, node: int) -> Engine:
+    result = sim.node(node).engine
+    assert result is not None
+    return result
+
+
+def submit(sim: MajoritySim, verb: str, *, on: int = 2, node: str = "", group: str = "") -> PendingCommand:
+    assert sim.node(on).run_command(verb, node, group) == ""
+    commands = engine(sim, on).pending_commands
+    return commands[max(commands)]
+
+
+def complete(sim: MajoritySim, verb: str, *, node: str = "", group: str = "", seconds: float = 1) -> None:
+    command = submit(sim, verb, node=node, group=group)
+    run_exclusively(sim, seconds)
+    assert command.done_ns, command.unmet
+
+
+def database_in_maintenance(nodes: int, witnesses: int) -> MajoritySim:
+    sim = MajoritySim(with_fence_devices(with_ping_node(database_config(nodes, witnesses=witnesses))))
+    complete(sim, "maintenance-on")
+    sim.checker.counts.clear()
+    return sim
+
+
+def health(sim: MajoritySim, node: int = 2) -> tuple[str, set[str]]:
+    engine(sim, node).state.extend_steady_state(sim.node(node).now)
+    result = evaluate_health(build_status(engine(sim, node), StatusInputs(key_bits=256), sim.node(node).now))
+    return result.state, {problem.code for problem in result.problems}
+
+
+def is_guarded(sim: MajoritySim) -> bool:
+    return WEB in sim.node(1).kernel.gated_groups
+
+
+@every_topology
+def test_address_stays_up_across_a_stop_of_hbcored_and_is_guarded_again(nodes: int, witnesses: int) -> None:
+    sim = MajoritySim(with_ping_node(build_cluster(nodes, witnesses=witnesses)))
+    sim.checker.counts.clear()
+    complete(sim, "maintenance-on", group=WEB)
+    assert (is_guarded(sim), health(sim)) == (False, ("warning", {"maintenance-running"}))
+    sim.node(1).request_shutdown()
+    sim.run(3)
+    assert (sim.node(1).clean_exit, sim.owners(), health(sim)[0]) == (True, ["node1"], "critical")
+    sim.node(1).start_hbcored()
+    sim.run(2)
+    command = submit(sim, "maintenance-off", group=WEB)
+    while engine(sim, 2).state.maintenance_of(WEB) and sim.world.now < sim.world.started_ns + 20 * SECOND:
+        sim.run(0.01)
+    assert is_guarded(sim)
+    sim.run(1)
+    assert command.done_ns
+    assert (sim.owners(), sim.checker.downtimes, sim.checker.counts["starts"]) == (["node1"], [], 0)
+    sim.node(1).freeze()
+    sim.run(2)
+    assert sim.owners() == ["node2"]
+
+
+@every_topology
+def test_stopped_service_is_left_alone_and_started_afterwards(nodes: int, witnesses: int) -> None:
+    sim = database_in_maintenance(nodes, witnesses)
+    sim.node(1).kernel.services.discard(DB)
+    run_exclusively(sim, 12)
+    assert (nodes_running(sim), health(sim)) == ([], ("warning", {"maintenance-partly-running"}))
+    complete(sim, "maintenance-off")
+    assert (nodes_running(sim), sim.checker.counts["starts"], sim.checker.counts["resource-failed"]) == (
+        ["node1"],
+        1,
+        0,
+    )
+
+
+@every_topology
+def test_dead_owner_is_neither_fenced_nor_replaced_until_confirmed_off(nodes: int, witnesses: int) -> None:
+    sim = database_in_maintenance(nodes, witnesses)
+    sim.node(1).power_off()
+    run_exclusively(sim, 9)
+    assert health(sim)[0] == "critical" and "maintenance-owner-lost" in health(sim)[1]
+    command = submit(sim, "maintenance-off")
+    run_exclusively(sim, 2)
+    assert [unmet.code for unmet in command.unmet] == ["maintenance-unaccounted"]
+    assert (nodes_running(sim), sim.checker.counts["fencing"]) == ([], 0)
+    submit(sim, "fence", node="node1")
+    run_exclusively(sim, 3)
+    assert command.done_ns and nodes_running(sim) == ["node2"]
+
+
+@every_topology
+def test_rebooted_owner_starts_nothing(nodes: int, witnesses: int) -> None:
+    sim = database_in_maintenance(nodes, witnesses)
+    sim.node(1).power_off()
+    sim.node(1).boot()
+    run_exclusively(sim, 4)
+    assert sim.checker.counts["starts"] == 0
+    complete(sim, "maintenance-off", seconds=3)
+    assert nodes_running(sim) == ["node1"]
+
+
+@every_topology
+def test_duplicate_prevents_the_exit_and_a_moved_instance_is_adopted(nodes: int, witnesses: int) -> None:
+    config = database_config(nodes, witnesses=witnesses)
+    sim = MajoritySim(replace(config, groups=(replace(config.groups[0], failback=True),)))
+    complete(sim, "maintenance-on")
+    first, second = sim.node(1).kernel, sim.node(2).kernel
+    first.services.discard(DB)
+    second.services |= {DB, PROXY}
+    sim.checker.counts.clear()
+    command = submit(sim, "maintenance-off")
+    run_exclusively(sim, 1)
+    assert command.failed_ns and [unmet.code for unmet in command.unmet] == ["maintenance-duplicate"]
+    first.services.clear()
+    first.addresses, second.addresses = set(), first.addresses
+    run_exclusively(sim, 10)
+    assert engine(sim, 2).state.running_node(DATABASE, sim.node(2).now) == "node2"
+    assert (nodes_running(sim), sim.checker.counts["starts"], health(sim)[0]) == (["node2"], 0, "ok")
+
+
+@every_topology
+def test_unknown_state_prevents_the_exit(nodes: int, witnesses: int) -> None:
+    sim = database_in_maintenance(nodes, witnesses)
+    sim.node(1).kernel.services.discard(DB)
+    sim.node(2).agents[DB] = AgentBehavior(failing=frozenset({"status"}))
+    command = submit(sim, "maintenance-off")
+    run_exclusively(sim, 2)
+    assert ([unmet.code for unmet in command.unmet], nodes_running(sim)) == (["maintenance-probing"], [])
+
+
+@every_topology
+def test_owner_keeps_its_lease_until_every_server_has_stored_the_maintenance(nodes: int, witnesses: int) -> None:
+    sim = MajoritySim(with_ping_node(build_cluster(nodes, witnesses=witnesses)))
+    sim.node(2).disk_full = True
+    command = submit(sim, "maintenance-on", on=1)
+    sim.run(2)
+    assert ([unmet.code for unmet in command.unmet], is_guarded(sim)) == (["maintenance-pending"], True)
+    sim.node(2).disk_full = False
+    sim.run(2)
+    assert command.done_ns and not is_guarded(sim)
+
+
+@every_topology
+def test_report_from_an_earlier_maintenance_does_not_count(nodes: int, witnesses: int) -> None:
+    """The pulse process of a hung daemon keeps sending its last report, in which the group is frozen."""
+    sim = MajoritySim(with_ping_node(build_cluster(nodes, witnesses=witnesses)))
+    complete(sim, "maintenance-on")
+    sim.node(1).disk_latency_ns = SECOND // 2
+    submit(sim, "maintenance-off", on=1)
+    sim.run(0.3)
+    sim.node(2).hang_daemon()
+    sim.run(1.5)
+    command = submit(sim, "maintenance-on", on=1)
+    sim.run(2)
+    assert is_guarded(sim) and not command.finished_ns
+
+
+@every_topology
+def test_pending_maintenance_can_be_canceled_without_the_lost_node(nodes: int, witnesses: int) -> None:
+    sim = MajoritySim(with_ping_node(build_cluster(nodes, witnesses=witnesses)))
+    sim.node(2).power_off()
+    sim.run(1)
+    entering = submit(sim, "maintenance-on", on=1)
+    sim.run(1)
+    leaving = submit(sim, "maintenance-off", on=1)
+    sim.run(1)
+    assert (bool(entering.failed_ns), bool(leaving.done_ns), sim.checker.downtimes) == (True, True, [])
+
+
+@every_topology
+def test_node_that_forgot_the_maintenance_does_not_take_over(nodes: int, witnesses: int) -> None:
+    sim = MajoritySim(with_ping_node(build_cluster(nodes, witnesses=witnesses)))
+    complete(sim, "maintenance-on")
+    sim.node(1).kill_hbcored()
+    sim.node(2).power_off()
+    sim.node(2).kernel.stored = StoredState()
+    sim.node(2).boot()
+    sim.run(14)
+    assert sim.owners() == ["node1"]
+
+
+def test_watchdog_is_disarmed_during_maintenance_and_armed_afterwards() -> None:
+    sim = MajoritySim(replace(database_config(), watchdog="/dev/watchdog"))
+    complete(sim, "maintenance-on")
+    sim.node(1).kill_hbcored()
+    run_exclusively(sim, 12)
+    assert nodes_running(sim) == ["node1"]
+    sim.node(1).start_hbcored()
+    complete(sim, "maintenance-off", seconds=3)
+    assert sim.node(1).kernel.watchdog_fed_ns
+
+
+@every_topology
+def test_node_in_maintenance_receives_no_group(nodes: int, witnesses: int) -> None:
+    sim = MajoritySim(build_cluster(nodes, witnesses=witnesses))
+    complete(sim, "maintenance-on", node="node2")
+    sim.node(1).power_off()
+    sim.run(2)
+    assert sim.owners() == (["node3"] if nodes - witnesses == 3 else [])
+
+
+def test_contradicting_commands_and_edits_are_refused() -> None:
+    sim = database_in_maintenance(2, 0)
+    owner, config = sim.node(1), sim.node(1).config
+    refusals = [owner.run_command(verb, "", DATABASE) for verb in ("group-stop", "group-start", "group-move")]
+    assert (set(refusals), owner.run_command("standby")) == ({"group-in-maintenance"}, "no-other-node")
+    edited = replace(config.groups[0], resources=config.groups[0].resources[:2])
+    assert owner.hot_restart(replace(config, groups=(edited,))) == "reload-group-in-maintenance"
+    fence = engine(sim, 2).plan(sim.node(2).now, Command(CommandVerb.FENCE, "node1", device=True))
+    assert "plan-maintenance-no-takeover" in [step.code for step in fence.steps]
+    assert engine(sim, 1).plan(owner.now, Command(CommandVerb.SHUTDOWN)).refused == ""
+
+
+def test_preview_names_the_groups_that_can_still_cause_fencing() -> None:
+    sim = MajoritySim(with_fence_devices(build_cluster(3, groups=2, exclusive_groups=2)))
+    plan = engine(sim, 1).plan(sim.node(1).now, Command(CommandVerb.MAINTENANCE_ON, group=DATABASE))
+    assert dict(plan.warnings)["maintenance-may-fence"] == (("groups", "mysqld1"),)
