@@ -98,16 +98,16 @@ def _chdir_to_root(options: argparse.Namespace) -> None:
     os.chdir("/")
 
 
-def _load_settings(options: argparse.Namespace) -> PulseSettings | None:
+def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettings | None:
     """Load and validate the configuration, and return the settings for pulse, the heartbeat process.
 
     Problems are printed to stderr, and the result is None if the configuration is invalid. The incarnation number in
-    the result is still 0.
+    the result is still 0. See `run_preflight` for `joining`.
     """
     node = (options.node or os.uname().nodename).lower()
     with contextlib.suppress(atomic_file.StateFileError, OSError):  # on failure, use the files as they are
         VersionStore(options.config).complete_pending()
-    checked = run_preflight(options.config, node)
+    checked = run_preflight(options.config, node, joining=joining)
     for line in format_problems(checked.problems, f"{options.config}/"):
         print(line, file=sys.stderr, flush=True)
     if checked.config is None or checked.keys is None:
@@ -140,7 +140,7 @@ def _run_successor(options: argparse.Namespace) -> int:
     # If the daemon inherited the variable, it would act as a successor when it has to replace a dead pulse.
     fd = int(os.environ.pop(SUCCESSOR_FD_ENV))
     os.set_inheritable(fd, False)
-    settings = _load_settings(options)
+    settings = _load_settings(options, joining=False)
     if settings is None:
         return 1
     supervisor = DaemonSupervisor(build_daemon_args(settings))
@@ -168,7 +168,7 @@ def _prepare_cold_start(options: argparse.Namespace) -> PulseSettings | None:
         AlreadyRunningError: Another hbcored holds the lock.
         LinkError: Another cluster manager is using a heartbeat port.
     """
-    settings = _load_settings(options)
+    settings = _load_settings(options, joining=True)
     if settings is None:
         return None
     if len(str(options.runtime / "hbcore.sock")) > MAX_SOCKET_PATH_BYTES:

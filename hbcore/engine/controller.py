@@ -478,6 +478,5 @@ def on_address_used_by_peer(state: EngineState, group: Group, now_ns: int) -> No
         group.record_conflict(now_ns, probe.peer_macs[0])
     elif group.phase in (GroupPhase.STARTING, GroupPhase.RUNNING, GroupPhase.RECOVERING):
         group.log.add("peer-answers", "error", "failure", peer=state.peer.name, ip=abbreviate_names(probe.ips))
-        if group.lifecycle.stop_reason[0] == OwnershipLoss.PEER_ANSWERS:
-            group.lifecycle.suspend_failback()
+        group.lifecycle.suspend_failback_if_repeated(OwnershipLoss.PEER_ANSWERS, now_ns)
         group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, OwnershipLoss.PEER_ANSWERS)

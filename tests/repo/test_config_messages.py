@@ -65,6 +65,8 @@ DYNAMIC_CODES: dict[str, set[str]] = {
     "weight-known-light": {"source"},
     "weight-unknown-agent": {"source"},
     "weight-tagged": {"source"},
+    "subject-check": {"name"},
+    "subject-hook": {"event", "group"},
     "group-no-node": {"value"},
     "device-missing": {"device", "devices"},
     "device-missing-near": {"device", "devices", "closest"},

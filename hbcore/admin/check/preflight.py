@@ -88,7 +88,7 @@ class PreflightResult(Struct, frozen=True):
 
 
 def run_preflight(
-    config_dir: Path, node: str | None = None, *, check_host: bool = True, proc: Path = PROC
+    config_dir: Path, node: str | None = None, *, check_host: bool = True, joining: bool = False, proc: Path = PROC
 ) -> PreflightResult:
     """Load a configuration directory and check whether this host can run it.
 
@@ -97,6 +97,8 @@ def run_preflight(
         node: This node's name, which must then be in the node list. None uses `uname -n` without requiring that.
         check_host: Check this host's agents and, if it is one of the nodes, its network. Pass False for a configuration
             meant for another host: agents are then looked up only in `config_dir`, and absent ones are not reported.
+        joining: hbcored is starting, and replaces no running one. Errors in the programs of health checks and hooks are
+            then only warnings, because one broken script must not keep every group off this node.
         proc: The procfs mount point from which to read routes, addresses and sysctls.
     """
     loaded = load_config(config_dir, node)
@@ -118,7 +120,8 @@ def run_preflight(
             if any(group.all_checks or group.hooks for group in local_config.groups):
                 from hbcore.admin.check import commands  # pulse keeps whatever is imported here
 
-                problems += commands.find_problems(local_config, config_dir, proc)
+                found = commands.find_problems(local_config, config_dir, proc)
+                problems += (replace(problem, severity=Severity.WARNING) if joining else problem for problem in found)
                 if config is not None and not has_errors(problems):
                     problems += commands.find_unknown_users(local_config)
     if config is not None:

@@ -6,6 +6,7 @@ reported, because the administrator may believe that the setting works.
 
 from __future__ import annotations
 
+import os
 import pwd
 import re
 import shlex
@@ -22,6 +23,7 @@ from hbcore.model.config import SECOND, Address, CheckDef, CheckKind, SourceLoca
 
 OWNER_PRIORITY = 255  # the address owner (RFC 5798, 5.2.4), whose priority no weight changes
 MAX_WEIGHT = 254
+MAX_PROCESS_NAME_BYTES = 15  # the kernel truncates the name that pgrep(1) compares
 DEFAULT_SCRIPT_USER = "keepalived_script"
 NOTIFY_KEYWORDS = ("notify_master", "notify_backup", "notify_fault", "notify_stop", "notify")
 DEVICE_PATTERN = r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,14}"
@@ -259,6 +261,8 @@ class VrrpReader:
     def _read_process(self, block: Directive, process: Directive) -> CheckDef:
         if self._report.read_int(block, "quorum", default=1) != 1:
             self._report.error(block.location, "import-unsupported", keyword="quorum")
+        if len(process.args) != 1 or not 0 < len(os.fsencode(process.args[0])) <= MAX_PROCESS_NAME_BYTES:
+            self._report.error(process.location, "import-process-name", limit=MAX_PROCESS_NAME_BYTES)
         name = re.sub(r"([.+*?^$|()\[\]{}\\])", r"\\\1", "".join(process.args[:1]))
         return CheckDef(block.args[0], CheckKind.RUN, shlex.join(("pgrep", "-x", name)), SECOND, SECOND, 1, 1)
 

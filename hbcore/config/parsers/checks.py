@@ -92,9 +92,10 @@ class CheckDefinitions:
     def _resolve(self, node: yaml.ScalarNode) -> CheckDef | None:
         self._used.add(node.value)
         if node.value not in self._by_name:
-            closest = find_closest(node.value, self._by_name)
-            code = "check-undefined-near" if closest else "check-undefined"
-            self._report.error(get_line(node), code, name=node.value, closest=closest or "")
+            if closest := find_closest(node.value, self._by_name):
+                self._report.error(get_line(node), "check-undefined-near", name=node.value, closest=closest)
+            else:
+                self._report.error(get_line(node), "check-undefined", name=node.value)
         return self._by_name.get(node.value)
 
 

@@ -278,9 +278,13 @@ class GroupLifecycle:
         """Remove the addresses at once during a stop that is already in progress, and make `loss` its reason."""
         self.removing_addresses, self.stop_reason = True, (loss, ())
 
-    def suspend_failback(self) -> None:
-        """Keep the group from failing back to this node until the failure timeout. The node may still take it over."""
-        self.failed_earlier = True
+    def suspend_failback_if_repeated(self, loss: OwnershipLoss, now_ns: int) -> None:
+        """Suspend failback to this node for the failure timeout if `loss` also ended the previous run here.
+
+        That run no longer counts once the current one has lasted that long. The node may still take the group over.
+        """
+        if self.stop_reason[0] == loss and now_ns - self.opened_ns < self._failure_timeout_ns:
+            self.failed_earlier = True
 
     def expire_failure(self, now_ns: int) -> None:
         """Expire a start or monitor failure once enough time has passed.

@@ -70,6 +70,8 @@ PROBLEMS = {
     "import-shell-syntax": "the command uses shell syntax, but neither keepalived 2 nor hbcored runs it in a shell: "
     "write \"/bin/sh -c 'COMMAND'\"",
     "import-unsupported": "{keyword} cannot be translated. Remove it if the cluster can do without it",
+    "import-process-name": "process can be translated only with a name of at most {limit} bytes and no arguments. "
+    "Use a vrrp_script that runs `pgrep -f` instead",
     "import-no-equivalent": "{keyword} has no equivalent, and is omitted",
     "import-not-needed": "{keyword} does not apply to hbcored, and is omitted",
     "import-authentication": "the VRRP password is not copied: heartbeats are signed with a new key in authkeys",

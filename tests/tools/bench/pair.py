@@ -90,8 +90,8 @@ def write_keepalived_config(directory: Path, layout: GroupLayout) -> Path:
             "  state BACKUP",
             "  interface eth0",
             f"  virtual_router_id {number}",
-            f"  @{HOST['node1']} priority 150",
-            f"  @{HOST['node2']} priority 100",
+            "  @node1 priority 150",  # keepalived compares the host name up to its first dot
+            "  @node2 priority 100",
             "  advert_int 0.1",
             "  virtual_ipaddress {",
             first,

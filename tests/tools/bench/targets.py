@@ -44,10 +44,11 @@ IDLE_CPU_PERCENT, IDLE_MEMORY_MB, IDLE_TOLERANCE = 2.0, 60.0, 1.1
 BUSY_LOOPS_PER_CORE, OVERLOAD_LIMIT_S = 10, 55.0
 ADVERT_INTERVAL_S = 1.0  # keepalived's default
 # The standby has the default priority, which determines its timeout (RFC 5798, section 6.1).
+# "@NAME" compares with the host name up to its first dot (keepalived(8), --config-id).
 KEEPALIVED_CONF = f"""vrrp_instance VIP {{
   interface eth0
   virtual_router_id 1
-  @{HOST["node1"]} priority 150
+  @node1 priority 150
   virtual_ipaddress {{
     {VIP}/24
   }}

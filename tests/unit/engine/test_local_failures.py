@@ -16,7 +16,7 @@ from hbcore.engine.groups.group import CONFLICT_EXPIRY_NS
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy import two_node
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
-from hbcore.model.config import MS, SECOND
+from hbcore.model.config import MS, SECOND, ResourcePolicy
 from hbcore.model.effects import (
     AnnounceAddress,
     LogEvent,
@@ -515,3 +515,18 @@ def test_failback_is_suspended_while_the_peer_restores_its_address() -> None:
     assert sim.vip_owners() == (1,) and web_group(sim, 1).phase is GroupPhase.RUNNING
     sim.command(0, "group-clear", group="web")
     sim.until(lambda: sim.vip_owners() == (0,))
+
+
+def test_address_conflicts_that_are_far_apart_do_not_suspend_failback() -> None:
+    sim = TwoNodeSim()
+    sim.boot(1)
+    sim.boot(0)
+    for count in (1, 2):
+        sim.until(lambda: sim.vip_owners() == (0,))
+        for entry in web_group(sim, 0).lifecycle.resources:
+            entry.resource = replace(entry.resource, policy=ResourcePolicy(failure_timeout_ns=2 * SECOND))
+        sim.run(3)
+        sim.nodes[1].machine.kernel.addresses.add(VIP)
+        sim.until(lambda: sim.vip_owners() == (1,))
+        assert sim.nodes[0].codes().count("peer-answers") == count
+        assert not web_group(sim, 0).lifecycle.failed_earlier

@@ -66,6 +66,18 @@ def test_missing_program_is_an_error_only_on_the_node_itself(tmp_path: Path) -> 
     assert ("program-missing", 2) in [(problem.code, problem.location.line) for problem in local.problems]
 
 
+@pytest.mark.parametrize("use", ["check", "hook"])
+def test_missing_program_does_not_keep_a_node_from_joining(use: str, tmp_path: Path) -> None:
+    yaml = "schema: 1\n" + USES[use].format("run: /nonexistent")
+    files = {**BASE, "haresources": "node1 10.0.0.1/24/lo\n", "hbcore.yaml": yaml}
+    files["ha.cf"] = "bcast lo\nnode node1 node2\n"
+    directory = write_config(tmp_path / "ha.d", files)
+    assert run_preflight(directory, "node1").config is None
+    result = run_preflight(directory, "node1", joining=True)
+    assert result.config is not None, result.problems
+    assert ("program-missing", Severity.WARNING) in [(problem.code, problem.severity) for problem in result.problems]
+
+
 @pytest.mark.parametrize(
     "line",
     [

@@ -395,3 +395,18 @@ def test_misc_check_gets_the_arguments_that_keepalived_gave_it(run: Importer) ->
     (service,) = lvs_load.load(outcome.directory, "ldirectord.cf")[0].services
     argv = [*shlex.split(service.checkcommand), "10.0.0.100", "80", "10.0.0.2", "80"]
     assert subprocess.run(argv, capture_output=True, text=True, check=True).stdout == "a  b http://10.0.0.2/x 80\n"
+
+
+@pytest.mark.parametrize(
+    ("process", "command"),
+    [("php-fpm8.2", r"pgrep -x 'php-fpm8\.2'"), ("/usr/sbin/haproxy", ""), ("java -jar app.jar", ""), ("", "")],
+)
+def test_tracked_process_is_translated_only_if_its_name_identifies_it(
+    process: str, command: str, run: Importer
+) -> None:
+    """With a longer name, `pgrep -x` would fail on every node. Without its arguments, any `java` would pass."""
+    outcome = run(f"vrrp_track_process app {{\nprocess {process}\n}}\n" + instance("track_process { app }"))
+    if command:
+        assert [check.target for check in outcome.group.checks] == [command]
+    else:
+        assert outcome.errors == [("import-process-name", 2)]

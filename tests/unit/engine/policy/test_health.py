@@ -14,7 +14,7 @@ from hbcore.model.config import MS, SECOND, AllFail, CheckDef, CheckKind, Cluste
 from hbcore.model.events import CheckChanged
 from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.majority_scenario import build_cluster, with_constraint
-from tests.support.engine.majority import MajoritySim
+from tests.support.engine.majority import MajoritySim, boot, cold_start
 from tests.support.sim.health_observer import status_of
 
 WITNESS, THREE = pytest.param((3, 1), id="two and a witness"), pytest.param((3, 0), id="three nodes")
@@ -232,6 +232,24 @@ def test_owner_keeps_the_group_without_a_result(topology: Topology, all_fail: Al
     assert owners_after(sim, seconds=2) == ["node1"], "failback still works"
     assert dict(plan(sim, 1, CommandVerb.MOVE, "node2").refused_args)["reason"] == "check-unknown-peer"
     assert health_of(sim, 2)[0] != "ok"
+
+
+@pytest.mark.parametrize("topology", [pytest.param((2, 0), id="two nodes"), WITNESS])
+@pytest.mark.parametrize("all_fail", AllFail)
+@pytest.mark.parametrize("found", [False, True])
+def test_found_address_is_restored_before_the_first_result(topology: Topology, all_fail: AllFail, found: bool) -> None:
+    """Pulse removes the address while the node is alone. Only a group that was not running waits for the result."""
+    address = configure(topology).groups[0].resources[0]
+    assert address.address is not None
+    sim = cold_start(configure(topology, resources=(address,), all_fail=all_fail))
+    sim.node(1).checker_down = True
+    boot(sim, 1)
+    sim.node(1).kernel.addresses.update([address.address.ip] if found else [])
+    sim.run(0.3)
+    assert not sim.node(1).kernel.addresses
+    boot(sim, *range(2, topology[0] + 1))
+    sim.run(1.5)
+    assert sim.owners() == (["node1"] if found else [])
 
 
 @every_topology
