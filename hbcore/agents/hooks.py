@@ -10,17 +10,19 @@ import asyncio
 import shlex
 import time
 from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from hbcore.agents import output
 from hbcore.agents.output import OutputRecord, OutputStore
-from hbcore.agents.script import ScriptResult, ScriptRun, lookup_user
+from hbcore.agents.script import ScriptResult, ScriptRun, UserAccount, lookup_user
 from hbcore.model.effects import RunHook
 from hbcore.model.events import OperationFinished, OperationOutcome
 from hbcore.redact import redact_secrets
 
 # Starting a process blocks the event loop briefly. The pause keeps the hooks of many groups from delaying a failover.
 SPAWN_INTERVAL_S = 0.005
+LOOKUP_THREADS = 4
 NOT_RUN = ScriptResult(OperationOutcome.LATE, None, 0, "")
 
 
@@ -58,6 +60,10 @@ class HookRunner:
         self._spawn_lock = asyncio.Lock()
         self._running: dict[int, ScriptRun] = {}  # by operation ID
         self._canceled: set[int] = set()
+        # A directory service may hang. It must not occupy the default threads, which fencing needs.
+        self._lookups = ThreadPoolExecutor(LOOKUP_THREADS, "hook-user")
+        # Kept for the next attempt of a command that missed its deadline, which a slow lookup would miss again.
+        self._unused_accounts: dict[tuple[str, str], UserAccount] = {}  # by group and user
 
     def cancel(self, op: int) -> None:
         """Kill the command of an unfinished `run`, or keep it from starting."""
@@ -94,7 +100,7 @@ class HookRunner:
         return OperationFinished(run.op, outcome, detail, result.duration_ns)
 
     async def _execute(self, run: RunHook) -> ScriptResult:
-        hook, account = run.hook, None
+        hook, account = run.hook, self._unused_accounts.pop((run.group, run.hook.user), None)
         env = {
             **self._environment,
             "HBCORE_GROUP": self._display_names.get(run.group, run.group),
@@ -102,15 +108,18 @@ class HookRunner:
             "HBCORE_NODE": self._node,
             "HBCORE_EVENT": hook.event.value,
         }
-        if hook.user:
-            try:  # a directory service may hang
-                account = await asyncio.wait_for(asyncio.to_thread(lookup_user, hook.user), hook.timeout_ns / 1e9)
-            except (KeyError, TimeoutError):
+        if hook.user and account is None:
+            lookup = asyncio.get_running_loop().run_in_executor(self._lookups, lookup_user, hook.user)
+            try:
+                account = await asyncio.wait_for(lookup, hook.timeout_ns / 1e9)
+            except (KeyError, OSError):  # including TimeoutError
                 return ScriptResult(OperationOutcome.FAILED, None, 0, "", "no-user")
         async with self._spawn_lock:
             if not self._is_obsolete(run):
                 await asyncio.sleep(SPAWN_INTERVAL_S)
         if self._is_obsolete(run):
+            if account is not None and run.op not in self._canceled:
+                self._unused_accounts[run.group, hook.user] = account
             return NOT_RUN
         script = self._running[run.op] = ScriptRun.for_command(shlex.split(hook.command), env, account)
         path = output.build_path(self._output_dir, f"{run.group} {self._output_name}")

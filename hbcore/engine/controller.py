@@ -307,7 +307,7 @@ def _hand_over(state: EngineState, group: Group, node: str, reason: str, now_ns:
 
 
 def _conclude_move(state: EngineState, group: Group, now_ns: int) -> None:
-    """Record that an operator's move has succeeded, or remove its pin if the target has failed first.
+    """Record that an operator's move has succeeded, or remove its pin if the target has become unavailable first.
 
     A move that stayed pending would stop the group unattended whenever its target recovered.
     """
@@ -315,12 +315,13 @@ def _conclude_move(state: EngineState, group: Group, now_ns: int) -> None:
     if pin is None or not state.is_move_pending(group):
         return
     now_s, is_target = state.unix_s(now_ns), pin.value == state.node_name
+    is_absent = pin.value in state.peers and state.peers[pin.value].state(now_ns) in ABSENT_PEER_BLOCKERS
     if is_target and group.phase is GroupPhase.RUNNING:
         state.overrides.put(MOVED_OVERRIDE, group.name, str(pin.version), now_s=now_s, by=state.node_name)
-    elif is_target and (group.lifecycle.failed or group.checks.failing) and group.phase is GroupPhase.IDLE:
+    elif is_target and _has_fault(group) and group.phase is GroupPhase.IDLE:
         state.overrides.put("pin", group.name, "", now_s=now_s, by=state.node_name)
         group.log.add("pin-removed", "warning", "move")
-    elif group.is_owner and pin.value in state.peers and state.peers[pin.value].state(now_ns) in ABSENT_PEER_BLOCKERS:
+    elif group.is_owner and (is_absent or state.is_standby(pin.value)):
         state.overrides.put("pin", group.name, "", now_s=now_s, by=state.node_name)
         group.log.add("move-canceled", "warning", "move", to=pin.value)
 

@@ -38,7 +38,7 @@ class AcceptedRestart(Struct):
     token: str  # identifies the request
     first_service: str  # it and the services after it are restarted
     after_seq: int  # the state write that must succeed before it begins
-    begun: bool = False
+    begun_ns: int = 0  # 0 until it has begun
 
 
 @dataclass(slots=True)
@@ -227,7 +227,7 @@ class Group:
             self.election.vote, self.election.incarnation = stored.vote, stored.vote_incarnation
         self.lifecycle.failed_earlier = stored.failed_earlier or (stored.failed and not resumed)
         if self.configured.hooks:
-            self.hooks.restore(stored, self.log, resumed=resumed)
+            self.hooks.restore(stored, self.configured.hooks, self.log, resumed=resumed)
         # Running resources must be monitored and stopped with the definition that started them.
         if (resumed or stored.frozen) and stored.active_definition is not None:
             self.use_definition(self.without_removed_names(stored.active_definition, self.configured))

@@ -55,12 +55,13 @@ class GroupHooks(Struct):
     def stored_state(self) -> str:
         return INTERRUPTED if self.remaining or self.waiting else str(self.state)
 
-    def restore(self, stored: StoredGroup, log: GroupLog, *, resumed: bool) -> None:
+    def restore(self, stored: StoredGroup, hooks: Sequence[Hook], log: GroupLog, *, resumed: bool) -> None:
         """Continue where the previous daemon left off, if there was one.
 
         Its queue may be out of date by now, so only the hooks of the group's next state replace unfinished ones.
         """
-        self.state, self.failed = (stored.hook_state, stored.failed_hooks) if resumed else (COLD_START, ())
+        self.state, failed = (stored.hook_state, stored.failed_hooks) if resumed else (COLD_START, ())
+        self.failed = tuple(event for event in failed if any(hook.event is event for hook in hooks))
         if self.state == INTERRUPTED:
             self.state = CHANGING
             log.add("hooks-interrupted", "warning", "failure")
@@ -94,11 +95,13 @@ class GroupHooks(Struct):
             return HookEvent.ACTIVE
         if phase is GroupPhase.STARTING and self.state == HookEvent.FAULT:
             return HookEvent.STANDBY  # it precedes `active`, as in keepalived
-        if phase not in (GroupPhase.IDLE, GroupPhase.BLOCKED):
+        if phase is GroupPhase.BLOCKED:  # even during a shutdown: `stop` would claim that the group has stopped
+            return HookEvent.FAULT
+        if phase is not GroupPhase.IDLE:
             return None
         if leaving:
             return HookEvent.STOP
-        if fault or phase is GroupPhase.BLOCKED:
+        if fault:
             return HookEvent.FAULT
         return None if fault is None and self.state in (UNTRACKED, HookEvent.FAULT) else HookEvent.STANDBY
 

@@ -11,9 +11,9 @@ from collections.abc import Iterable
 
 import msgspec
 
-from hbcore.model.heartbeat import MAX_NAME, MAX_OVERRIDES, MAX_REASON, Override, is_valid_name
+from hbcore.model.heartbeat import MAX_GROUPS, MAX_NAME, MAX_OVERRIDES, MAX_REASON, Override, is_valid_name
 
-MAX_STORED_OVERRIDES = 256
+MAX_STORED_OVERRIDES = 8 * MAX_GROUPS  # every kind for every group, and room for those of the nodes
 FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE = "frozen", "maint"
 
 

@@ -618,7 +618,8 @@ def _plan_group_restart(state: EngineState, command: Command, now_ns: int) -> Co
         raise CommandRefusedError("restart-config-differs", group=group.name, node=owner)
     args = (("resources", abbreviate_names(services)),)
     step = PlanStep("move", group.name, owner, owner, estimate_outage_ns(group, services), "plan-restart", args)
-    request = (restart.RESTART_OVERRIDE, group.name, restart.build_request(state, group, owner, services[0]), 0)
+    value = restart.build_request(state, group, owner, services[0])
+    request = (restart.RESTART_OVERRIDE, group.name, value, state.unix_s(now_ns) + restart.REQUEST_LIFETIME_S)
     return CommandPlan(command, (step,), overrides=(request,), expected=((group.name, owner),))
 
 

@@ -200,10 +200,10 @@ def _check_group_restarted(state: EngineState, pending: PendingCommand, now_ns: 
     """Check that the group's owner has answered that it carried out this very request."""
     ((_, name, request, _),), ((_, node),) = pending.plan.overrides, pending.plan.expected
     stage, token = parse_value(state.overrides.value(RESTART_OVERRIDE, name))
-    if token != parse_value(request)[1]:
+    if token and token != parse_value(request)[1]:
         yield _unmet("command-superseded", final=True, subject=name)
     elif stage != RestartStage.DONE:
-        failed = stage == RestartStage.FAILED
+        failed = stage in (RestartStage.FAILED, "")  # an expired request is removed
         yield _unmet("restart-not-completed" if failed else "not-restarted-yet", final=failed, group=name, node=node)
 
 

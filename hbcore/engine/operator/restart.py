@@ -20,6 +20,7 @@ from hbcore.engine.state import EngineState
 from hbcore.model.heartbeat import MAX_NAME
 
 RESTART_OVERRIDE = "restart"
+REQUEST_LIFETIME_S = 60  # a request that a partition or a reboot has delayed must not cause an outage much later
 UNDECIDED_PHASES = (GroupPhase.PROBING, GroupPhase.FOUND)  # a new daemon has not adopted the group yet
 
 
@@ -82,15 +83,20 @@ def _advance_accepted(
     state: EngineState, group: Group, restart: AcceptedRestart, now_ns: int, *, may_begin: bool
 ) -> RestartStage | None:
     """Begin an accepted restart once that is on disk. Return its result, or None while it is in progress."""
-    if restart.begun:
+    if restart.begun_ns:
         if group.phase in (GroupPhase.RECOVERING, GroupPhase.STARTING):
             return None
-        return RestartStage.DONE if group.phase is GroupPhase.RUNNING else RestartStage.FAILED
+        # After a lease expiry, the group resumes without stopping the remaining services.
+        has_restarted = any(
+            entry.resource.name == restart.first_service and entry.since_ns >= restart.begun_ns
+            for entry in group.lifecycle.running
+        )
+        return RestartStage.DONE if has_restarted and group.phase is GroupPhase.RUNNING else RestartStage.FAILED
     is_saved = state.durable_seq >= restart.after_seq
     if not may_begin or (not is_saved and state.disk_unusable):
         return RestartStage.FAILED
     if is_saved:
-        restart.begun = True
+        restart.begun_ns = now_ns
         group.log.add("restarting", kind="stop", resource=restart.first_service)
         group.lifecycle.begin_recovery(now_ns, restart.first_service)
     return None

@@ -323,7 +323,8 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
         group.decision = "no-majority"
         return
     blocker = state.find_local_blocker(group, now_ns)
-    if not election.unclaimed_since_ns or blocker == Blocker.CHECK_PENDING:  # the head start begins with the result
+    # A preferred node's head start begins with the check result, or with the operator's start.
+    if not election.unclaimed_since_ns or blocker in (Blocker.CHECK_PENDING, Blocker.STOPPED):
         election.unclaimed_since_ns = now_ns
     if (
         blocker
@@ -347,11 +348,20 @@ def _claim_delay_ns(state: EngineState, group: Group, now_ns: int) -> int:
     A claim of an exclusive group is announced only once it is on disk. A node that would only hand the group over waits
     long enough for that write, or it would win every election against a preferred node with a slower disk.
     """
-    if all(state.find_blocker(node, group, now_ns) for node in state.nodes_ahead(group, now_ns)):
+    ahead = state.nodes_ahead(group, now_ns)
+    if all(state.find_blocker(node, group, now_ns) and not _awaits_start(state, node, group, now_ns) for node in ahead):
         return 0
     if group.exclusive and choose_placement(state, group, now_ns).node != state.node_name:
         return DURABLE_CLAIM_TIMEOUT_NS
     return PREFERENCE_DELAY_HEARTBEATS * state.lease.keepalive_ns
+
+
+def _awaits_start(state: EngineState, node: str, group: Group, now_ns: int) -> bool:
+    """True if the peer `node` may be unready only because `hbctl group start` has not reached it yet."""
+    return (
+        state.peers[node].report.overrides_digest != state.overrides.digest()
+        and state.find_blocker(node, group, now_ns) == Blocker.PEER_NOT_READY
+    )
 
 
 def _cast_vote(state: EngineState, group: Group, node: str, now_ns: int) -> None:

@@ -140,3 +140,33 @@ def test_failed_command_is_remembered_and_does_not_stop_the_next() -> None:
     before = engine.state.groups[GROUP].hooks.failed
     command(sim, "group-clear", seconds=0.1)
     assert (before, engine.state.groups[GROUP].hooks.failed) == ((HookEvent.ACTIVE,), ())
+
+
+def test_shutdown_that_cannot_stop_the_group_is_a_fault() -> None:
+    sim = start()
+    sim.node(1).agents[PROXY] = AgentBehavior(failing=frozenset({"stop"}))
+    sim.node(1).request_shutdown()
+    sim.run(13)
+    assert (take_hooks(sim)[0], sim.node(1).clean_exit) == ("fault", False)
+
+
+def test_reload_that_removes_a_failed_hook_ends_its_warning() -> None:
+    standby = Hook(HookEvent.STANDBY, "true")
+    sim = MajoritySim(with_group(database_config(2), hooks=(Hook(HookEvent.ACTIVE, "false"), standby)))
+    failed = []
+    for config in (sim.node(1).config, with_group(database_config(2), hooks=(standby,))):
+        assert sim.node(1).hot_restart(config) == ""
+        sim.run(0.5)
+        engine = sim.node(1).engine
+        assert engine is not None
+        failed.append(engine.state.groups[GROUP].hooks.failed)
+    assert failed == [(HookEvent.ACTIVE,), ()]
+
+
+@every_topology
+def test_maintenance_runs_no_hook(nodes: int, witnesses: int) -> None:
+    sim = start(nodes, witnesses)
+    command(sim, "maintenance-on", seconds=1)
+    command(sim, "maintenance-off", seconds=2)
+    command(sim, "group-restart", seconds=0.3)  # refused unless the maintenance has ended
+    assert take_hooks(sim) == ["", ""]

@@ -8,9 +8,9 @@ from msgspec.structs import replace
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND
 from hbcore.model.events import WallClockRead
-from hbcore.sim.cluster.daemon import UNIX_OFFSET_NS
+from hbcore.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior
 from hbcore.sim.majority_scenario import build_cluster
-from tests.support.engine.majority import MajoritySim
+from tests.support.engine.majority import PROXY, MajoritySim, database_config, nodes_running
 
 every_topology = pytest.mark.parametrize(("nodes", "witnesses"), [(2, 0), (3, 1), (3, 0)])
 GROUP, HOUR_S = "httpd0", 3600
@@ -68,3 +68,26 @@ def test_preview_warns_of_the_move_back_when_the_pin_expires(failback: bool, war
     assert machine.engine is not None
     plan = machine.engine.plan(machine.now, Command(CommandVerb.MOVE, "node2", GROUP, duration_s=HOUR_S))
     assert [code for code, _ in plan.warnings] == warnings
+
+
+@every_topology
+def test_move_is_canceled_if_its_target_enters_standby_first(nodes: int, witnesses: int) -> None:
+    sim = MajoritySim(database_config(nodes, witnesses=witnesses))
+    sim.node(1).agents[PROXY] = AgentBehavior(stop_ns=SECOND)
+    assert sim.node(1).run_command("group-move", "node2", "mysqld0") == ""
+    sim.run(0.3)
+    assert sim.node(1).run_command("standby", "node2") == ""
+    sim.run(3)
+    (location,) = nodes_running(sim)
+    assert sim.node(1).run_command("online", "node2") == ""
+    sim.run(3)
+    assert nodes_running(sim) == [location] != ["node2"]
+
+
+@every_topology
+def test_stopped_group_starts_on_its_pinned_node(nodes: int, witnesses: int) -> None:
+    sim = move_to_node2(nodes, witnesses, failback=False)
+    for verb in ("group-stop", "group-start"):
+        assert sim.node(1).run_command(verb, group=GROUP) == ""
+        sim.run(1.5)
+    assert sim.owners() == ["node2"]

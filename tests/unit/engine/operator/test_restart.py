@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
+from hbcore.engine import controller
 from hbcore.engine.operator.postconditions import PendingCommand
 from hbcore.model.config import SECOND
-from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.model.events import WallClockRead
+from hbcore.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior
 from hbcore.sim.majority_scenario import build_cluster
 from tests.support.engine.majority import DB, PROXY, MajoritySim, database_config, nodes_running
 
@@ -87,3 +90,41 @@ def test_restart_needs_a_running_service() -> None:
     sim = MajoritySim(build_cluster(2, exclusive_groups=1))
     assert sim.node(1).run_command("group-stop", group=GROUP) == ""
     assert sim.node(1).run_command("group-restart", group=GROUP) == "restart-not-running"
+
+
+@every_topology
+def test_request_that_reaches_the_owner_much_later_is_void(nodes: int, witnesses: int) -> None:
+    sim = MajoritySim(database_config(nodes, witnesses=witnesses))
+    sim.partition(2)
+    command = request_restart(sim, 2)
+    sim.run(1)
+    sim.node(2).send_event(WallClockRead(UNIX_OFFSET_NS + sim.node(2).now + 3600 * SECOND))
+    sim.world.network.heartbeats_cut.clear()
+    assert record_changes(sim, 2) == [] and command.failed_ns
+
+
+@every_topology
+@pytest.mark.parametrize("relation", ["together", "after"])
+def test_restart_leaves_dependent_groups_alone(nodes: int, witnesses: int, relation: str) -> None:
+    config = build_cluster(nodes, witnesses=witnesses, groups=2, exclusive_groups=1)
+    dependent, (base,) = config.groups[0], database_config(nodes, witnesses=witnesses).groups
+    base = replace(base, resources=(config.groups[1].resources[0], *base.resources[1:]))
+    sim = MajoritySim(replace(config, groups=(base, replace(dependent, **{relation: (GROUP,)}))))
+    sim.run(2)
+    sim.node(1).agents[DB] = AgentBehavior(start_ns=SECOND, stop_ns=SECOND)
+    sim.checker.counts.clear()
+    command = request_restart(sim, 2)
+    sim.run(3)
+    assert command.done_ns and sim.owners(dependent.name) and not sim.checker.counts["group-stopped"]
+
+
+def test_restart_that_a_lease_expiry_cuts_short_is_not_done() -> None:
+    sim = MajoritySim(database_config(2))
+    machine = sim.node(1)
+    machine.agents[PROXY] = AgentBehavior(failing=frozenset({"stop"}))
+    command = request_restart(sim, 1)
+    sim.run(0.5)
+    assert machine.engine is not None
+    controller.on_lease_expired(machine.engine.state, machine.engine.state.groups[GROUP], machine.now, machine.now)
+    assert "-mysqld" not in record_changes(sim, 1.5)
+    assert (command.done_ns, bool(command.failed_ns)) == (0, True)

@@ -1,0 +1,70 @@
+"""Run real hook commands as a user whose lookup is slow, as it can be with a directory service."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import pwd
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from hbcore.agents import hooks
+from hbcore.agents.output import OutputStore
+from hbcore.agents.script import UserAccount, lookup_user
+from hbcore.model.config import SECOND, Hook, HookEvent
+from hbcore.model.effects import RunHook
+from hbcore.model.events import OperationOutcome
+
+HOOK = Hook(HookEvent.ACTIVE, "/bin/true", user=pwd.getpwuid(os.geteuid()).pw_name)
+
+
+def make_runner(directory: Path, clock_ns: list[int]) -> hooks.HookRunner:
+    return hooks.HookRunner(
+        node="node1",
+        display_names={},
+        environment={},
+        output_dir=directory,
+        pid_dir=directory,
+        outputs=OutputStore(),
+        output_name="hooks",
+        now_ns=lambda: clock_ns[0],
+        format_message=lambda code, **_: code,
+    )
+
+
+def test_active_hook_runs_although_every_lookup_outlasts_its_deadline(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    clock_ns = [0]
+
+    def look_up_slowly(name: str) -> UserAccount:
+        clock_ns[0] += 2 * SECOND
+        return lookup_user(name)
+
+    async def run_twice() -> list[OperationOutcome]:
+        runner = make_runner(tmp_path, clock_ns)
+        return [(await runner.run(RunHook(op, "web", HOOK, 0, clock_ns[0] + SECOND))).outcome for op in (1, 2)]
+
+    monkeypatch.setattr(hooks, "lookup_user", look_up_slowly)
+    assert asyncio.run(run_twice()) == [OperationOutcome.LATE, OperationOutcome.OK]
+
+
+def test_hanging_lookup_leaves_the_default_threads_free(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    released = threading.Event()
+
+    def look_up_when_released(name: str) -> UserAccount:
+        assert released.wait(10)
+        return lookup_user(name)
+
+    async def run() -> OperationOutcome:
+        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(1))
+        hook = asyncio.create_task(make_runner(tmp_path, [0]).run(RunHook(1, "web", HOOK, 0)))
+        await asyncio.sleep(0.05)
+        await asyncio.to_thread(released.set)  # as fencing reads its secrets
+        return (await hook).outcome
+
+    monkeypatch.setattr(hooks, "lookup_user", look_up_when_released)
+    assert asyncio.run(run()) is OperationOutcome.OK
