@@ -43,7 +43,14 @@ READ_ONLY = {
     "config show",
     "config diff",
 }
-LOCAL_FILES_ONLY = {"init", "install-compat", "install-service", "install-monitoring", "lvs real-server"}
+LOCAL_FILES_ONLY = {
+    "init",
+    "import keepalived",
+    "install-compat",
+    "install-service",
+    "install-monitoring",
+    "lvs real-server",
+}
 TRANSPORTS = {"stdio", "receive"}
 PACEMAKER_ONLY = {f"group {verb}" for verb in parser.PACEMAKER_ACTIONS}
 
