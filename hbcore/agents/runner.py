@@ -76,9 +76,7 @@ class AddressDriver(Protocol):
 class ArgumentResolver(Protocol):
     """The source of secret parameters, implemented by `hbcore.host.storage.secret_files.SecretResolver`."""
 
-    def resolve(
-        self, args: Sequence[str], secrets: Sequence[tuple[str, str]], *, allow_stale: bool = False
-    ) -> tuple[str, ...]:
+    def resolve(self, args: Sequence[str], secrets: Sequence[tuple[str, str]]) -> tuple[str, ...]:
         """Return the arguments with their real values. Raise OSError if a secret file is unusable."""
         ...
 
@@ -312,8 +310,8 @@ class ResourceRunner:
         if agent.kind is AgentClass.SYSTEMD:
             return await self._get_systemd().run(agent.name, operation, timeout_ns / 1e9), None
         if self._secrets is not None:
-            try:  # a running service must still be monitored and stopped after its secret file is gone
-                arguments = self._secrets.resolve(agent.args, resource.secrets, allow_stale=operation != "start")
+            try:
+                arguments = self._secrets.resolve(agent.args, resource.secrets)
             except OSError as error:  # without its password, the agent might report a running service as stopped
                 outcome = OperationOutcome.NOT_READY if operation == "status" else error_outcome
                 args = {"path": str(error.filename), "reason": error.strerror or ""}

@@ -37,6 +37,7 @@ from hbcore.model.config import (
     Timing,
 )
 from hbcore.model.timing import STANDARD
+from hbcore.redact import mask_secrets
 
 FILE_NAMES = ("ha.cf", "haresources", "hbcore.yaml")
 
@@ -357,7 +358,8 @@ def _check_shared_services(groups: Sequence[GroupLine], report: ProblemReport) -
                 continue
             spec = format_resource(resource)
             if group_by_spec.get(spec, group.name) != group.name:
-                report.warning(line, "script-shared", value=spec, group=group.name, other=group_by_spec[spec])
+                other = group_by_spec[spec]
+                report.warning(line, "script-shared", value=mask_secrets(spec), group=group.name, other=other)
             group_by_spec.setdefault(spec, group.name)
 
 

@@ -7,11 +7,13 @@ resource that is not known to be stopped counts as running. Pulse's side is `hbc
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
+from pathlib import Path
 
 from msgspec.structs import replace
 
 from hbcore.daemon.state_writer import StateWriter
 from hbcore.engine.engine import Engine
+from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.policy.reconfiguration import (
     check_membership_change,
@@ -19,6 +21,7 @@ from hbcore.engine.policy.reconfiguration import (
     find_lost_exclusion,
     find_orphaned_resources,
 )
+from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.ipc.protocol import HandoverRequest
 from hbcore.model.config import SECOND
 from hbcore.model.effects import LogEvent
@@ -34,11 +37,11 @@ class HandoverCoordinator:
         ready_digest: The digest of a configuration with a new node list that this node is ready to switch to, or 0.
     """
 
-    def __init__(self, engine: Engine, disk: StateWriter, log: Callable[[LogEvent], object]) -> None:
+    def __init__(self, engine: Engine, disk: StateWriter, config_dir: Path, log: Callable[[LogEvent], object]) -> None:
         self.request: HandoverRequest | None = None
         self.ready_digest = 0
         self._deadline_ns = 0  # when to stop waiting for the peers
-        self._engine, self._disk, self._log = engine, disk, log
+        self._engine, self._disk, self._config_dir, self._log = engine, disk, config_dir, log
 
     def take_due(self, now_ns: int) -> tuple[HandoverRequest, LogEvent | None] | None:
         """Remove and return the pending hot restart request if it must be answered now.
@@ -57,6 +60,8 @@ class HandoverCoordinator:
             refusal = _make_refusal("reload-exclusive-resource-moved", group)
         elif group := find_frozen_change(self._engine.state, request.groups, request.voters):
             refusal = _make_refusal("reload-group-in-maintenance", group)
+        elif path := self._find_unusable_secret(request):
+            refusal = _make_refusal("reload-secret-unusable", path)
         elif request.voters != self._engine.state.config.voters:
             refusal = self._check_membership(request, now_ns)
             if refusal is None and (unready := self._find_unready_peers(request, now_ns)):
@@ -65,6 +70,25 @@ class HandoverCoordinator:
                 refusal = _make_refusal("reload-timeout", ", ".join(unready))
         self.request = None
         return request, refusal
+
+    def _find_unusable_secret(self, request: HandoverRequest) -> str:
+        """Return the path of a secret file that the new daemon needs for a running group but could not read, or "".
+
+        It could not probe that group, so it would neither adopt nor stop it, and the addresses would expire.
+        """
+        groups = self._engine.state.groups
+        orphans = dict(find_orphaned_resources(groups.values(), request.groups))
+        for definition in request.groups:
+            group = groups.get(definition.name)
+            if group is None or not group.lifecycle.running or group.phase is GroupPhase.PROBING:
+                continue
+            is_deferred = group.name in orphans or not group.is_current
+            for resource in (group.definition if is_deferred else definition).resources:
+                try:
+                    SecretResolver(self._config_dir).resolve(resource.args, resource.secrets)
+                except OSError as error:
+                    return str(error.filename)
+        return ""
 
     def _check_membership(self, request: HandoverRequest, now_ns: int) -> LogEvent | None:
         """Return why this node may not switch to the new node list, or None if it may.

@@ -242,7 +242,7 @@ class DaemonLoop:
             log_event=self._event_log.write,
         )
         self._server = ApiServer(backend, self._runtime / "hbcore.sock")
-        self._handover = HandoverCoordinator(self._engine, self._disk, self._event_log.write)
+        self._handover = HandoverCoordinator(self._engine, self._disk, Path(hello.config_dir), self._event_log.write)
         self._timer: asyncio.TimerHandle | None = None
         self._last_published = (-1, 0)
         self._alarms_evaluated = (-1, 0.0)  # the engine's generation, and the loop's time
@@ -460,7 +460,7 @@ class DaemonLoop:
 
         This is checked only if the configurations differ, or if hbctl has ever changed the local one.
         """
-        if self._engine.state.config_sync.mismatch or self._config_worker.versioned:
+        if self._peers.are_trusted and (self._engine.state.config_sync.mismatch or self._config_worker.versioned):
             self._tasks.spawn(self._config_worker.catch_up(node, self._log))
 
     def _on_remote_event(self, event: ClusterEvent) -> None:

@@ -50,7 +50,10 @@ def edit_ha_cf(text: str, change: NodeEdit) -> str:
         if link.is_unicast and link.target in change.old_addresses:
             lines[link.location.line - 1] = None
     new_lines = [part for number, line in enumerate(lines, 1) for part in (line, *insertions.get(number, ()))]
-    return "\n".join(line for line in new_lines if line is not None)
+    stale = tuple(set(change.old_addresses) - {words.split()[-1] for words in change.ucast})
+    edited = "\n".join(line for line in new_lines if line is not None)
+    # The parser ignores a repeated node or link, which takes effect once the first one is gone.
+    return text if edited == text else edit_ha_cf(edited, NodeEdit(remove=change.remove, old_addresses=stale))
 
 
 def _remove_node_name(line: str, name: str) -> str | None:

@@ -39,9 +39,8 @@ MEDIA_BY_SETTING = {"udpport": (Media.UCAST, Media.BCAST, Media.UCAST6), "baud":
 
 # (line number, option, word, parser) -> the parsed value, or None after reporting the failure.
 ParseValue = Callable[[int, str, str, Callable[[str], object]], object]
-ParseSingleValue = Callable[
-    [int, str, list[str], Callable[[str], object]], object
-]  # the same for the last of the words
+# The same for the last of several words.
+ParseSingleValue = Callable[[int, str, list[str], Callable[[str], object]], object]
 
 
 class LinkParser:

@@ -124,6 +124,11 @@ class PeerClients:
             node: reason for node, (since, reason) in self._disconnected.items() if now - since > UNREACHABLE_AFTER_S
         }
 
+    @property
+    def are_trusted(self) -> bool:
+        """False if a weak key lets anyone pose as a peer. Peers then get no admin role, and supply no files."""
+        return self._keys.weakest_bits >= MIN_STRONG_KEY_BITS
+
     def set_keys(self, keys: Keyring) -> None:
         """Restart the tunnel if the authentication keys have changed."""
         if keys != self._keys:
@@ -164,7 +169,7 @@ class PeerClients:
         async def request(client: ApiClient) -> list[tuple[str, SecretsResult]]:
             return [(nodes[client], await client.get_secrets(files))]
 
-        return dict(await self._query_all(request))
+        return dict(await self._query_all(request)) if self.are_trusted else {}
 
     async def fetch_checks(self, nodes: Container[str]) -> list[CheckStatus]:
         """Return the health checks of those of `nodes` that respond, with their times by this node's clock."""
@@ -280,7 +285,7 @@ class PeerClients:
             keys=[TunnelKey(key.id, key.method, key.secret) for key in self._keys.keys],
             signing_key_id=self._keys.signing_key_id,
             runtime_dir=str(self._runtime),
-            role="admin" if self._keys.weakest_bits >= MIN_STRONG_KEY_BITS else "viewer",
+            role="admin" if self.are_trusted else "viewer",
             listeners=list(dict.fromkeys(listeners)),
         )
 

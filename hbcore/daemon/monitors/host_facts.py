@@ -80,7 +80,7 @@ def find_missing_devices(
     """Return the configured interfaces that are not in `devices`, each with the links and addresses that need it."""
     required = [(link.device, f"{link.media} {link.device}") for link in config.links if link.is_network]
     for address in (a for group in definitions for a in group.addresses):
-        required.append(((address.device or "").partition(":")[0], address.ip))
+        required.append((address.device or "", address.ip))
     uses_by_device: dict[str, dict[str, None]] = {}
     for device, use in required:
         if device and device not in devices:

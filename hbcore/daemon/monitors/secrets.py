@@ -42,7 +42,7 @@ class SecretMonitor:
         # The secrets of fence devices may differ between nodes.
         self._compared = {path for group in config.groups for path in group.secret_files} & set(self._needed)
         KNOWN_SECRETS.add(*find_secrets(word for group in config.groups for word in group.arguments))
-        self._read(self._needed)
+        self._learn_values()
 
     def answer(self, params: SecretsParams) -> SecretsResult:
         """Serve the API method "secrets"."""
@@ -55,7 +55,7 @@ class SecretMonitor:
         """Poll the files and the peers until canceled. Return at once if this node needs no secrets."""
         digests: dict[str, dict[str, str]] = {}  # by peer; one that does not answer keeps its last result
         while self._needed:
-            self._read(self._needed)  # a file may have been edited
+            self._learn_values()  # a file may have been edited
             missing = [path for path in self._needed if is_shared_secret(path) and self._is_missing(path)]
             replies = await query_peers(missing) if missing or self._compared else {}
             for node, reply in replies.items():
@@ -68,6 +68,12 @@ class SecretMonitor:
             for node, theirs in digests.items():
                 self.differing[node] = sorted(path for path in own if theirs.get(path, own[path]) != own[path])
             await sleep_until_tick(POLL_INTERVAL_S)
+
+    def _learn_values(self) -> None:
+        """Make the secrets known for masking, including those in files with a wrong mode."""
+        for path in self._needed:
+            with contextlib.suppress(OSError):
+                read_secret(self._config_dir / path, allow_readable=True)
 
     def _is_missing(self, path: str) -> bool:
         return not os.path.lexists(self._config_dir / path)

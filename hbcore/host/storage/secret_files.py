@@ -18,23 +18,32 @@ from hbcore.redact import KNOWN_SECRETS, find_secrets
 MAX_SECRET_BYTES = 4096
 
 
-def read_secret(path: Path) -> str:
+def read_secret(path: Path, *, allow_readable: bool = False) -> str:
     """Return the secret in a file.
 
+    Args:
+        path: The file.
+        allow_readable: Accept a file that other users can read, provided that they cannot write it.
+
     Raises:
-        OSError: The file cannot be read, is not a text file, or its mode grants access to the group or to others.
+        OSError: The file cannot be read, its first line is empty or not text, or its mode grants access to the group or
+            to others.
     """
     # Without O_NONBLOCK, opening a FIFO would block.
     with open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NONBLOCK)) as file:
         mode = os.fstat(file.fileno()).st_mode
         if not stat.S_ISREG(mode):
             raise OSError(errno.EINVAL, "not a regular file", str(path))
-        if mode & 0o077:
+        if mode & 0o022:
+            raise PermissionError(errno.EPERM, "writable by other users: run chmod 600", str(path))
+        if mode & 0o077 and not allow_readable:
             raise PermissionError(errno.EPERM, "readable by other users: run chmod 600", str(path))
         line = file.readline(MAX_SECRET_BYTES + 2).rstrip(b"\r\n")
-    if len(line) > MAX_SECRET_BYTES or b"\0" in line:
-        raise OSError(errno.EINVAL, f"not a line of text of at most {MAX_SECRET_BYTES} bytes", str(path))
-    secret = line.decode("utf-8", "replace")
+    if not line:  # such as while the file is being rewritten
+        raise OSError(errno.ENODATA, "its first line is empty", str(path))
+    secret = line.decode("utf-8", "ignore")
+    if len(line) > MAX_SECRET_BYTES or "\0" in secret or secret.encode() != line:
+        raise OSError(errno.EINVAL, f"not a line of UTF-8 text of at most {MAX_SECRET_BYTES} bytes", str(path))
     KNOWN_SECRETS.add(secret)
     return secret
 
@@ -55,32 +64,34 @@ def write_secret(path: Path, data: bytes) -> None:
 
 
 class SecretResolver:
-    """Fills in the secret parameters of resources, and remembers the last value of each file."""
+    """Fills in the secret parameters of resources.
+
+    A running service must still be monitored, restarted and stopped. The resolver therefore accepts a file that other
+    users can read, and uses the last value of one that has become unusable. Neither lets a stopped group start, because
+    `hbcore.daemon.monitors.host_facts` blocks it.
+    """
 
     def __init__(self, config_dir: Path) -> None:
         self._config_dir = config_dir
         self._last_values: dict[str, str] = {}
 
-    def resolve(
-        self, args: Sequence[str], secrets: Sequence[tuple[str, str]], *, allow_stale: bool = False
-    ) -> tuple[str, ...]:
+    def resolve(self, args: Sequence[str], secrets: Sequence[tuple[str, str]]) -> tuple[str, ...]:
         """Return an agent's arguments with their real values. All secrets among them are masked from now on.
 
         Args:
             args: The arguments.
             secrets: (parameter, path) pairs, as in `hbcore.model.config.Resource.secrets`.
-            allow_stale: Use the last value of a file that has become unusable.
 
         Raises:
-            OSError: A file is unusable.
+            OSError: A file is unusable and has not been read before.
         """
         KNOWN_SECRETS.add(*find_secrets(args))
         resolved = {}
         for name, path in secrets:
             try:
-                self._last_values[path] = read_secret(self._config_dir / path)
+                self._last_values[path] = read_secret(self._config_dir / path, allow_readable=True)
             except OSError:
-                if not allow_stale or path not in self._last_values:
+                if path not in self._last_values:
                     raise
             resolved[name] = f"{name}={self._last_values[path]}"
         return tuple(resolved.get(arg.partition("=")[0], arg) if "=" in arg else arg for arg in args)

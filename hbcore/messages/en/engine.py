@@ -602,6 +602,8 @@ MESSAGES: dict[str, str] = {
     "reload-exclusive-resource-moved": "reload refused: the new configuration moves a resource from the running "
     "exclusive group {name} to a non-exclusive group, which would start it twice. Run `hbctl group stop {name}`, then "
     "`hbctl restart`",
+    "reload-secret-unusable": "reload refused: a running group needs the secret file {name}, which is missing or "
+    "unusable. See `hbctl check`, correct the file, then run `hbctl restart`",
     "reload-deferred": "the change to {group} takes effect at its next start or move",
     "reload-orphaned-resources": "reload refused: the new configuration removes {resources} from {group}, which is "
     "still running. Undo the removal or run `hbctl group stop {group}`; then run `hbctl restart`",

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import sys
+import time
 import zlib
 from collections.abc import Iterator
 from contextlib import suppress
@@ -14,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from hbcore.daemon.monitors.secrets import POLL_INTERVAL_S
 from hbcore.host.storage.secret_files import write_secret
 from tests.support.cluster.database import AUTHKEYS, HA_CF
 from tests.support.cluster.harness import VIP, Cluster, RunResult
@@ -73,7 +75,16 @@ def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         options = ("--name", "vault", "--prefer", SERVER1, "--no-exclusive", "--policy", "vault:monitor=1")
         added = _edit_group(cluster, PASSWORD, "add", f"{VIP}/24", VAULT, *options)
         assert added.code == 0 and "CANARY" not in added.out + added.err, added
+        until(lambda: _runs_on_preferred_node(cluster), 60)  # it may first start on a node that has reloaded earlier
         yield cluster
+
+
+def _runs_on_preferred_node(c: Cluster) -> bool:
+    with suppress(OSError):
+        return ("vault", "started", SERVER1) in [
+            (g["title"], g["state"], g["node"]) for g in c.status(SERVER1)["groups"]
+        ]
+    return False
 
 
 def _list_contacts(c: Cluster) -> set[str]:
@@ -152,6 +163,36 @@ def test_standby_reports_a_faulty_secret_and_fetches_a_missing_one(c: Cluster) -
     path.unlink()
     until(lambda: not {"alarm-secret-differs", "why-secret-missing-here"} & {*alarms(c, SERVER1), *alarms(c, SERVER2)})
     assert _find_secret_files(c, SERVER2, PASSWORD) == [path]
+
+
+@pytest.mark.slow
+def test_reload_never_abandons_a_group_whose_secret_is_unusable(c: Cluster) -> None:
+    (path,) = _find_secret_files(c, SERVER1, PASSWORD)
+    before = len(_list_calls(c, SERVER1))
+    path.write_text("")
+    refused = c.hbctl(SERVER1, "restart")
+    assert refused.code == 1 and path.name in refused.err, refused
+    path.chmod(0o644)
+    path.write_text(f"{PASSWORD}\n")
+    assert c.hbctl(SERVER1, "restart").code == 0
+    until(lambda: _runs_on_preferred_node(c))
+    path.chmod(0o600)
+    assert set(_list_calls(c, SERVER1)[before:]) == {f"monitor|{OPTIONS}|{PASSWORD}"}
+
+
+@pytest.mark.slow
+def test_node_that_accepts_a_weak_key_takes_no_secret_from_a_peer(c: Cluster) -> None:
+    """The peer still grants it the admin role, as an impostor would."""
+    (path,) = _find_secret_files(c, SERVER2, PASSWORD)
+    authkeys = c.directory(SERVER2, "config") / "authkeys"
+    write_file(authkeys, AUTHKEYS + "9 sha1 weak\n")
+    assert c.hbctl(SERVER2, "restart").code == 0
+    path.unlink()
+    time.sleep(2 * POLL_INTERVAL_S + 1)
+    assert not path.exists()
+    write_file(authkeys, AUTHKEYS)
+    assert c.hbctl(SERVER2, "restart").code == 0
+    until(path.exists, 30)
 
 
 @pytest.mark.slow

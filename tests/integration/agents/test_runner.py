@@ -252,9 +252,28 @@ async def test_agent_is_never_run_without_its_secret(place: RunnerSandbox) -> No
     write_secret(place.directory / "secrets/db", b"running\n")  # masking it must not change the status
     assert (await place.runner.run(2, resource, "status", 30 * SECOND)).outcome is OperationOutcome.RUNNING
     assert [record.text for record in place.runner.outputs.find("", "db")] == ["****"]
-    (place.directory / "secrets/db").unlink()
+    (place.directory / "secrets/db").unlink()  # a restart in place must not leave the service stopped
     assert (await place.runner.run(3, resource, "stop", 30 * SECOND)).outcome is OperationOutcome.OK
-    assert (await place.runner.run(4, resource, "start", 30 * SECOND)).outcome is OperationOutcome.FAILED
+    assert (await place.runner.run(4, resource, "start", 30 * SECOND)).outcome is OperationOutcome.OK
+
+
+@pytest.mark.parametrize(
+    ("data", "mode", "outcome"),
+    [
+        (b"running\n", 0o644, OperationOutcome.RUNNING),
+        (b"running\n", 0o666, OperationOutcome.NOT_READY),
+        (b"", 0o600, OperationOutcome.NOT_READY),
+        (b"running \xe9\n", 0o600, OperationOutcome.NOT_READY),
+    ],
+)
+async def test_probe_needs_an_intact_secret_but_tolerates_a_readable_file(
+    place: RunnerSandbox, data: bytes, mode: int, outcome: OperationOutcome
+) -> None:
+    script = place.add_script("db", 'echo "${1#*=}"')
+    resource = replace(script, args=("password=****",), secrets=(("password", "secrets/db"),))
+    write_secret(place.directory / "secrets/db", data)
+    (place.directory / "secrets/db").chmod(mode)
+    assert (await place.runner.run(1, resource, "status", 30 * SECOND)).outcome is outcome
 
 
 @pytest.mark.parametrize(

@@ -31,7 +31,7 @@ class OldDaemon:
         for resource in self.engine.state.groups["web"].lifecycle.resources:
             resource.state = ResourcePhase.STARTED
         self.disk = StateWriter(folder, 1, lambda *_: None)
-        self.hand_over = HandoverCoordinator(self.engine, self.disk, self.notes.append)
+        self.hand_over = HandoverCoordinator(self.engine, self.disk, folder, self.notes.append)
 
 
 @pytest.fixture

@@ -64,3 +64,8 @@ def test_removed_node_loses_its_fence_device() -> None:
     both = node1_only + "  node2:\n    agent: fence_lab\n"
     assert edit_yaml(both, NodeEdit(remove="node2")) == node1_only
     assert edit_yaml(both, NodeEdit("node3", "node2")) == both
+
+
+def test_repeated_node_and_link_are_removed_too() -> None:
+    text = "node a b c\nnode c c\nucast eth0 192.0.2.2\n" + "ucast eth0 192.0.2.3\n" * 2
+    assert edit_ha_cf(text, NodeEdit(remove="c", old_addresses=("192.0.2.3",))) == "node a b\nucast eth0 192.0.2.2\n"
