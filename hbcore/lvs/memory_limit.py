@@ -14,7 +14,10 @@ THREAD_STACK_BYTES = 512 << 10  # stacks count in full, and Python 3.11 starts a
 
 
 def apply_memory_limit() -> None:
-    """Make allocations beyond MAX_DATA_BYTES raise MemoryError. An existing lower limit is kept."""
+    """Make allocations beyond MAX_DATA_BYTES raise MemoryError. An existing lower limit is kept.
+
+    Also set the stack size of new threads, which counts towards that limit.
+    """
     threading.stack_size(THREAD_STACK_BYTES)
     soft, hard = resource.getrlimit(resource.RLIMIT_DATA)
     if soft == resource.RLIM_INFINITY or soft > MAX_DATA_BYTES:

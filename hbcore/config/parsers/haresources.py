@@ -1,7 +1,8 @@
 r"""Parse haresources, which defines one resource group per line: `NODE resource resource ...`.
 
 A trailing `\` continues a line. A resource is a bare address or `type::arg::arg`. Everything after `IPv6addr::` is one
-argument, although heartbeat would split it at a `::` in the address.
+argument, although heartbeat would split it at a `::` in the address. `hbcore.config.syntax.lines` handles whitespace
+and comments.
 
 This module also derives the names of groups and resources. Group names are unique, and so are resource names within a
 group. An invalid group is reported once and omitted. `hbcore.config.cluster` checks that the nodes exist

@@ -220,8 +220,8 @@ def has_stable_connectivity(inputs: DecisionInputs) -> bool:
 def can_claim(inputs: DecisionInputs) -> bool:
     """True if the network is stable and probes show that the group is not running on the peer (rows S5 and S3).
 
-    No host may answer for the group's addresses. For a group that is exclusive or has no address, the peer's host must
-    be silent too.
+    This requires that no host answers for the group's addresses. For a group that is exclusive or has no address, the
+    peer's host must be silent too.
     """
     return (
         has_stable_connectivity(inputs)

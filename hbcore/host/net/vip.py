@@ -369,7 +369,10 @@ def _consume_exception(future: asyncio.Future[InterfaceTable]) -> None:
 
 
 def to_host_address(placement: VipPlacement, *, expires: bool) -> HostAddress:
-    """Return the entry that the kernel would list after adding an address with this placement."""
+    """Return the entry that the kernel would list after adding an address with this placement.
+
+    `expires` is True if the address has a finite lifetime.
+    """
     return HostAddress(
         placement.ifindex,
         placement.ip,

@@ -4,6 +4,8 @@ STATE/state.json holds the engine's state. STATE/incarnation.json holds pulse's 
 with each start of hbcored. A node that has lost these files starts with an empty state, so it claims no group on the
 basis of stored ownership. A damaged file is reported to the caller, and through the environment to every daemon that
 this hbcored starts.
+
+`EngineState.to_stored` decides what is stored, including votes, and `hbcore.daemon.state_writer` orders the writes.
 """
 
 from __future__ import annotations
