@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import socket
+import subprocess
 import time
 
 from hbcore.host import clock
@@ -99,7 +100,14 @@ def add_ipv6(net: NetNamespace, host: int, device: str = "eth0") -> str:
     with net:
         ip(f"address add fd00::{host}/64 dev {device} nodad")
         ip(f"address add fe80::{host}/64 dev {device} nodad")
+        # The kernel adds the local routes from a work queue, and drops datagrams for the addresses until then.
+        until(lambda: _local_ipv6_routes(device) >= {f"fd00::{host}", f"fe80::{host}"})
     return f"fe80::{host}"
+
+
+def _local_ipv6_routes(device: str) -> set[str]:
+    command = ["ip", "-6", "route", "show", "table", "local", "type", "local", "dev", device]
+    return set(subprocess.run(command, capture_output=True, text=True, check=True).stdout.split())
 
 
 def ucast6(target: str, device: str = "eth0") -> LinkConfig:
