@@ -27,7 +27,7 @@ def test_soak_summary_keeps_sections_without_new_results(tmp_path: Path, monkeyp
     assert soak.main() == 1, "there are no results for the current source"
     assert result_store.PAGE.read_text() == tracked
 
-    result_store.append_record("kill", {"ok": True, "gone": 1234})
+    result_store.append_record("kill", {"ok": True, "cleanup_ms": 1234})
     result_store.append_record("move", {"ok": True, "code": "of an older source"})
     assert soak.main() == 1
     after = result_store.read_sections(result_store.PAGE)

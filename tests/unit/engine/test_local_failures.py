@@ -146,7 +146,7 @@ def test_each_guard_status_change_is_logged_once() -> None:
         for event in node.effects
         if isinstance(event, LogEvent) and event.code.startswith("guard")
     ]
-    assert logged == [(f"guard-{suffix}", "node1") for suffix in ("lost", "none", "lost", "restored")]
+    assert logged == [(f"guard-{suffix}", "node1") for suffix in ("lost", "unavailable", "lost", "restored")]
 
 
 def test_failed_start_is_logged_and_counted_and_releases_the_group() -> None:
