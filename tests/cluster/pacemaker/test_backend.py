@@ -169,7 +169,7 @@ async def main():
             if isinstance(note, StatusUpdate) and any(n.state == "standby" for n in note.status.nodes):
                 break
         late = await client.execute_action(Action(verb="standby", node="node2", generation=plan.generation))
-        print(late.accepted, late.plan.refused.code)
+        print(late.accepted, late.plan.refusal.code)
 asyncio.run(main())
 """
 
