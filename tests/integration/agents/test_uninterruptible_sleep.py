@@ -112,7 +112,7 @@ async def test_resource_is_unknown_until_its_hung_stop_exits(
             ]
         ):
             result = await run_operation(3 + number, web, operation, TIMEOUT_NS)
-            assert result.outcome is outcome and f"process {pids[0]} from the previous stop hangs" in result.detail
+            assert result.outcome is outcome and f"process {pids[0]} from the previous stop" in result.detail
             assert result.duration_ns < TIMEOUT_NS // 2, "must not wait for the hung process"
         assert calls.read_text() == calls_before, "no script may run alongside the hung one"
         other = replace(web, args=("other",))
@@ -185,12 +185,12 @@ def test_group_does_not_move_until_its_hung_stop_exits(tmp_path: Path, disk: Pat
         fake_status_flag.touch()
         run("fsfreeze", "-f", str(disk))
         try:
-            assert cluster.hbctl("node1", "group", "move", GROUP, HOST["node2"]).code == 0
+            assert cluster.hbctl("node1", "group", "move", GROUP, HOST["node2"], "--no-wait").code == 0
             until(lambda: group_status(cluster, "node1")["state"] == "blocked", 40)
             output = cluster.hbctl("node1", "output", "httpd", "--operation", "stop").out
             assert "unknown" in output
             assert "hangs in the kernel" in cluster.hbctl("node1", "status").out
-            assert cluster.hbctl("node1", "cleanup", "httpd").code == 0
+            assert cluster.hbctl("node1", "cleanup", "httpd", "--no-wait").code == 0
             for _ in range(20):
                 time.sleep(0.1)
                 assert group_status(cluster, "node1")["state"] not in ("stopped", "started")

@@ -51,7 +51,7 @@ def test_former_name_is_rejected_with_its_replacement(path: Path, line: str, rep
 
 def test_invalid_lines_are_reported_and_valid_ones_apply(path: Path) -> None:
     path.parent.mkdir()
-    path.write_text('glyph ascii\nkey node.stanby f5\nglyphs red\nkey node.standby\n"\ncolours hbtui-light\n')
+    path.write_text('glyph ascii\nkey node.stanby f5\nglyphs red\nkey node.standby\n"\ntheme hbtui-light\n')
     loaded = settings.load(path)
     assert loaded.theme == "hbtui-light"
     expected = (

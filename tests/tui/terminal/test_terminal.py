@@ -50,7 +50,7 @@ def test_ctrl_z_without_a_shell_does_not_suspend() -> None:
     with fake_node() as (socket, _), Terminal(str(socket)) as terminal:
         terminal.until(b"live")
         terminal.type("\x1a")
-        terminal.until(b"no shell to return to")
+        terminal.until(b"Cannot suspend")
         terminal.type("q")
         assert terminal.wait_exit() == 0
 

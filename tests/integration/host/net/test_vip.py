@@ -283,7 +283,7 @@ async def changes_fail_with_eperm_without_cap_net_admin() -> None:
         f"    addresses = VipManager(NetlinkClient(), [{VIP!r}])\n"
         f"    (up,) = await addresses.add([(Address({OTHER_VIP!r}), 0, None)])\n"
         f"    (down,) = await addresses.remove([Address({VIP!r})])\n"
-        "    print(up[0].value, up[2]['why'], down[0].value, down[2]['why'])\n"
+        "    print(up[0].value, up[2]['reason'], down[0].value, down[2]['reason'])\n"
         f"    print(*rtnetlink.delete_addresses(rtnetlink.open_socket(), "
         f"[rtnetlink.InterfaceAddress(2, {VIP!r}, 24)]))\n"
         "asyncio.run(main())\n"
