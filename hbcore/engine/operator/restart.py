@@ -14,6 +14,7 @@ from __future__ import annotations
 import zlib
 from enum import StrEnum
 
+from hbcore.engine.groups.blockers import SCRIPT_MISSING
 from hbcore.engine.groups.group import AcceptedRestart, Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.state import EngineState
@@ -66,7 +67,9 @@ def advance_restart(state: EngineState, group: Group, now_ns: int, *, may_start:
     `may_start` is the result of `controller.can_start_resources`. Nothing is stopped that could not be started again.
     """
     stage, token = parse_value(state.overrides.value(RESTART_OVERRIDE, group.name))
-    may_begin = may_start and group.phase is GroupPhase.RUNNING and not group.lifecycle.needs_recovery
+    is_running = group.phase is GroupPhase.RUNNING and not group.lifecycle.needs_recovery
+    # Without its script, a stop would fail, and that can get the node fenced.
+    may_begin = may_start and is_running and group.environment.problem != SCRIPT_MISSING
     if (restart := group.restart) is not None:
         if result := _advance_accepted(state, group, restart, now_ns, may_begin=may_begin):
             group.restart = None

@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.engine import controller
+from hbcore.engine.groups.blockers import SCRIPT_MISSING
 from hbcore.engine.operator.postconditions import PendingCommand
 from hbcore.model.config import SECOND
 from hbcore.model.events import WallClockRead
@@ -52,6 +53,16 @@ def test_restart_is_not_reported_as_done_before_the_services_run(nodes: int, wit
     command = request_restart(sim, 2)
     sim.run(1.5)
     assert (bool(command.failed_ns), command.done_ns, nodes_running(sim)) == (True, 0, ["node2"])
+
+
+def test_restart_stops_nothing_while_a_script_is_missing() -> None:
+    sim = MajoritySim(database_config(2))
+    engine = sim.node(1).engine
+    assert engine is not None
+    group = engine.state.groups[GROUP]
+    group.environment = replace(group.environment, problem=SCRIPT_MISSING)
+    command = request_restart(sim, 2)
+    assert record_changes(sim, 1) == [] and command.failed_ns
 
 
 @every_topology
