@@ -146,7 +146,8 @@ def mask_config_line(line: str) -> str:
     """Mask the secrets in a line of haresources, hbcore.yaml or ldirectord.cf, and keep the rest readable."""
     pieces, index = [], 0
     for key in _CONFIG_KEY.finditer(line):
-        if key.start() >= index and is_secret_name(key[1]):
+        ends_path = not key[2] and line.endswith(("/", "."), 0, key.start())  # as in "/etc/alerts.secret: not found"
+        if key.start() >= index and is_secret_name(key[1]) and not ends_path:
             value = (_CONFIG_WORD if key[2] else _YAML_VALUE).match(line, key.end())
             if value and value[0]:
                 pieces += [line[index : key.end()], MASK]

@@ -95,6 +95,7 @@ MESSAGES: dict[str, str] = {
     "man-cf-autojoin": "none; any and other are rejected",
     "man-cf-baud": "speed of the serial links that follow (default 19200)",
     "man-cf-bcast": "DEVICE ...: broadcast heartbeats on each interface",
+    "man-cf-nice_failback": "heartbeat's older setting: on means auto_failback off, and off means auto_failback on",
     "man-cf-udp": "heartbeat's older name for bcast",
     "man-cf-cluster": "cluster name, which separates clusters that share a network and a key (default linux-ha)",
     "man-cf-crm": "no; any other value is rejected",

@@ -38,7 +38,7 @@ def group(ip: str, device: str | None) -> GroupDef:
 
 def test_missing_devices_are_listed_with_their_links_and_addresses() -> None:
     config = replace(two_node_config(), links=LINKS)
-    groups = (group("10.0.0.1", "br7"), group("10.0.0.2", "br8:1"), group("10.0.0.3", "eth0"), group("10.0.0.4", None))
+    groups = (group("10.0.0.1", "br7"), group("10.0.0.2", "br8"), group("10.0.0.3", "eth0"), group("10.0.0.4", None))
     assert find_missing_devices(config, groups, {"lo", "eth0"}) == {
         "br7": ("bcast br7", "10.0.0.1"),
         "br8": ("10.0.0.2",),

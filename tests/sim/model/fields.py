@@ -260,6 +260,7 @@ FIELDS: dict[type, FieldSpec] = {
         custom="log resources after_stop stop_reason",
         reset={
             "resumed": bool,  # matters only if a status script always reports "running"; none does here
+            "found_complete": bool,  # matters only for a group with health checks
             "failed": bool,
             "failed_earlier": bool,
             "restart_from": str,
