@@ -679,8 +679,11 @@ class EngineState:
         return bool(self.overrides.value(FENCING_OVERRIDE, node))
 
     def _constraint_blockers(self, node: str, group: Group, now_ns: int) -> Iterator[str]:
-        """Yield the codes of the constraints between groups that keep the group from running on `node`."""
-        return constraints.find_blockers(
+        """Yield the codes of the constraints between groups that keep the group from running on `node`.
+
+        A running group does not move because of a group in maintenance, whose recorded owner may be out of date.
+        """
+        blockers = constraints.find_blockers(
             group.definition,
             node,
             lambda name: self.running_node(name, now_ns),
@@ -688,6 +691,10 @@ class EngineState:
                 health.is_healthy(self, group, candidate) and not any(self._node_blockers(candidate, group, now_ns))
             ),
         )
+        related = (*group.definition.together, *group.definition.apart)
+        if node == self.node_name and any(map(self.maintenance_of, related)) and group.lifecycle.running:
+            return (code for code in blockers if code is Blocker.AFTER)
+        return blockers
 
     def sort_candidates(self, nodes: list[str], group: Group, now_ns: int) -> list[str]:
         """Sort `nodes` stably: healthy ones first, and otherwise as `_sort_by_anti_affinity` does."""

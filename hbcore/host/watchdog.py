@@ -34,6 +34,7 @@ class Watchdog:
         self._path = path
         self._fd = -1
         self._due_ns = 0
+        self._suspended = False
 
     def feed(self, now_ns: int) -> None:
         """Feed the watchdog, opening the device if necessary. Failures are recorded in `error`.
@@ -43,7 +44,7 @@ class Watchdog:
         """
         if not self._path or now_ns < self._due_ns:
             return
-        self._due_ns = now_ns + FEED_INTERVAL_NS
+        self._due_ns, self._suspended = now_ns + FEED_INTERVAL_NS, False
         try:
             if self._fd < 0:
                 if _is_nowayout(self._path):
@@ -76,10 +77,11 @@ class Watchdog:
             self._fd = -1
 
     def suspend(self) -> None:
-        """Disarm the watchdog until it is next fed."""
-        if self._fd >= 0:
+        """Disarm the watchdog until it is next fed, even if it was a previous process that armed it."""
+        if self._path and not self._suspended:
+            self.feed(self._due_ns)  # only an open device can be disarmed
             self.stop()
-            self.error, self._due_ns = "not yet", 0
+            self.error, self._due_ns, self._suspended = "not yet", 0, True
 
     def stop(self) -> None:
         """Disarm the watchdog and close the device."""

@@ -21,7 +21,7 @@ from hbcore.engine.groups.resource_state import (
     ResourceState,
 )
 from hbcore.model.commands import MessageArgs
-from hbcore.model.config import SECOND, Resource
+from hbcore.model.config import NEVER, SECOND, Resource
 from hbcore.model.effects import RunOperation
 from hbcore.model.events import CheckChanged, OperationFinished, OperationOutcome
 from hbcore.model.heartbeat import GroupRunState
@@ -139,7 +139,7 @@ class GroupLifecycle:
     def skip_probe(self) -> None:
         """Mark all resources as stopped without probing them. Only for a witness, which never runs any."""
         for entry in self.resources:
-            entry.state = ResourcePhase.STOPPED
+            entry.state, entry.next_monitor_ns = ResourcePhase.STOPPED, NEVER
 
     # -- Properties ----------------------------------------------------------------------------------------------------
 
@@ -186,12 +186,12 @@ class GroupLifecycle:
     def _observed_state(self) -> GroupRunState:
         """The state of a frozen group according to its probes. STARTING means that only some resources run.
 
-        A script that may report "running" in any case is no evidence of an instance. The probe after the maintenance
-        deals with it, as at startup.
+        A script that may report "running" in any case is no evidence of an instance, except on the recorded owner
+        (`resumed`). The probe after the maintenance deals with it, as at startup.
         """
         if not self.fully_probed:
             return GroupRunState.UNKNOWN
-        if all(entry.presumed_running for entry in self.running):
+        if all(entry.presumed_running and not self.resumed for entry in self.running):
             return GroupRunState.STOPPED
         return GroupRunState.STARTED if len(self.running) == len(self.resources) else GroupRunState.STARTING
 
@@ -496,9 +496,7 @@ class GroupLifecycle:
 
     def _monitor_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
         if self.phase is GroupPhase.MAINTENANCE:
-            entry.set_state(PHASE_BY_STATUS.get(event.outcome, ResourcePhase.UNKNOWN), now_ns)
-            entry.presumed_running = event.outcome is OperationOutcome.RUNNING_UNVERIFIED and not self.resumed
-            entry.next_monitor_ns = now_ns + MAINTENANCE_PROBE_NS
+            self._frozen_probe_done(now_ns, entry, event)
             return
         entry.schedule_monitor(now_ns)
         if self.phase is not GroupPhase.RUNNING or entry.state is not ResourcePhase.STARTED:
@@ -508,6 +506,18 @@ class GroupLifecycle:
             self._on_resource_failed(entry, event.detail)
         elif code:
             self.log.add(code, "warning", "failure", resource=entry.resource.name, detail=event.detail)
+
+    def _frozen_probe_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
+        """Record the status of a frozen resource. If its script cannot tell, the adopter runs its start action."""
+        outcome = event.outcome
+        entry.status_trusted = entry.status_trusted or outcome is OperationOutcome.RUNNING
+        # This script also reported "stopped" while the service ran here.
+        is_unfounded = self.resumed and entry.failed_checks and not entry.status_trusted and not event.reliable
+        if outcome is OperationOutcome.STOPPED and is_unfounded:
+            outcome = OperationOutcome.RUNNING_UNVERIFIED
+        entry.set_state(PHASE_BY_STATUS.get(outcome, ResourcePhase.UNKNOWN), now_ns)
+        entry.presumed_running = outcome is OperationOutcome.RUNNING_UNVERIFIED
+        entry.next_monitor_ns = now_ns + MAINTENANCE_PROBE_NS
 
     def record_check_result(self, now_ns: int, event: CheckChanged) -> None:
         """Record a change in a resource's health check, unless the resource has stopped since the check began."""

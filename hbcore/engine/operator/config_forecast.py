@@ -88,12 +88,13 @@ def forecast_change(
             locations[other] or other in new_groups for other in (*group.definition.after, *group.definition.together)
         )
         locations[name] = node if has_prerequisites and can_run(name, node) else ""
-    predicted = constraints.predict_locations(future.ranked_definitions, locations, moves, (), can_run)
+    frozen = {name for name in current if state.maintenance_of(name) is not None}
+    predicted = constraints.predict_locations(future.ranked_definitions, locations, {*moves, *frozen}, (), can_run)
     steps = [PlanStep("stop", name, node) for name, node in current.items() if node and name not in future.groups]
     for name, node in predicted.items():
         if name in new_groups:
             steps.append(PlanStep("start", name, node) if node else PlanStep("blocked", name, code="cannot-start-yet"))
-        elif current.get(name):
+        elif current.get(name) and name not in frozen:
             if node != locations[name]:
                 outage_ns = planner.estimate_outage_ns(future.groups[name])
                 steps.append(PlanStep("move", name, current[name], node, outage_ns, "plan-moves-by-constraint"))

@@ -162,11 +162,22 @@ def _update_frozen(
         lifecycle.skip_probe()
     may_end = override.ending and not state.membership.leaving and not find_exit_obstacle(state, group, now_ns)[0]
     instances = find_instances(state, group, now_ns) if may_end else []
-    if policy.vote_in_maintenance(state, group, now_ns, adopt=instances == [state.node_name]):
+    adopt = instances == [state.node_name] and not _may_check_rise(group, now_ns)
+    if policy.vote_in_maintenance(state, group, now_ns, adopt=adopt):
         _adopt(state, group, now_ns)
     elif may_end and not instances and not state.is_witness:
         _end(state, group, override, now_ns)
         _thaw(state, group, now_ns)
+
+
+def _may_check_rise(group: Group, now_ns: int) -> bool:
+    """True if a failing check has not had the time to notice that the service, as last probed, is back.
+
+    The adopter would otherwise move or stop a group whose service was restarted just before the end of maintenance.
+    """
+    probed_ns = max(entry.since_ns for entry in group.lifecycle.resources)
+    checks = (check.definition for check in group.checks.failing)
+    return any(now_ns - probed_ns < check.rise * (check.interval_ns + check.timeout_ns) for check in checks)
 
 
 def _adopt(state: EngineState, group: Group, now_ns: int) -> None:
@@ -199,7 +210,6 @@ def _end(state: EngineState, group: Group, override: MaintenanceOverride, now_ns
 def _thaw(state: EngineState, group: Group, now_ns: int) -> None:
     """Return to normal operation, beginning with the same probe as at startup."""
     _reset_history(state, group, now_ns)
-    group.lifecycle.resumed = False
     group.lifecycle.forget_states()
     group.lifecycle.enter_phase(GroupPhase.PROBING, now_ns)
     if state.is_witness:
@@ -209,6 +219,6 @@ def _thaw(state: EngineState, group: Group, now_ns: int) -> None:
 def _reset_history(state: EngineState, group: Group, now_ns: int) -> None:
     group.maintenance_version, group.maintenance_seq = 0, state.next_persist_seq
     group.lifecycle.clear_failures(now_ns)
-    group.stray_address = False
+    group.lifecycle.resumed = group.stray_address = False
     for peer in state.peers.values():
         peer.group_history(group.wire_id).set_eligible(False, now_ns)

@@ -309,7 +309,8 @@ MESSAGES: dict[str, str] = {
     "Start hbcored there, or run `hbctl fence NODE --confirm-off` if the machine is off",
     "maintenance-probing": "{group} stays in maintenance: its state on {nodes} is not known yet. If that lasts, check"
     " the status action of its resources with `hbctl output`",
-    "maintenance-adopting": "{group} is leaving maintenance; that needs quorum and a working state disk",
+    "maintenance-adopting": "{group} is leaving maintenance; that needs quorum and a working state disk, and a "
+    "failing health check is given time to recover",
     "maintenance-no-failover": "groups in maintenance are not recovered and do not fail over, even if their node dies",
     "maintenance-waits": "maintenance stays pending until {nodes} can be reached or is confirmed off",
     "maintenance-may-fence": "a node can still be fenced or reset by its watchdog because of these groups, which also"

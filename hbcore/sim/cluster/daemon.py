@@ -75,12 +75,14 @@ class AgentBehavior(Struct):
         stop_ns: How long a stop takes.
         failing: The operations that fail: "start", "stop" or "status".
         hanging: The operations that run until their timeout.
+        fixed_status: What a script without a status action reports, whether or not its service runs.
     """
 
     start_ns: int = 20 * MS
     stop_ns: int = 20 * MS
     failing: frozenset[str] = frozenset()
     hanging: frozenset[str] = frozenset()
+    fixed_status: OperationOutcome | None = None
 
 
 class CrashPoint(Struct):
@@ -329,6 +331,9 @@ class SimDaemon:
             self._schedule_result(run.timeout_ns, run, OperationOutcome.UNKNOWN)
         elif run.operation in agent.failing:
             self._schedule_result(STATUS_CHECK_NS, run, OperationOutcome.FAILED)
+        elif run.operation == "status" and agent.fixed_status is not None:
+            result = OperationFinished(run.op, agent.fixed_status, "", MS, reliable=False)
+            self._schedule(STATUS_CHECK_NS, partial(self.send_events, result))
         elif run.operation == "status":
             self._schedule_result(
                 STATUS_CHECK_NS, run, OperationOutcome.RUNNING if key in kernel.services else OperationOutcome.STOPPED

@@ -8,12 +8,14 @@ from msgspec.structs import replace
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.daemon.api.status import StatusInputs, build_status
 from hbcore.engine.engine import Engine
+from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
 from hbcore.engine.operator.postconditions import PendingCommand
 from hbcore.model.commands import Command, CommandVerb
-from hbcore.model.config import SECOND
+from hbcore.model.config import MS, SECOND, AllFail, CheckDef, CheckKind
 from hbcore.model.effects import StoredState
+from hbcore.model.events import OperationOutcome
 from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.majority_scenario import build_cluster, with_fence_devices, with_ping_node
+from hbcore.sim.majority_scenario import build_cluster, with_constraint, with_fence_devices, with_ping_node
 from tests.support.engine.majority import DB, PROXY, MajoritySim, database_config, nodes_running, run_exclusively
 
 every_topology = pytest.mark.parametrize(
@@ -237,3 +239,84 @@ def test_preview_names_the_groups_that_can_still_cause_fencing() -> None:
     sim = MajoritySim(with_fence_devices(build_cluster(3, groups=2, exclusive_groups=2)))
     plan = engine(sim, 1).plan(sim.node(1).now, Command(CommandVerb.MAINTENANCE_ON, group=DATABASE))
     assert dict(plan.warnings)["maintenance-may-fence"] == (("groups", "mysqld1"),)
+
+
+@every_topology
+@pytest.mark.parametrize("recovers", [True, False])
+def test_exit_waits_for_a_failing_check_to_rise_but_no_longer(nodes: int, witnesses: int, recovers: bool) -> None:
+    config = build_cluster(nodes, witnesses=witnesses)
+    check = CheckDef("web", CheckKind.TCP, "127.0.0.1:80", 200 * MS, 200 * MS, rise=3)
+    sim = MajoritySim(replace(config, groups=(replace(config.groups[0], checks=(check,), all_fail=AllFail.STOP),)))
+    complete(sim, "maintenance-on")
+    sim.node(1).failing_checks = {check.name}
+    sim.run(0.6)
+    sim.checker.counts.clear()
+    sim.node(1).failing_checks = set() if recovers else {check.name}
+    command = submit(sim, "maintenance-off")
+    sim.run(2)
+    assert command.done_ns, command.unmet
+    assert (sim.owners(), sim.checker.counts["starts"] > 0) == ((["node1"], False) if recovers else (["node2"], True))
+
+
+@every_topology
+def test_stopped_service_is_started_although_its_status_always_succeeds(nodes: int, witnesses: int) -> None:
+    sim = database_in_maintenance(nodes, witnesses)
+    sim.node(1).agents[DB] = AgentBehavior(fixed_status=OperationOutcome.RUNNING_UNVERIFIED)
+    sim.node(1).kernel.services.discard(DB)
+    complete(sim, "maintenance-off")
+    assert nodes_running(sim) == ["node1"]
+
+
+@every_topology
+def test_service_whose_status_always_says_stopped_is_not_started_twice(nodes: int, witnesses: int) -> None:
+    """Without an address, no probe shows that the group runs on node2 and must not start on its preferred node."""
+
+    def prepare(sim: MajoritySim) -> None:
+        for machine in sim.world.machines:
+            machine.agents[DB] = AgentBehavior(fixed_status=OperationOutcome.STOPPED)
+
+    config = database_config(nodes, witnesses=witnesses, services=("mysqld",))
+    group = replace(config.groups[0], resources=config.groups[0].resources[1:])
+    sim = MajoritySim(replace(config, groups=(group,)), prepare)
+    complete(sim, "standby", node="node1", seconds=2)
+    complete(sim, "online", node="node1", seconds=0.5)
+    assert nodes_running(sim) == ["node2"]
+    complete(sim, "maintenance-on")
+    complete(sim, "maintenance-off")
+    assert nodes_running(sim) == ["node2"]
+
+
+@every_topology
+def test_colocated_groups_that_were_moved_together_stay(nodes: int, witnesses: int) -> None:
+    """The exit of the follower must not act on the recorded owner of a group whose own exit is still to come."""
+    sim = MajoritySim(with_constraint(build_cluster(nodes, witnesses=witnesses, groups=2), "together"))
+    complete(sim, "maintenance-on")
+    first, second = sim.node(1).kernel, sim.node(2).kernel
+    first.services, second.services, first.addresses, second.addresses = set(), first.services, set(), first.addresses
+    sim.run(5)
+    sim.checker.counts.clear()
+    complete(sim, "maintenance-off", group="httpd1", seconds=2)
+    assert (sim.owners("httpd1"), sim.checker.counts["starts"]) == (["node2"], 0)
+
+
+@every_topology
+def test_owner_whose_address_answers_cannot_be_confirmed_off(nodes: int, witnesses: int) -> None:
+    sim = database_in_maintenance(nodes, witnesses)
+    sim.node(1).kill_hbcored()
+    run_exclusively(sim, 1.5)
+    assert sim.node(2).run_command("fence", "node1", "") == "fence-vip-responds"
+
+
+def test_witness_runs_no_status_action() -> None:
+    sim = database_in_maintenance(3, 1)
+    sim.run(5)
+    operations = [
+        {entry.operation for entry in engine(sim, node).state.groups[DATABASE].lifecycle.resources} for node in (2, 3)
+    ]
+    assert operations == [{"monitor"}, {""}]
+
+
+def test_forecast_of_a_change_starts_nothing_in_a_frozen_group() -> None:
+    sim = database_in_maintenance(2, 0)
+    (group,) = database_config(2, services=("mysqld", "proxy", "added")).groups
+    assert forecast_change(engine(sim, 1).state, ProposedGroups((group,), True), {}, sim.node(1).now) == []
