@@ -69,7 +69,7 @@ def with_groups(*groups: GroupReport) -> Heartbeat:
 def test_encoding_matches_hand_computed_bytes() -> None:
     report = [
         *(1, 0xABCDEF12, 0xABCDEF01, "0.1.0", 500, 0),  # mode, two digests, release, deadtime, grace period
-        bytes.fromhex("deadbeef cafebabe 0125 0000 00000007"),
+        bytes.fromhex("deadbeef cafebabe 0125 0000 00000070"),  # epoch 7, then four flags
         bytes.fromhex("020000000001 0a000001"),
         [],
         0,  # alarm flags
