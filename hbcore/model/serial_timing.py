@@ -16,7 +16,7 @@ JITTER_NS = 2 * MS  # allowance for scheduling delays on both nodes
 # Size of a hbcore.links.codec.serial_payload frame once its counters have grown for years.
 # tests/integration/links/test_serial.py checks the codec against these values.
 FRAME_BYTES = 68
-GROUP_BYTES = 15
+GROUP_BYTES = 16
 
 
 def frame_bytes(groups: int) -> int:
