@@ -184,7 +184,7 @@ REBOOTS = {
     (True, "", A): ((NONE, ALL), PREFERRED_PLACEMENT),
     (True, "", B): ((ALL, NONE), PREFERRED_PLACEMENT),
     (True, "local", A): ((NONE, ALL), (NONE, ALL)),  # a move sets a pin, which lasts until it is cleared ...
-    (True, "local", B): ((ALL, NONE), PREFERRED_PLACEMENT),  # ... or until its node is lost
+    (True, "local", B): ((ALL, NONE), (NONE, ALL)),  # ... and the group fails back to the pinned node
     (True, "all", A): ((NONE, ALL), (NONE, ALL)),  # standby lasts until `online`, even across a reboot
     (True, "all", B): ((NONE, NONE), (NONE, ALL)),  # a node in standby takes nothing over
     (False, "", A): ((NONE, ALL), (NONE, ALL)),
