@@ -17,7 +17,7 @@ import re
 import yaml
 
 from hbcore.config.syntax.lines import ProblemReport
-from hbcore.config.syntax.yaml_tree import get_line, parse_section
+from hbcore.config.syntax.yaml_tree import get_line, get_text, parse_section
 from hbcore.model.config import AlertTarget, SourceLocation
 from hbcore.redact import find_secrets
 
@@ -36,7 +36,7 @@ def parse(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[AlertTa
         return ()
     targets = []
     for node in to.value if isinstance(to, yaml.SequenceNode) else [to]:
-        target = str(node.value).strip() if isinstance(node, yaml.ScalarNode) else ""
+        target = get_text(node)
         if URL_WITH_PASSWORD.match(target) or find_secrets(target.split("?")[1:]):
             report.error(get_line(node), "alerts-secret")
         elif not target.startswith("/") and URL.fullmatch(target) is None:

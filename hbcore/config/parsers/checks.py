@@ -32,7 +32,7 @@ from hbcore.config.syntax.values import (
     parse_int,
     parse_time_ns,
 )
-from hbcore.config.syntax.yaml_tree import get_line, is_null, parse_mapping, parse_section
+from hbcore.config.syntax.yaml_tree import get_line, get_text, is_null, parse_mapping, parse_section
 from hbcore.model.config import MS, CheckDef, CheckKind, SourceLocation
 
 KINDS = tuple(kind.value for kind in CheckKind)
@@ -110,7 +110,7 @@ def _parse_definition(name: str, node: yaml.Node, report: ProblemReport) -> Chec
         return None
     fields: dict[str, Any] = {}
     for key, value in entries.items():
-        word = str(value.value).strip() if isinstance(value, yaml.ScalarNode) else ""
+        word = get_text(value)
         field, parsed = _parse_setting(kinds[0], key, word)
         if isinstance(parsed, ParseFailure):
             report.error(get_line(value), parsed.code, **{"option": key, **dict(parsed.args)})

@@ -23,7 +23,7 @@ import yaml
 from hbcore.config.parsers.params import names_secret_file, parse_secret_file
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.config.syntax.values import ParseFailure, parse_time_ns
-from hbcore.config.syntax.yaml_tree import get_line, parse_choice, parse_mapping
+from hbcore.config.syntax.yaml_tree import get_line, get_text, parse_choice, parse_mapping
 from hbcore.model.config import RESET_ONLY_FENCE_AGENTS, SECOND, STORAGE_FENCE_AGENTS, FenceDevice, SourceLocation
 
 AGENT_NAME = re.compile(r"fence_[a-z0-9_]+")
@@ -65,18 +65,18 @@ def _parse_device(node: str, mapping: yaml.Node, batch: int, report: ProblemRepo
     entries = parse_mapping(mapping, report, f"the fence device of {node}", None, ())
     line = get_line(mapping)
     settings = {key: entries.pop(key) for key in DEVICE_KEYS if key in entries}
-    agent = _get_scalar(settings.get("agent"))
+    agent = get_text(settings.get("agent"))
     if AGENT_NAME.fullmatch(agent) is None:
         report.error(line, "fencing-agent", node=node, agent=agent or "none")
         return None
     action, _ = parse_choice(settings, "action", ACTIONS, report)
     timeout = settings.get("timeout")
-    timeout_ns = 60 * SECOND if timeout is None else parse_time_ns(_get_scalar(timeout))
+    timeout_ns = 60 * SECOND if timeout is None else parse_time_ns(get_text(timeout))
     if isinstance(timeout_ns, ParseFailure):
         report.error(line, timeout_ns.code, option="timeout", **dict(timeout_ns.args))
         return None
     secrets = [parse_secret_file(key, value, report) for key, value in entries.items() if names_secret_file(key)]
-    options = {name: _get_scalar(value) for name, value in entries.items() if not names_secret_file(name)}
+    options = {name: get_text(value) for name, value in entries.items() if not names_secret_file(name)}
     for name, value in options.items():
         if SECRET_OPTION.search(name):
             report.error(get_line(entries[name]), "fencing-secret", option=name)
@@ -129,7 +129,3 @@ def _check_reservation_keys(devices: list[FenceDevice], report: ProblemReport) -
                 device.location.line, "fencing-key-duplicate", node=device.node, other=node_by_key[key], key=key
             )
         node_by_key.setdefault(key, device.node)
-
-
-def _get_scalar(node: yaml.Node | None) -> str:
-    return str(node.value).strip() if isinstance(node, yaml.ScalarNode) else ""

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.config.syntax.shell import find_shell_operator
 from hbcore.config.syntax.values import ParseFailure, parse_long_time_ns
-from hbcore.config.syntax.yaml_tree import get_line, is_null, parse_mapping, parse_section
+from hbcore.config.syntax.yaml_tree import get_line, get_text, is_null, parse_mapping, parse_section
 from hbcore.model.config import Hook, HookEvent
 
 EVENT_KEYS = tuple(event.value for event in HookEvent)
@@ -51,11 +51,11 @@ def _parse_hook(event: HookEvent, node: yaml.Node, report: ProblemReport) -> Hoo
     is_mapping = isinstance(node, yaml.MappingNode)
     options = parse_mapping(node, report, f"hook {event}", HOOK_KEYS, ()) if is_mapping else {"run": node}
     run = options.get("run", node)
-    hook = Hook(event, _get_text(run))
+    hook = Hook(event, _get_value(run))
     if not _check_command(hook, get_line(run), report):
         return None
     if timeout := options.get("timeout"):
-        ns = parse_long_time_ns(_get_text(timeout) or "0")
+        ns = parse_long_time_ns(_get_value(timeout) or "0")
         if isinstance(ns, ParseFailure):
             report.error(get_line(timeout), ns.code, option="timeout", **dict(ns.args))
         elif ns == 0:
@@ -63,10 +63,10 @@ def _parse_hook(event: HookEvent, node: yaml.Node, report: ProblemReport) -> Hoo
         else:
             hook = replace(hook, timeout_ns=ns)
     if user := options.get("user"):
-        if USER_NAME.fullmatch(_get_text(user)) is None:
+        if USER_NAME.fullmatch(_get_value(user)) is None:
             report.error(get_line(user), "hook-user-bad", event=event)
             return None
-        hook = replace(hook, user=_get_text(user))
+        hook = replace(hook, user=_get_value(user))
     return hook
 
 
@@ -85,5 +85,5 @@ def _check_command(hook: Hook, line: int, report: ProblemReport) -> bool:
     return True
 
 
-def _get_text(node: yaml.Node) -> str:
-    return str(node.value).strip() if isinstance(node, yaml.ScalarNode) and not is_null(node) else ""
+def _get_value(node: yaml.Node) -> str:
+    return "" if is_null(node) else get_text(node)

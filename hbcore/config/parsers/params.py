@@ -20,7 +20,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.config.syntax.lines import ProblemReport
-from hbcore.config.syntax.yaml_tree import get_line, is_null, parse_section
+from hbcore.config.syntax.yaml_tree import get_line, get_text, is_null, parse_section
 from hbcore.model.config import DIRECTOR_AGENTS, SECRETS_DIR, WRAPPER_PARAMETERS, Resource, is_shared_secret
 from hbcore.redact import MASK, is_secret_name
 
@@ -51,7 +51,7 @@ def names_secret_file(key: str) -> bool:
 
 def parse_secret_file(key: str, node: yaml.Node, report: ProblemReport) -> Parameter:
     """Parse an entry for which `names_secret_file` is true, and report an invalid path."""
-    path = str(node.value).strip() if isinstance(node, yaml.ScalarNode) else ""
+    path = get_text(node)
     if not (path.startswith("/") and path.isprintable()) and not is_shared_secret(path):
         report.error(get_line(node), "secret-path", option=key, dir=SECRETS_DIR)  # the value may be the password
     return Parameter(key.removesuffix(FILE_SUFFIX), path, get_line(node), from_file=True)

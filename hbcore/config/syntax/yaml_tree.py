@@ -130,6 +130,11 @@ def is_null(node: yaml.Node) -> bool:
     return isinstance(node, yaml.ScalarNode) and node.tag.endswith(":null")
 
 
+def get_text(node: yaml.Node | None) -> str:
+    """Return a scalar's text without surrounding whitespace, or "" for anything else."""
+    return str(node.value).strip() if isinstance(node, yaml.ScalarNode) else ""
+
+
 def get_line(node: yaml.Node) -> int:
     return _get_mark_line(node.start_mark)
 
