@@ -112,7 +112,8 @@ async def test_resource_is_unknown_until_its_hung_stop_exits(
             ]
         ):
             result = await run_operation(3 + number, web, operation, TIMEOUT_NS)
-            assert result.outcome is outcome and f"process {pids[0]} from the previous stop" in result.detail
+            assert result.outcome is outcome
+            assert f"process {pids[0]} from the previous stop operation hangs" in result.detail
             assert result.duration_ns < TIMEOUT_NS // 2, "must not wait for the hung process"
         assert calls.read_text() == calls_before, "no script may run alongside the hung one"
         other = replace(web, args=("other",))

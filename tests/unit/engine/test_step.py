@@ -322,7 +322,7 @@ def test_stored_state_has_peer_addresses_overrides_and_group_ownership() -> None
     node.engine.state.overrides.put("pin", "web", "node1", now_s=7)
     (stored,) = [e.stored for e in node.step(Tick()) if isinstance(e, PersistState)]
     assert (stored.peer_macs, stored.peer_base_ips) == ((PEER_MAC,), (PEER_IP,))
-    assert [override.value for override in stored.overrides if override.kind == "pin"] == ["node1"]
+    assert [(override.kind, override.value) for override in stored.overrides] == [("moved", "1"), ("pin", "node1")]
     (group,) = stored.groups
     assert (group.name, group.epoch, group.assigned, group.last_shared) == ("web", 4, True, node.group.configured)
 
