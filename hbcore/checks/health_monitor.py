@@ -42,8 +42,8 @@ class ServerHealth(Struct):
     def record(self, result: CheckResult, check: HealthCheck, now_s: float) -> bool:
         """Record a result, and return True if `up` has changed.
 
-        If the state is unknown, one result decides it, except for a failure with `check.slow_start`. Otherwise, a
-        change takes `check.successes` or `check.failures` consecutive results.
+        A state change requires `check.successes` consecutive successes or `check.failures` consecutive failures. The
+        first result sets the initial state at once, unless it is a failure and `check.slow_start` is set.
         """
         self.last_result, self.ran = result, True
         self.streak = max(self.streak, 0) + 1 if result.ok else min(self.streak, 0) - 1

@@ -141,6 +141,6 @@ class GuardedLoop:
                         raise CheckFailedError("server-login")
                     challenged = True
                 protocol.data_received(header + body)
-        except Exception as error:
+        except Exception as error:  # any failure must reach asyncpg, or it would wait until the timeout
             self.error = error
             protocol.connection_lost(error)

@@ -251,8 +251,8 @@ def test_single_node_with_absent_peer_starts_reloads_and_stops_cleanly(lab: Lab)
     ):
         until(lambda: line in read_ha_log(c, "node1"))  # noqa: B023  # the log is written asynchronously
 
-    # A reload reports a changed ha.cf but does not load it (Heartbeat re-executed itself). A hot restart loads it and
-    # keeps the address.
+    # Unlike in heartbeat, a reload only reports that ha.cf has changed. A hot restart applies the change and keeps the
+    # address.
     first = hbcored_pids(c)
     lab.write("/etc/ha.d/ha.cf", lab.files["ha.cf"].replace("keepalive 10ms", "keepalive 20ms"))
     c.kill("node1", "pulse", "HUP")
