@@ -87,13 +87,14 @@ class InterfaceAnnouncer:
 
     Args:
         device: The interface's name.
-        send: Sends the announcement for an address. Returns False if the rate limit was reached.
+        send: Sends the announcement for an address, but no frame after a deadline in nanoseconds. Returns False if the
+            rate limit or the deadline was reached.
         filter_present: Takes a mapping from addresses to interfaces, and returns the addresses that this host has.
         is_silenced: Returns whether the nftables guard blocks an address because it has no valid lease.
     """
 
     def __init__(
-        self, device: str, send: Callable[[str], bool], filter_present: PresenceCheck, is_silenced: SilenceCheck
+        self, device: str, send: Callable[[str, int], bool], filter_present: PresenceCheck, is_silenced: SilenceCheck
     ) -> None:
         self._device, self._send, self._filter_present, self._is_silenced = device, send, filter_present, is_silenced
         self._schedules: dict[str, AnnouncementSchedule] = {}
@@ -155,12 +156,13 @@ class InterfaceAnnouncer:
                 self._schedules[ip].verified_until_ns, self._schedules[ip].gate_opening = verified_until_ns, False
 
     def _send_due(self) -> bool:
-        """Announce the addresses that are due and verified. Return False if the rate limit was reached."""
+        """Announce the addresses that are due and verified. Return False if one has to be tried again."""
         interval_ns = STEADY_INTERVAL_NS * (1 + len(self._schedules) // (MAX_BURST_FRAMES + 1))
         for ip, schedule in self._schedules.items():
             now_ns = clock.now_ns()
             if schedule.is_due(now_ns) and schedule.verified_until_ns >= now_ns:
-                if (schedule.gate_opening or not self._is_silenced(ip)) and not self._send(ip):
+                may_send = schedule.gate_opening or not self._is_silenced(ip)
+                if may_send and not self._send(ip, schedule.verified_until_ns):
                     return False
                 schedule.advance(now_ns, interval_ns)
         return True

@@ -14,8 +14,9 @@ import contextlib
 import errno
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from functools import partial
 
-from hbcore.host import sysctl
+from hbcore.host import clock, sysctl
 from hbcore.host.neighbor import ndp, protocol
 from hbcore.host.neighbor.announcer import FrameRateLimiter, InterfaceAnnouncer, PresenceCheck, SilenceCheck
 from hbcore.host.neighbor.arp_frames import REQUEST, NeighborPacket
@@ -95,7 +96,7 @@ class NeighborService:
             announcer.remove(ips)
         if device not in self._announcers:
             self._announcers[device] = InterfaceAnnouncer(
-                device, lambda ip: self._send_announcement(device, ip), self._filter_present, self._is_silenced
+                device, partial(self._send_announcement, device), self._filter_present, self._is_silenced
             )
         self._announcers[device].add(ips, verified_until_ns)
 
@@ -213,8 +214,8 @@ class NeighborService:
             await self._limiters[sock.device].acquire()  # replies are read while this waits
             probe.record_send(sock.send(frame))
 
-    def _send_announcement(self, device: str, ip: str) -> bool:
-        """Send the announcement for an address. Return False if the rate limit was reached."""
+    def _send_announcement(self, device: str, ip: str, not_after_ns: int) -> bool:
+        """Send the announcement for an address. Return False if the rate limit or `not_after_ns` was reached."""
         codec = protocol.get_codec(ip)
         try:
             sock = self._get_socket(device, codec)
@@ -224,6 +225,9 @@ class NeighborService:
         if not self._limiters[device].try_acquire(len(frames)):
             return False
         for frame in frames:
+            # The process may have stalled in any system call since the lease was checked, including the previous send.
+            if clock.now_ns() > not_after_ns:
+                return False
             sock.send(frame)
         return True
 

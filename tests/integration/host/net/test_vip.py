@@ -24,6 +24,7 @@ from hbcore.daemon.drivers.guard import GateManager
 from hbcore.engine.pulse.leases import RenewalResult
 from hbcore.host import clock, sysctl
 from hbcore.host.firewall.guard import Guard
+from hbcore.host.neighbor.announcer import VERIFICATION_TTL_NS
 from hbcore.host.neighbor.probe import ProbeResult
 from hbcore.host.neighbor.service import NeighborService
 from hbcore.host.net.vip import VipManager, find_default_gateway
@@ -646,6 +647,30 @@ async def stall_after_add_checks_the_gate_before_the_first_announcement() -> Non
             assert outcome is OperationOutcome.OK and bool(frames_from(frames, VIP)) is not late, frames
             arp.close()
             netlink.close()
+
+
+@case
+async def stall_after_the_gate_check_cancels_the_announcement() -> None:
+    """A daemon that finds the gate open and then stalls checks the gate again before it sends a frame."""
+    checked_ips: list[str] = []
+
+    def close_during_first_check(ip: str) -> bool:
+        checked_ips.append(ip)
+        if len(checked_ips) > 1:
+            return True
+        time.sleep(2 * VERIFICATION_TTL_NS / SECOND)
+        return False
+
+    async with local_host() as host:
+        host.add_base_address()
+        arp = NeighborService(
+            host.addresses.filter_present, host.observed.extend, PROBE_MARK, is_silenced=close_during_first_check
+        )
+        async with capture_frames(host) as frames:
+            arp.announce("eth0", [BASE_IP])
+            await async_until(lambda: len(checked_ips) > 2)
+        assert not frames_from(frames, BASE_IP), frames
+        arp.close()
 
 
 @case
