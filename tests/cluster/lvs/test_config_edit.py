@@ -39,8 +39,9 @@ def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 
 def server_states(pair: Cluster) -> dict[str, dict[str, str]]:
-    """Return each real server's state, by node and server address."""
-    directors = json.loads(pair.hbctl("node2", "lvs", "status", "--json").out or "[]")
+    """Return each real server's state, by node and server address. Nothing is returned while node2 reloads."""
+    result = pair.hbctl("node2", "lvs", "status", "--json")
+    directors = json.loads(result.out) if result.code == 0 else []
     return {
         director["node"]: {
             server["endpoint"]: server["state"] for service in director["services"] for server in service["servers"]
