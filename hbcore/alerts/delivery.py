@@ -261,7 +261,7 @@ def run_alert_test(args: argparse.Namespace) -> int:
     Raises:
         ControlError: No alert target is configured.
     """
-    from hbcore.cli.operate.status import print_json, print_lines
+    from hbcore.cli.output import print_json, print_lines
 
     directory = Path(args.config)
     draft = load_config(directory).draft

@@ -1341,6 +1341,8 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
         base: A digest of what the preview is based on, for `ApplyParams.base`.
         refusal: Why the change cannot be made; otherwise null.
         effects: The stops, moves and starts that the change would cause.
+        steps: What the change would do besides editing `files`, such as enabling a unit or storing a secret.
+        display_names: The display name of each group, by its ID.
     """
 
     command: str
@@ -1352,6 +1354,17 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
     base: str = ""
     refusal: Message | None = None
     effects: list[PlannedEffect] = []
+    steps: list[Message] = []
+    display_names: dict[str, str] = {}
+
+    @property
+    def changed(self) -> bool:
+        """True if applying the request would change anything."""
+        return bool(self.files or self.steps)
+
+    @property
+    def has_errors(self) -> bool:
+        return any(finding.severity == "error" for findings in self.findings.values() for finding in findings)
 
 
 class ApplyParams(ApiStruct, frozen=True, kw_only=True):
@@ -1375,7 +1388,9 @@ class ApplyResult(ApiStruct, frozen=True, kw_only=True):
     """The result of "apply". On success, the change is stored but may not have taken effect yet.
 
     Attributes:
-        refusal: Why the change was not made; null on success.
+        changed: Something was changed. False if everything was already as requested, or the change was refused.
+        refusal: Why the change was not made or, if `changed` is true, did not take effect; null on success.
+        messages: What was done, and what remains to be done.
         version: With hbcored, the number of the new configuration version.
         config_digest: With hbcored, the digest of the new configuration. A node has loaded the change once its
             `NodeStatus.config_digest` has this value.
@@ -1383,7 +1398,9 @@ class ApplyResult(ApiStruct, frozen=True, kw_only=True):
         group: With Pacemaker, the name of the group after the change; "" if there is none.
     """
 
+    changed: bool = False
     refusal: Message | None = None
+    messages: list[Message] = []
     version: int = 0
     config_digest: str = ""
     command_id: int = 0

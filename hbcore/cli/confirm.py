@@ -15,7 +15,7 @@ from hbcore.admin.change import changeset
 from hbcore.admin.change.changeset import Changeset
 from hbcore.api.schema import ValidateConfigResult
 from hbcore.cli import render
-from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.output import print_json, print_lines
 from hbcore.host.storage.config_versions import FileContents, VersionStore
 from hbcore.messages import format_message
 

@@ -1,54 +1,37 @@
-"""The hbctl command: parse the command line, dispatch to a handler and map errors to exit codes.
+"""The hbctl command: run a command of `hbcore.cli.tree` and map errors to exit codes.
 
 The exit code is 0 on success, 1 if the command was refused or failed, 2 for a usage error, 3 if no daemon answers, and
 4 if permission is denied. An error is reported as one message on stderr (with --json, as an object on stdout), never as
-a traceback. Slow imports are deferred until a command needs them.
+a traceback.
 """
 
 from __future__ import annotations
 
-import argparse
 import errno
 import io
 import os
-import shlex
-import signal
 import sys
-from collections.abc import Coroutine, Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
+
+import click
 
 from hbcore import reopen_closed_streams
-from hbcore.cli import parser
+from hbcore.api.errors import ControlError
+from hbcore.cli import tree
+from hbcore.cli.command import Invocation
+from hbcore.cli.output import (
+    EXIT_FAILURE,
+    EXIT_NO_DAEMON,
+    EXIT_NOT_PERMITTED,
+    EXIT_OK,
+    EXIT_USAGE,
+    print_json,
+    print_notice,
+)
 from hbcore.messages import format_message, i18n
 
-if TYPE_CHECKING:
-    from hbcore.api.errors import ControlError
-
-EXIT_OK, EXIT_FAILURE, EXIT_USAGE, EXIT_NO_DAEMON, EXIT_NOT_PERMITTED = range(5)
-LOCAL_ONLY_COMMANDS = (
-    "restart",
-    "stop",
-    "check",
-    "init",
-    "import",
-    "explain",
-    "doctor",
-    "facts",
-    "drill",
-    "receive",
-    "install-compat",
-    "install-service",
-    "firewall",
-    "config",
-    "key",
-    "node",
-    "alert",
-    "replay",
-    "install-monitoring",
-)
-# their output is read by another hbtui process, which expects English
-UNTRANSLATED_COMMANDS = ("stdio", "receive", "facts")
 _EXIT_INTERRUPTED = 130  # 128 + SIGINT, as in shells
+_EXIT_NAGIOS_UNKNOWN = 3
 
 EXIT_CODES = {
     "bad-target": EXIT_USAGE,
@@ -90,26 +73,20 @@ def main(argv: Sequence[str] | None = None, tool: str = "hbctl") -> int:
         tool: The name under which the command was invoked, for messages and for the actor recorded in events.
     """
     reopen_closed_streams()
-    if "HBCTL_COMPLETE" in os.environ:
-        from hbcore.cli import completion
+    arguments = tree.expand_alias(sys.argv[1:] if argv is None else argv)
+    if not _is_converted(arguments):  # TEMPORARY
+        from hbcore.cli import legacy
 
-        return completion.main()
-    arguments = list(sys.argv[1:] if argv is None else argv)
-    i18n.set_language(os.environ)
-    args = parser.parse_args(arguments)
-    if args.json or args.command in UNTRANSLATED_COMMANDS:
-        i18n.set_language({})
-    args.tool = tool
-    args.line = shlex.join([tool, *arguments])
-    args.words = arguments[arguments.index("group") + 1 :] if args.command == "group" else []
+        return legacy.main(argv, tool)
+    i18n.set_language({} if "--json" in arguments else os.environ)  # programs that read JSON expect English
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(errors="replace")  # the locale may be unable to encode bar charts and non-ASCII names
     try:
-        return _dispatch(args)
+        return _run_command(Invocation(tool=tool), arguments)
     except KeyboardInterrupt:
         return _EXIT_INTERRUPTED
     except BrokenPipeError:
-        _discard_stdout()  # the reader has exited, as in `hbctl watch | head`
+        _discard_stdout()  # the reader has exited, as in `hbctl events --follow | head`
         return EXIT_OK
     except OSError as error:
         if error.errno not in (errno.ENOSPC, errno.EIO, errno.EDQUOT, errno.EBADF):
@@ -119,208 +96,49 @@ def main(argv: Sequence[str] | None = None, tool: str = "hbctl") -> int:
         return EXIT_FAILURE
 
 
-def _discard_stdout() -> None:
-    """Redirect stdout to /dev/null, so that flushing it at exit does not fail again."""
-    os.dup2(os.open(os.devnull, os.O_WRONLY), 1)
+def _is_converted(arguments: list[str]) -> bool:  # TEMPORARY, with hbcore.cli.legacy and hbcore.cli.parser
+    words = [
+        w for i, w in enumerate(arguments) if w[:1] != "-" and arguments[i - 1 : i] not in (["--host"], ["--socket"])
+    ]
+    for length in (3, 2, 1):
+        if (path := " ".join(words[:length])) in tree.COMMANDS:
+            try:
+                return isinstance(tree.load_command(path), click.Command)
+            except (ModuleNotFoundError, AttributeError, TypeError):
+                return False
+    return False
 
 
-def _dispatch(args: argparse.Namespace) -> int:
-    from hbcore.api.errors import ControlError
-
+def _run_command(invocation: Invocation, arguments: list[str]) -> int:
+    root = tree.CommandGroup()
     try:
-        local_only = args.command in LOCAL_ONLY_COMMANDS or (args.command == "lvs" and args.act != "status")
-        if local_only and (args.host or args.socket):
-            raise ControlError("only-local", command=args.command)
-        if args.command == "group" and args.act in parser.GROUP_EDITS and any("=" in word for word in args.words):
-            from hbcore.cli import passwords
-
-            words = passwords.fill_passwords(args.words)
-            filled = parser.parse_args(["group", *words])
-            for name in ("resources", "add", "changed"):
-                setattr(args, name, getattr(filled, name, None))
-            args.words = words
-        match args.command:
-            case "group" if args.act in parser.GROUP_EDITS and not _edits_via_api(args):
-                from hbcore.cli.configure import group
-
-                return group.run_group_edit(args)
-            case "lvs" if args.act in parser.LVS_EDITS:
-                from hbcore.cli.configure import lvs
-
-                return lvs.run_lvs_edit(args)
-            case "config":
-                from hbcore.cli.configure import config
-
-                return config.run_config(args)
-            case "node":
-                from hbcore.cli.configure import node
-
-                return node.run_node_edit(args)
-            case "lvs" if args.act == "real-server":
-                from hbcore.cli.install import real_server
-
-                return real_server.run_real_server(args)
-            case "key":
-                from hbcore.cli.configure import key
-
-                return key.run_key_renew(args)
-            case "alert":
-                from hbcore.alerts import delivery
-
-                return delivery.run_alert_test(args)
-            case "metrics":
-                from hbcore.cli.operate import metrics
-
-                return metrics.run_metrics(args)
-            case "health":
-                from hbcore.cli.operate import health
-
-                return health.run_health(args)
-            case "check":
-                from hbcore.cli.operate import status
-
-                return status.run_check(args)
-            case "init":
-                from hbcore.cli.configure import init
-
-                return init.run_init(args)
-            case "import":
-                from hbcore.cli.configure import import_config
-
-                return import_config.run_import(args)
-            case "explain":
-                from hbcore.cli.diagnose import explain
-
-                return explain.run_explain(args)
-            case "doctor":
-                from hbcore.cli.diagnose import doctor
-
-                return doctor.run_doctor(args)
-            case "facts":
-                from hbcore.cli.diagnose import doctor
-
-                return doctor.serve_facts()
-            case "drill":
-                from hbcore.cli.diagnose import drill
-
-                return drill.run_drill(args)
-            case "replay":
-                from hbcore.cli.diagnose import replay
-
-                return replay.run_replay(args)
-            case "stdio":
-                return _run_stdio(args)
-            case "install-compat":
-                from hbcore.cli.install import files
-
-                return files.run_install_compat(args)
-            case "install-service":
-                from hbcore.cli.install import service
-
-                return service.run_install_service(args)
-            case "install-monitoring":
-                from hbcore.cli.install import monitoring
-
-                return monitoring.run_install_monitoring(args)
-            case "firewall":
-                from hbcore.cli.install import firewall
-
-                return firewall.run_firewall(args)
-            case "stop":
-                from hbcore.cli.operate import stop
-
-                return stop.run_stop(args)
-            case "restart":
-                from hbcore.cli.operate import restart
-
-                return restart.run_restart(args)
-            case "receive":
-                from hbcore.admin.change import receive
-
-                return receive.run()
-            case _:
-                return _run_api_command(args)
+        with root.make_context("hbctl", arguments, obj=invocation) as ctx:
+            return int(root.invoke(ctx))
+    except click.exceptions.Exit as finished:  # after --help
+        return finished.exit_code
+    except click.UsageError as error:
+        error.show()
+        return _EXIT_NAGIOS_UNKNOWN if error.ctx is not None and error.ctx.info_name == "health" else EXIT_USAGE
     except ControlError as error:
-        return _report_error(args, error)
+        return _report_error(invocation, error)
     except OSError as error:
         if error.filename is None:
             raise
         code = "path-denied" if error.errno in (errno.EACCES, errno.EPERM) else "path-failed"
-        return _report_error(args, ControlError(code, path=error.filename, error=error.strerror))
+        return _report_error(invocation, ControlError(code, path=error.filename, error=error.strerror))
 
 
-def _edits_via_api(args: argparse.Namespace) -> bool:
-    """True if a group edit must go through the API, because it targets Pacemaker, --host or --socket."""
-    from hbcore.api.client.pacemaker_launcher import is_pacemaker_host
-
-    return bool(args.host or args.socket) or (args.config == parser.get_default_config_dir() and is_pacemaker_host())
-
-
-def _report_error(args: argparse.Namespace, error: ControlError) -> int:
-    if args.json:
-        from hbcore.cli.operate.status import print_json
-
+def _report_error(invocation: Invocation, error: ControlError) -> int:
+    if invocation.json:
         print_json({"error": error.message})
     else:
-        sys.stderr.write(f"{args.tool}: {error}\n")
+        print_notice(f"{invocation.tool}: {error}")
     return EXIT_CODES.get(error.code, EXIT_FAILURE)
 
 
-def _run_stdio(args: argparse.Namespace) -> int:
-    from hbcore.api.client.target import parse_target
-    from hbcore.api.errors import ControlError
-    from hbcore.cli.operate import stdio
-
-    path = parse_target(args.socket).socket
-    if path is None or args.host:
-        raise ControlError("bad-target", target=args.socket or args.host)
-    args.json = False  # the relay writes its own error to stdout
-    stdio.run(path, args.role)
-    return EXIT_OK
-
-
-def _run_api_command(args: argparse.Namespace) -> int:
-    """Run a command whose handler is a coroutine that connects to the API."""
-    import asyncio
-
-    from hbcore.api.client.target import ConnectionTarget, parse_host, parse_target
-    from hbcore.cli.configure import group_pacemaker
-    from hbcore.cli.diagnose import report
-    from hbcore.cli.operate import ack, actions, agents, lvs, status
-    from hbcore.cli.prompts import get_host_key_prompt
-
-    target: ConnectionTarget = parse_host(args.host) if args.host else parse_target(args.socket)
-    handlers = {
-        "status": status.run_status,
-        "events": status.run_events,
-        "watch": status.run_watch,
-        "output": agents.run_output,
-        "agents": agents.run_agents,
-        "whatif": actions.run_whatif,
-        "lvs": lvs.run_lvs_status,
-        "report": report.run_report,
-        "ack": ack.run_ack,
-    }
-    is_group_edit = args.command == "group" and args.act in parser.GROUP_EDITS
-    handler = group_pacemaker.run_group_edit if is_group_edit else handlers.get(args.command, actions.run_action)
-    try:
-        return asyncio.run(_run_interruptible(handler(args, target, get_host_key_prompt())))
-    except asyncio.CancelledError:
-        raise KeyboardInterrupt from None
-
-
-async def _run_interruptible(job: Coroutine[None, None, int]) -> int:
-    """Await `job`, and cancel it as soon as SIGINT arrives.
-
-    The handler of `asyncio.run` can miss a signal that arrives just before the loop blocks. It then runs only after the
-    loop's next event, which can take a long time in `hbctl watch`.
-    """
-    import asyncio
-
-    task = asyncio.current_task()
-    if task is not None and signal.getsignal(signal.SIGINT) is not signal.SIG_IGN:
-        asyncio.get_running_loop().add_signal_handler(signal.SIGINT, task.cancel)
-    return await job
+def _discard_stdout() -> None:
+    """Redirect stdout to /dev/null, so that flushing it at exit does not fail again."""
+    os.dup2(os.open(os.devnull, os.O_WRONLY), 1)
 
 
 if __name__ == "__main__":

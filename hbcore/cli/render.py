@@ -7,7 +7,6 @@ correct even if the local clock is wrong.
 from __future__ import annotations
 
 import contextlib
-import difflib
 import itertools
 import os
 from collections.abc import Iterable, Mapping, Sequence
@@ -16,7 +15,6 @@ from typing import TextIO
 
 from hbcore.api.analysis.health import MAX_STATUS_AGE_S, evaluate_health
 from hbcore.api.analysis.split_brain_advice import find_acknowledgment, format_acknowledgment
-from hbcore.api.sanitize import sanitize_text
 from hbcore.api.schema import (
     ActionPlan,
     ActorInfo,
@@ -33,10 +31,8 @@ from hbcore.messages.i18n import _
 from hbcore.messages.text_width import display_width, pad, wrap_text
 from hbcore.messages.time_format import format_datetime, format_iso_datetime, format_time
 from hbcore.messages.time_format import format_duration as format_duration  # re-exported
-from hbcore.redact import mask_config_line
 
 MIN_COLLAPSED_ADDRESSES = 6  # this many consecutive addresses are collapsed into one line
-MAX_DIFF_LINES = 400  # a configuration file can be up to 64 KiB
 _COLOR_CLASSES = {
     "good": ("32", {"online", "started", "up", "full", "ok", "self", "two-way", "address", "passing"}),
     "warn": ("33", {"standby", "maintenance", "joining", "late", "starting", "stopping", "two-node", "warning"}),
@@ -467,18 +463,3 @@ def format_actor(actor: ActorInfo | None) -> str:
         f"  {format_message('show-by', user=user)}{f' ({origin})' if origin else ''}"
         f"{f': {actor.reason}' if actor.reason else ''}"
     )
-
-
-def format_diff(before: bytes, after: bytes, old_label: str, new_label: str) -> list[str]:
-    """Return a unified diff, sanitized for terminals and truncated to `MAX_DIFF_LINES`."""
-    old_lines, new_lines = (data.decode("utf-8", "replace").splitlines() for data in (before, after))
-    lines = list(difflib.unified_diff(old_lines, new_lines, old_label, new_label, lineterm=""))
-    truncation = [f"... {len(lines) - MAX_DIFF_LINES}"] if len(lines) > MAX_DIFF_LINES else []
-    return [
-        line[:1] + sanitize_text(line[1:].replace("\t", " " * 4), 500) for line in lines[:MAX_DIFF_LINES]
-    ] + truncation
-
-
-def format_config_diff(before: bytes, after: bytes, old_label: str, new_label: str) -> list[str]:
-    """Like `format_diff`, for a configuration file. Passwords are masked."""
-    return [line[:1] + mask_config_line(line[1:]) for line in format_diff(before, after, old_label, new_label)]

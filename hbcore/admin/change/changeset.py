@@ -19,9 +19,9 @@ from msgspec import Struct
 from hbcore.admin.change import shared_secrets
 from hbcore.admin.change.rollout import NodeWentDownError, Rollout, node_change_to_api
 from hbcore.admin.change.staging import validate_files
+from hbcore.admin.diff import format_config_diff
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import ConfigFinding, ConfigVersionInfo, PlannedEffect, ValidateConfigResult
-from hbcore.cli.render import format_config_diff
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.load import parse_draft
 from hbcore.engine.operator.config_forecast import ProposedGroups

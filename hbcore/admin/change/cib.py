@@ -27,13 +27,13 @@ from msgspec.structs import replace
 
 from hbcore.admin import name_matching
 from hbcore.admin.check import preflight
+from hbcore.admin.diff import format_diff
 from hbcore.agents import metadata
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import ApplyParams, ApplyResult, ConfigFinding, DraftResult, GroupConfigInfo, PlannedEffect
 from hbcore.cli.configure.group import format_command, parse_command
-from hbcore.cli.render import format_diff
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.messages import format_message

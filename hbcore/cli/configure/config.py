@@ -9,10 +9,11 @@ import argparse
 import sys
 from pathlib import Path
 
+from hbcore.admin.diff import format_config_diff
 from hbcore.api.errors import ControlError
 from hbcore.cli import confirm, render
 from hbcore.cli.configure import config_copy
-from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.output import print_json, print_lines
 from hbcore.config.load import CONFIG_FILES
 from hbcore.host.storage.config_versions import (
     SHARED_FILES,
@@ -121,6 +122,4 @@ def _format_files(texts: dict[str, str]) -> list[str]:
 
 def _diff_file(name: str, before: StoredVersion | None, after: StoredVersion) -> list[str]:
     old = (before.files[name] if before else None) or b""
-    return render.format_config_diff(
-        old, after.files[name] or b"", f"{name} {after.number - 1}", f"{name} {after.number}"
-    )
+    return format_config_diff(old, after.files[name] or b"", f"{name} {after.number - 1}", f"{name} {after.number}")

@@ -26,10 +26,10 @@ from hbcore.admin.change.receive import (
 )
 from hbcore.admin.change.staging import is_private_file
 from hbcore.admin.check.preflight import format_problems, get_local_node_name, has_errors, run_preflight
+from hbcore.admin.diff import format_config_diff
 from hbcore.admin.remote_hbctl import RemoteHbctl
 from hbcore.api.client.public import ConnectionTarget, ControlError, parse_host
 from hbcore.api.sanitize import sanitize_text
-from hbcore.cli.render import format_config_diff
 from hbcore.config.load import CONFIG_FILES, REQUIRED_FILES
 from hbcore.messages import format_message
 from hbcore.model.config import is_shared_secret

@@ -17,7 +17,7 @@ from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.schema import ApplyResult, DraftResult, SettleResult
 from hbcore.cli import render
 from hbcore.cli.operate.actions import format_settled
-from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.output import print_json, print_lines
 from hbcore.messages import format_message
 
 SETTLE_TIMEOUT_S = 120.0

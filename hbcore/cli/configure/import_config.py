@@ -11,7 +11,7 @@ from hbcore.admin.check import preflight
 from hbcore.admin.keepalived.importer import Twin, import_keepalived
 from hbcore.admin.keepalived.plan import PlannedGroup
 from hbcore.api.errors import ControlError
-from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.output import print_json, print_lines
 from hbcore.config.syntax import values
 from hbcore.messages import format_message
 from hbcore.model.config import Severity

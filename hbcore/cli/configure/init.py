@@ -20,7 +20,7 @@ from hbcore.admin.check import preflight
 from hbcore.admin.doctor.collect import resolve_hostname
 from hbcore.admin.new_config import create_files, format_comment, refuse_existing, render_authkeys
 from hbcore.api.errors import ControlError
-from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.output import print_json, print_lines
 from hbcore.config.edit import group_edit
 from hbcore.config.load import HBCORE_YAML, REQUIRED_FILES
 from hbcore.config.parsers.ha_cf_links import MCAST_EXAMPLE

@@ -29,7 +29,7 @@ from hbcore.admin.new_config import KEY_BYTES
 from hbcore.admin.remote_hbctl import RemoteHbctl
 from hbcore.api.client.public import ControlError, parse_host
 from hbcore.api.sanitize import sanitize_text
-from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.output import print_json, print_lines
 from hbcore.config.load import load_config
 from hbcore.config.parsers import authkeys
 from hbcore.host.storage import atomic_file

@@ -11,9 +11,20 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from hbcore.api.errors import ControlError
+from hbcore.api.requests.load_balancer import DrainServer
 from hbcore.cli import confirm, parser, remote_argv
+from hbcore.cli.changes import run_change
+from hbcore.cli.command import Invocation, argument, command, edit_options, option
 from hbcore.config.edit import ldirectord_edit
 from hbcore.host.storage.config_versions import LDIRECTORD_CF, FileContents, VersionStore
+
+
+@command
+@argument("server", help="help-lvs-server")
+@option("--service", metavar="ADDRESS:PORT", default="", help="help-lvs-service")
+@edit_options
+def drain(invocation: Invocation, server: str, service: str) -> int:
+    return run_change(invocation, DrainServer(server=server, service=service))
 
 
 def run_lvs_edit(args: argparse.Namespace) -> int:

@@ -24,7 +24,7 @@ from hbcore.api.client.target import parse_host
 from hbcore.api.errors import ControlError
 from hbcore.cli import confirm
 from hbcore.cli.configure import config_copy
-from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.output import print_json, print_lines
 from hbcore.config.edit import node_edit
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.load import CONFIG_FILES, load_config

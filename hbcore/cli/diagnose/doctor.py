@@ -21,7 +21,7 @@ from hbcore.admin.doctor.rules import DoctorFinding
 from hbcore.api.client.target import ConnectionTarget, parse_host
 from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import MalformedMessageError, decode
-from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.output import print_json, print_lines
 from hbcore.messages import format_message
 from hbcore.model.config import Severity
 

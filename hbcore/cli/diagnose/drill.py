@@ -25,7 +25,7 @@ from msgspec import Struct, field
 from hbcore.admin.explain import drill_transcript
 from hbcore.admin.explain.drill_scenario import DrillSetup, load_drill_setup
 from hbcore.api.errors import ControlError
-from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.output import print_json, print_lines
 from hbcore.lab.machines.syscalls import die_with_parent
 from hbcore.messages import format_exclusivity, format_message
 from hbcore.messages.text_width import display_width

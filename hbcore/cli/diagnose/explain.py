@@ -17,7 +17,7 @@ from hbcore.admin.explain import majority, monitoring, two_node
 from hbcore.admin.explain.model import ClusterDescription, FaultExplanation, describe_gap
 from hbcore.admin.explain.monitoring import MessageSpec
 from hbcore.admin.load_config import load_valid_config
-from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.output import print_json, print_lines
 from hbcore.config.parsers.haresources import format_resource
 from hbcore.config.syntax.values import format_time
 from hbcore.messages import format_exclusivity, format_message

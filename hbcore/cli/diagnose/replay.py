@@ -17,7 +17,8 @@ from msgspec import Struct, field
 from hbcore import __version__
 from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import sanitize_text
-from hbcore.cli.operate.status import parse_time_option, print_json, print_lines
+from hbcore.cli.operate.status import parse_time_option
+from hbcore.cli.output import print_json, print_lines
 from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
 from hbcore.history import recording_retention

@@ -22,7 +22,8 @@ from hbcore.api.client.public import ConnectionTarget, ControlError, connect
 from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.schema import ClusterStatus
 from hbcore.cli import render
-from hbcore.cli.operate.status import parse_time_option, print_json, print_lines
+from hbcore.cli.operate.status import parse_time_option
+from hbcore.cli.output import print_json, print_lines
 from hbcore.messages import format_message
 from hbcore.messages.i18n import first_sentence, is_translating
 from hbcore.messages.short_names import build_short_names, shorten_node_names

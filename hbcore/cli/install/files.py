@@ -16,7 +16,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore.api.errors import ControlError
-from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.output import print_json, print_lines
 from hbcore.host.storage import atomic_file
 from hbcore.messages import format_message
 

@@ -18,7 +18,7 @@ from ipaddress import ip_address
 from pathlib import Path
 
 from hbcore.admin.load_config import load_valid_config
-from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.output import print_json, print_lines
 from hbcore.host.firewall.inspect_nftables import SimulatedPacket
 from hbcore.host.net.procfs_net import list_local_addresses
 from hbcore.links.sockets import get_broadcast_address

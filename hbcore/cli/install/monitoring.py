@@ -11,7 +11,7 @@ from importlib import resources
 from hbcore import python_argv
 from hbcore.cli.install import files
 from hbcore.cli.install.files import MARKER, SHARE_DIR, InstallFile
-from hbcore.cli.operate.status import print_lines
+from hbcore.cli.output import print_lines
 from hbcore.messages import format_message
 
 UNITS = ("hbtui-metrics.service", "hbtui-metrics.timer", "hbtui-exporter.service")

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from hbcore.api.errors import ControlError
 from hbcore.cli import confirm
-from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.output import print_json, print_lines
 from hbcore.host.net import real_server as host_setup
 from hbcore.host.net.interface_table import InterfaceTable
 from hbcore.host.net.real_server import RealServerPlan

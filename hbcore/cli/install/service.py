@@ -17,7 +17,7 @@ from hbcore import python_argv
 from hbcore.cli import manpages
 from hbcore.cli.install import files
 from hbcore.cli.install.files import MARKER, UNIT_PATH, InstallFile
-from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.output import print_json, print_lines
 from hbcore.cli.parser import get_default_config_dir
 from hbcore.messages import format_message
 

@@ -7,7 +7,7 @@ import argparse
 from hbcore.api.client.public import ConnectionTarget, add_split_brain_alarms, connect, find_acknowledgment
 from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.schema import Action
-from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.output import print_json, print_lines
 from hbcore.messages import format_message
 
 

@@ -21,7 +21,7 @@ from hbcore.api.client.public import ApiClient, ConnectionTarget, ControlError, 
 from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.schema import Action, ActionPlan, ActionResponse, ClusterStatus, SettleResult
 from hbcore.cli import render
-from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.output import print_json, print_lines
 from hbcore.messages import format_message
 
 

@@ -15,7 +15,7 @@ from hbcore.api.client.public import ConnectionTarget, ControlError, connect
 from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.schema import HOOKS_RESOURCE, AgentDetails, AgentParameter, OperationOutput
 from hbcore.cli import render
-from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.output import print_json, print_lines
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_datetime

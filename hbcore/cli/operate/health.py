@@ -20,7 +20,7 @@ from hbcore.api.client.public import ApiClient, ControlError, add_split_brain_al
 from hbcore.api.schema import ClusterStatus
 from hbcore.cli.hbctl import EXIT_CODES, EXIT_NO_DAEMON
 from hbcore.cli.operate.metrics import query_as_viewer
-from hbcore.cli.operate.status import print_json
+from hbcore.cli.output import print_json
 from hbcore.messages import format_message
 
 OK, WARNING, CRITICAL, UNKNOWN = range(4)

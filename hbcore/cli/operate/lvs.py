@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from hbcore.api.client.public import ConnectionTarget, connect
 from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
-from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.output import print_json, print_lines
 from hbcore.cli.render import Colorizer, format_duration, format_table
 from hbcore.messages import format_message
 

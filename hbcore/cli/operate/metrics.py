@@ -44,7 +44,7 @@ def run_metrics(args: argparse.Namespace) -> int:
     if args.output:
         write_textfile(Path(args.output), prometheus.format_metrics(metrics))
     elif args.json:
-        from hbcore.cli.operate.status import print_json
+        from hbcore.cli.output import print_json
 
         print_json(metrics)
     else:

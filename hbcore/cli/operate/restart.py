@@ -18,7 +18,7 @@ from hbcore.admin import local_daemon
 from hbcore.admin.check.preflight import format_problems, get_local_node_name, has_errors, run_preflight
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema import ClusterEvent
-from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.output import print_json, print_lines
 from hbcore.host.process import instance_lock
 from hbcore.messages import format_message
 

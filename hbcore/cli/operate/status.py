@@ -7,12 +7,10 @@ from __future__ import annotations
 
 import argparse
 import os
-import shutil
 import sys
 import time
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import msgspec
 
@@ -29,22 +27,9 @@ from hbcore.api.client.public import (
 from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.schema import ClusterStatus
 from hbcore.cli import render
+from hbcore.cli.output import print_json, print_lines
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_datetime, parse_timestamp
-
-
-def print_json(value: Any) -> None:
-    """Print a value as JSON and flush. It is indented on a terminal, and otherwise on one line."""
-    raw = msgspec.json.encode(value)
-    sys.stdout.write((msgspec.json.format(raw, indent=2) if sys.stdout.isatty() else raw).decode() + "\n")
-    sys.stdout.flush()
-
-
-def print_lines(lines: list[str]) -> None:
-    """Print lines and flush. They are wrapped to the width of the terminal only if stdout is one."""
-    width = shutil.get_terminal_size().columns if sys.stdout.isatty() else 0
-    sys.stdout.write("".join(f"{line}\n" for line in render.wrap_lines(lines, width)))
-    sys.stdout.flush()
 
 
 async def run_status(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:

@@ -21,7 +21,7 @@ from hbcore.api.schema import Action, ActionPlan, ClusterStatus, GroupStatus
 from hbcore.cli import render
 from hbcore.cli.operate import actions
 from hbcore.cli.operate.restart import UNIT_NAME
-from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.output import print_json, print_lines
 from hbcore.host.process import instance_lock
 from hbcore.messages import format_message
 from hbcore.tunnel.protocol import node_socket_path

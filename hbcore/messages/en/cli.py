@@ -19,6 +19,8 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "help-socket": "control socket of the daemon (default: hbcore.sock in HBCORE_RUNTIME or /run/hbcore)",
     "help-host": "connect to another host over SSH",
     "help-json": "print JSON",
+    "help-sudo": "run hbctl through sudo on the target host",
+    "help-examples": "Examples",
     "help-status": "show nodes, links, groups, resources, placement reasons and protection gaps",
     "help-events": "show the event log, oldest first",
     "help-since": "start time: 10m, 2h or 3d (ago), 14:05, 2026-11-22T14:05, or Unix seconds",
@@ -241,6 +243,7 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "group-not-stopped": "Nothing was written: {group} did not stop (state: {state}). {reason}",
     "groups-left-stopped": "The change was abandoned, but these groups were stopped for it and could not be started "
     "again: {groups}. Check `hbctl status`, then run `hbctl group start` for each.",
+    "review-loading": "Loading the new configuration...",
     "review-loaded": "Configuration applied on {nodes}.",
     "group-not-started": "The configuration is loaded, but {group} has not started (state: {state}). {reason}",
     "group-awaiting-start": "Waiting for {group} to start ({seconds} s). {reason}",
@@ -253,7 +256,7 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "change-weak-key": "{node} accepts no changes from other nodes, because a key in authkeys is too weak (less "
     "than 128 bits). Run `hbctl key renew` and try again, or make the change with --local and run `hbctl config copy`.",
     "config-load-timeout": "{node} did not load the new configuration within {seconds} s. Check `hbctl events`.",
-    "draft-invalid": "Not a valid group edit: {reason}",
+    "draft-invalid": "Invalid request: {reason}",
     "config-changed-by": "The configuration on that node was changed by {by}: {command}",
     "config-edited-manually": "The configuration on that node was edited manually.",
     "config-written": "haresources or hbcore.yaml was changed; see `hbctl config history`",

@@ -8,6 +8,8 @@ MESSAGES: dict[str, str] = {
     "suppress ARP replies for it, now and at every boot. Does not require hbcored",
     "help-lvs-status": "show real server health and connection counts for each node",
     "help-lvs-drain": "send no new connections to a real server; existing ones continue (weight 0 in ldirectord.cf)",
+    "help-lb-drain": "Send no new connections to a real server. Existing ones continue.",
+    "example-lb-drain": "hbctl lb drain 192.168.100.3",
     "help-lvs-restore": "restore the weight of a drained real server",
     "help-lvs-add": "add a real server to a service in ldirectord.cf, on all nodes",
     "help-lvs-remove": "remove a real server from ldirectord.cf, on all nodes; this drops its connections, so drain "

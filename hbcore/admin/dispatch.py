@@ -1,0 +1,146 @@
+"""Validate, preview and apply administrative requests on this host.
+
+Every front end ends up here, whether hbctl runs on the node, connects over SSH, or a client uses the daemon's API. The
+requests run with the privileges of this process. The handlers are in `hbcore.admin.handlers`.
+"""
+
+from __future__ import annotations
+
+import functools
+import importlib
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, TypeVar, cast
+
+import msgspec
+
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.base import AdminRequest, ChangeRequest, QueryRequest
+from hbcore.api.sanitize import MalformedMessageError, decode
+from hbcore.api.schema import ApplyResult, DraftResult, Message
+from hbcore.host.storage.config_versions import VersionStore
+
+T = TypeVar("T")
+ProgressCallback = Callable[[Message], object]
+
+
+class AdminContext(msgspec.Struct, frozen=True, kw_only=True):
+    """Where and on whose behalf a request is handled.
+
+    Attributes:
+        config_dir: The absolute path of the configuration directory.
+        is_pacemaker: Pacemaker manages this host, so the cluster's configuration is the CIB.
+        local_only: Change only this node's files, even if the cluster is running.
+        wait: After loading a change, wait until it has taken effect.
+        user: The user to record as the author of a change; "" for the user who started this process.
+        reason: The operator's comment on a change.
+        command: The equivalent command line of a change. This module fills it in.
+    """
+
+    config_dir: Path
+    is_pacemaker: bool = False
+    local_only: bool = False
+    wait: bool = True
+    user: str = ""
+    reason: str = ""
+    command: str = ""
+
+    @property
+    def store(self) -> VersionStore:
+        return VersionStore(self.config_dir)
+
+    def read_files(self) -> dict[str, bytes | None]:
+        """Complete any interrupted change, and return the configuration files as `VersionStore.read_files` does."""
+        self.store.complete_pending()
+        return self.store.read_files()
+
+
+class ChangePlan(msgspec.Struct, frozen=True):
+    """A validated change. Creating a plan modifies nothing.
+
+    Attributes:
+        preview: What the change would do.
+        apply: Makes the change and waits for it to take effect, reporting progress through its argument. It is called
+            only if the preview has changes and no errors, and raises `ControlError` on failure.
+    """
+
+    preview: DraftResult
+    apply: Callable[[ProgressCallback], ApplyResult]
+
+
+@functools.singledispatch
+def plan_change(request: ChangeRequest, context: AdminContext) -> ChangePlan:
+    """Plan a change on a host that hbcored manages. Handlers register with this function."""
+    raise ControlError("only-pacemaker", option=f"hbctl {request.COMMAND}")
+
+
+@functools.singledispatch
+def plan_pacemaker_change(request: ChangeRequest, context: AdminContext) -> ChangePlan:
+    """Plan a change on a host that Pacemaker manages. A handler that suits both backends registers with both."""
+    raise ControlError("pcmk-unsupported-command")
+
+
+@functools.singledispatch
+def answer_query(request: QueryRequest[Any], context: AdminContext) -> Any:
+    """Return the result of a query. Handlers register with this function."""
+    raise AssertionError(f"no handler for {type(request).__name__}")
+
+
+def run_query(request: QueryRequest[T], context: AdminContext) -> T:
+    """Answer a query. Raises ControlError if it is invalid or fails."""
+    return cast(T, answer_query(_load_handler(request), context))
+
+
+def preview_change(request: ChangeRequest, context: AdminContext) -> DraftResult:
+    """Return what a change would do, or why it is refused. Nothing is modified."""
+    try:
+        return _plan(request, context).preview
+    except ControlError as error:
+        return DraftResult(command=request.format_command(), refusal=error.message)
+
+
+def apply_change(
+    request: ChangeRequest, context: AdminContext, base: str, on_progress: ProgressCallback
+) -> ApplyResult:
+    """Plan a change again and apply it. The result has a `refusal` if that fails.
+
+    Args:
+        request: The change.
+        context: Where to apply it.
+        base: The `DraftResult.base` of the preview that the user confirmed. The change is refused if it is outdated.
+        on_progress: Called before each step that may take long.
+    """
+    try:
+        plan = _plan(request, context)
+        if plan.preview.refusal is not None:
+            return ApplyResult(refusal=plan.preview.refusal)
+        if plan.preview.has_errors:
+            raise ControlError("review-refused")
+        if not plan.preview.changed:
+            return ApplyResult()
+        if plan.preview.base != base:
+            raise ControlError("review-changed", name=context.config_dir)
+        return plan.apply(on_progress)
+    except ControlError as error:
+        return ApplyResult(refusal=error.message)
+
+
+def _plan(request: ChangeRequest, context: AdminContext) -> ChangePlan:
+    request = _load_handler(request)
+    context = msgspec.structs.replace(context, command=request.format_command())
+    return (plan_pacemaker_change if context.is_pacemaker else plan_change)(request, context)
+
+
+RequestT = TypeVar("RequestT", bound=AdminRequest)
+
+
+def _load_handler(request: RequestT) -> RequestT:
+    """Import the handler of a request, and return the request as a remote node would decode it.
+
+    Decoding enforces the limits in the field types, which constructing a request in this process does not.
+    """
+    importlib.import_module(f"hbcore.admin.handlers.{type(request).__module__.rpartition('.')[2]}")
+    try:
+        return decode(msgspec.json.encode(request), type(request))
+    except MalformedMessageError as error:
+        raise ControlError("draft-invalid", reason=error) from None

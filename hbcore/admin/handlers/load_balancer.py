@@ -1,0 +1,28 @@
+"""Edit the real servers in ldirectord.cf on all nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from hbcore.admin.change.file_change import plan_file_change
+from hbcore.admin.dispatch import AdminContext, ChangePlan, plan_change
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.load_balancer import DrainServer
+from hbcore.config.edit import ldirectord_edit
+from hbcore.host.storage.config_versions import LDIRECTORD_CF
+
+
+@plan_change.register
+def plan_drain(request: DrainServer, context: AdminContext) -> ChangePlan:
+    return _plan_edit(context, lambda text: ldirectord_edit.drain_server(text, request.server, request.service))
+
+
+def _plan_edit(context: AdminContext, edit: Callable[[str], str]) -> ChangePlan:
+    path, before = context.config_dir / LDIRECTORD_CF, context.read_files()
+    if (data := before[LDIRECTORD_CF]) is None:
+        raise ControlError("lvs-no-file", path=path)
+    try:
+        text = edit(data.decode("utf-8", "surrogateescape"))
+    except ldirectord_edit.LvsEditError as error:
+        raise ControlError(error.code, path=path, **error.message_args) from None
+    return plan_file_change(context, before, {**before, LDIRECTORD_CF: text.encode("utf-8", "surrogateescape")})

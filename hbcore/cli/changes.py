@@ -1,0 +1,117 @@
+"""Preview a change request, ask for confirmation, apply it and print the result.
+
+On a terminal, nothing is changed until the user confirms, unless --yes or --json is given. Without a terminal, the
+command itself counts as confirmation.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from typing import TypeVar
+
+import msgspec
+
+from hbcore.admin.channel import AdminChannel
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.base import ChangeRequest, QueryRequest
+from hbcore.api.schema import ApplyResult, DraftResult, Message
+from hbcore.cli import render
+from hbcore.cli.command import Invocation
+from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask_yes_no, print_json, print_lines, print_notice
+from hbcore.messages import format_message
+
+T = TypeVar("T")
+
+
+def run_query(invocation: Invocation, request: QueryRequest[T]) -> T:
+    """Return the result of a query on the invocation's target. Raises ControlError on failure."""
+    with invocation.open_channel() as channel:
+        return channel.query(request)
+
+
+def run_change(invocation: Invocation, request: ChangeRequest) -> int:
+    """Make a change on the invocation's target, and return the exit code.
+
+    Raises:
+        ControlError: The change was refused or declined, or failed before anything was changed.
+    """
+    with invocation.open_channel() as channel:
+        return review_and_apply(invocation, channel, request)
+
+
+def review_and_apply(invocation: Invocation, channel: AdminChannel, request: ChangeRequest) -> int:
+    """Like `run_change`, on a channel that is already open."""
+    preview, result = channel.preview(request), ApplyResult()
+    _raise_refusal(preview.refusal)
+    if not invocation.json and not preview.has_errors:
+        print_lines(format_preview(preview))
+    if preview.changed and not preview.has_errors and not invocation.dry_run:
+        if invocation.is_interactive and not ask_yes_no(format_message("action-confirm")):
+            raise ControlError("action-no-changes")
+        result = channel.apply(
+            request,
+            preview.base,
+            lambda message: None if invocation.json else print_notice(message.text),
+            reason=invocation.reason,
+            wait=invocation.wait,
+        )
+        if not result.changed:
+            _raise_refusal(result.refusal)
+    _print_outcome(invocation, preview, result)
+    return EXIT_FAILURE if preview.has_errors or result.refusal else EXIT_OK
+
+
+def _raise_refusal(refusal: Message | None) -> None:
+    if refusal is not None:
+        raise ControlError(refusal.code, refusal.coded)
+
+
+def _print_outcome(invocation: Invocation, preview: DraftResult, result: ApplyResult) -> None:
+    if invocation.json:
+        would_change = invocation.dry_run and preview.changed and not preview.has_errors
+        outcome = {
+            "changed": result.changed or would_change,
+            "version": result.version or None,
+            "messages": result.messages,
+        }
+        error = ControlError("review-refused").message if preview.has_errors else result.refusal
+        shown = {name: value for name, value in msgspec.to_builtins(preview).items() if name not in ("base", "refusal")}
+        print_json({**outcome, **shown, **({"error": error} if error else {})})
+    elif preview.has_errors:
+        print_notice("\n".join([*format_findings(preview, ("error",)), format_message("review-refused")]))
+    elif not preview.changed:
+        print_lines([format_message("show-nothing")])
+    elif invocation.dry_run:
+        print_lines([format_message("action-dry-run")])
+    else:
+        print_lines(message.text for message in result.messages)
+        if result.refusal is not None:
+            print_notice(f"{invocation.tool}: {result.refusal.text}")
+
+
+def format_preview(preview: DraftResult) -> Iterator[str]:
+    """Yield the lines that show a change: its effects first, then its steps, its diff and any warnings."""
+    names = preview.display_names
+    yield from render.format_effects(preview.effects, render.Colorizer(sys.stdout), names)
+    yield from (step.text for step in preview.steps)
+    for name, lines in preview.files.items():
+        yield from (name, *lines)
+    yield from format_findings(preview, ("warning", "note"))
+    yield from (format_message("review-down", node=node) for node in preview.down)
+    yield from (format_message("review-stops", group=names.get(group, group)) for group in preview.stops)
+    yield from (format_message("review-deferred", group=names.get(group, group)) for group in preview.deferred)
+
+
+def format_findings(preview: DraftResult, severities: tuple[str, ...]) -> list[str]:
+    """Return a line for each distinct finding, prefixed with node names unless all nodes report it."""
+    nodes_by_line: dict[str, list[str]] = {}
+    for node, findings in preview.findings.items():
+        for finding in findings:
+            if finding.severity in severities:
+                line = f"{finding.location}: {format_message(f'severity-{finding.severity}')}: {finding.text}"
+                nodes_by_line.setdefault(line, []).append(node)
+    return [
+        line if len(nodes) == len(preview.findings) else f"{', '.join(nodes)}: {line}"
+        for line, nodes in nodes_by_line.items()
+    ]

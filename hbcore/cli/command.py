@@ -1,0 +1,242 @@
+"""The building blocks of hbctl's commands: Click classes with translated help, and the shared options.
+
+A command is a function that takes an `Invocation` and its own parameters, and returns the exit code:
+
+    @command
+    @argument("server", help="help-lb-server")
+    @option("--service", metavar="ADDRESS:PORT", default="", help="help-lb-service")
+    @edit_options
+    def drain(invocation: Invocation, server: str, service: str) -> int:
+        return run_change(invocation, DrainServer(server=server, service=service))
+
+`help` is a message code. The command's name and description come from its place in `hbcore.cli.tree`.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Awaitable, Callable
+from contextlib import AbstractContextManager
+from typing import TYPE_CHECKING, Any, TypeVar
+
+import click
+from click.core import ParameterSource
+
+from hbcore.messages import CATALOG, format_message
+
+if TYPE_CHECKING:
+    from hbcore.admin.channel import AdminChannel
+    from hbcore.api.client.connection import ApiClient
+    from hbcore.api.client.target import ConnectionTarget
+
+T = TypeVar("T")
+F = TypeVar("F", bound=Callable[..., Any])
+MAX_TIMEOUT_S = 3600
+
+
+@dataclasses.dataclass
+class Invocation:
+    """The values of the shared options for one run of hbctl.
+
+    Attributes:
+        tool: The name under which hbctl was invoked, for messages and for the actor recorded in events.
+        config: The configuration directory that was named, or None for the default.
+        timeout_s: How long to wait for a command's effect, or None for the command's default.
+    """
+
+    tool: str = "hbctl"
+    json: bool = False
+    host: str | None = None
+    socket: str | None = None
+    sudo: bool = False
+    dry_run: bool = False
+    yes: bool = False
+    wait: bool = True
+    timeout_s: float | None = None
+    reason: str = ""
+    config: str | None = None
+    local: bool = False
+
+    @property
+    def is_interactive(self) -> bool:
+        """True if the user should be asked for confirmation."""
+        from hbcore.cli.output import has_terminal
+
+        return not self.yes and not self.json and has_terminal()
+
+    @property
+    def target(self) -> ConnectionTarget | None:
+        """The target of --host or --socket, or None for this host. Raises ControlError if it is invalid."""
+        from hbcore.api.client.target import parse_target
+
+        if self.host:
+            return self.parse_host(self.host)
+        return parse_target(self.socket) if self.socket else None
+
+    def parse_host(self, text: str) -> ConnectionTarget:
+        """Parse [USER@]HOST[:PORT] into a target to which --sudo applies. Raises ControlError if it is invalid."""
+        from hbcore.api.client.target import parse_host
+
+        return parse_host(text)
+
+    def call_api(self, job: Callable[[ApiClient], Awaitable[T]]) -> T:
+        """Connect to the daemon, and run `job` until it returns or the user presses Ctrl-C.
+
+        Raises:
+            ControlError: The connection or a call failed.
+        """
+        import asyncio
+        import signal
+
+        from hbcore.api.client.connection import connect
+        from hbcore.cli.prompts import get_host_key_prompt
+
+        async def run() -> T:
+            # The handler of `asyncio.run` can miss a signal that arrives just before the loop blocks.
+            task = asyncio.current_task()
+            if task is not None and signal.getsignal(signal.SIGINT) is not signal.SIG_IGN:
+                asyncio.get_running_loop().add_signal_handler(signal.SIGINT, task.cancel)
+            async with connect(self.target, tool=self.tool, host_key_prompt=get_host_key_prompt()) as client:
+                return await job(client)
+
+        try:
+            return asyncio.run(run())
+        except asyncio.CancelledError:
+            raise KeyboardInterrupt from None
+
+    def open_channel(self, host: str | None = None) -> AbstractContextManager[AdminChannel]:
+        """Open a channel for administrative requests to the target, or over SSH to `host` if it is given."""
+        from hbcore.admin.channel import open_channel
+        from hbcore.cli.prompts import get_host_key_prompt
+
+        return open_channel(
+            self.parse_host(host) if host else self.target,
+            config_dir=None if host else self.config,
+            local_only=self.local,
+            host_key_prompt=get_host_key_prompt(),
+        )
+
+
+class TranslatedHelp:
+    """A mixin that stores a message code as `help`, and translates it only when it is displayed."""
+
+    help_code: str | None = None
+
+    @property
+    def help(self) -> str | None:
+        return format_message(self.help_code) if self.help_code else None
+
+    @help.setter
+    def help(self, code: str | None) -> None:
+        self.help_code = code
+
+
+class HbctlOption(TranslatedHelp, click.Option):
+    pass
+
+
+class HbctlArgument(TranslatedHelp, click.Argument):
+    pass
+
+
+class HbctlCommand(TranslatedHelp, click.Command):
+    """A command whose callback takes the `Invocation` first.
+
+    Attributes:
+        example_code: The message code of its examples, if the catalog has it.
+    """
+
+    example_code = ""
+
+    def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        if self.example_code in CATALOG:
+            with formatter.section(format_message("help-examples")):
+                for line in format_message(self.example_code).splitlines():
+                    formatter.write(f"{'':{formatter.current_indent}}{line}\n")
+
+    def invoke(self, ctx: click.Context) -> Any:
+        invocation = ctx.ensure_object(Invocation)
+        if invocation.host and invocation.socket:
+            raise click.UsageError(format_message("usage-socket-or-host"), ctx)
+        assert self.callback is not None, "a command is made from a function"
+        return ctx.invoke(self.callback, invocation, **ctx.params)
+
+
+def option(*names: str, help: str, **settings: Any) -> Callable[[F], F]:
+    """Like `click.option`, with a message code as `help`."""
+    return click.option(*names, cls=HbctlOption, help=help, **settings)
+
+
+def argument(name: str, *, help: str, **settings: Any) -> Callable[[F], F]:
+    """Like `click.argument`, with a message code as `help`."""
+    return click.argument(name, cls=HbctlArgument, help=help, **settings)
+
+
+def _store_in_invocation(ctx: click.Context, param: click.Parameter, value: object) -> None:
+    assert param.name is not None, "an option has a name"
+    if ctx.get_parameter_source(param.name) is not ParameterSource.DEFAULT:  # it may have preceded the command
+        setattr(ctx.ensure_object(Invocation), param.name, value)
+
+
+def _build_shared_option(*names: str, help: str, **settings: Any) -> HbctlOption:
+    return HbctlOption(names, help=help, expose_value=False, callback=_store_in_invocation, **settings)
+
+
+JSON = _build_shared_option("--json", is_flag=True, help="help-json")
+CONNECTION_OPTIONS = (
+    _build_shared_option("--host", metavar="[USER@]HOST", help="help-host"),
+    _build_shared_option("--socket", metavar="PATH", help="help-socket"),
+    _build_shared_option("--sudo", is_flag=True, help="help-sudo"),
+)
+_CONFIRMATION_OPTIONS = (
+    _build_shared_option("--dry-run", is_flag=True, help="help-dry-run"),
+    _build_shared_option("--yes", "-y", is_flag=True, help="help-yes"),
+)
+_REASON = _build_shared_option("--reason", metavar="TEXT", help="help-reason")
+_WAIT = _build_shared_option("--wait/--no-wait", default=True, help="help-wait")
+_TIMEOUT = _build_shared_option(
+    "--timeout",
+    "timeout_s",
+    metavar="SECONDS",
+    type=click.FloatRange(0, MAX_TIMEOUT_S, min_open=True),
+    help="help-timeout",
+)
+_CONFIG = _build_shared_option("--config", metavar="DIR", help="help-drill-config")
+_LOCAL = _build_shared_option("--local", is_flag=True, help="help-local")
+
+
+def _combine_options(*options: HbctlOption) -> Callable[[F], F]:
+    def decorate(function: F) -> F:
+        function.__dict__.setdefault("__click_params__", []).extend(reversed(options))
+        return function
+
+    return decorate
+
+
+config_option = _combine_options(_CONFIG)  # for commands that read the configuration directory
+confirmation_options = _combine_options(*_CONFIRMATION_OPTIONS)  # for changes to a host
+action_options = _combine_options(*_CONFIRMATION_OPTIONS, _REASON, _WAIT, _TIMEOUT)  # for `Action` requests
+edit_options = _combine_options(*_CONFIRMATION_OPTIONS, _REASON, _WAIT, _CONFIG, _LOCAL)  # for configuration changes
+
+
+def command(function: Callable[..., int]) -> HbctlCommand:
+    """Make a command that concerns a cluster, and therefore accepts --host, --socket, --sudo and --json."""
+    return _build_command(function, (*CONNECTION_OPTIONS, JSON))
+
+
+def local_command(function: Callable[..., int]) -> HbctlCommand:
+    """Make a command that concerns only files on this machine. It accepts --json, and refuses a remote target."""
+
+    def run(invocation: Invocation, /, **params: object) -> int:
+        if invocation.host or invocation.socket:  # they were given before the command
+            raise click.UsageError(format_message("only-local", command=click.get_current_context().command_path))
+        return function(invocation, **params)
+
+    made = _build_command(function, (JSON,))
+    made.callback = run
+    return made
+
+
+def _build_command(function: Callable[..., int], shared: tuple[HbctlOption, ...]) -> HbctlCommand:
+    params = [*reversed(function.__dict__.pop("__click_params__", [])), *shared]
+    return HbctlCommand(function.__name__, callback=function, params=params)

@@ -1,0 +1,16 @@
+"""The default directories of hbcored, which environment variables can override."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+
+def get_config_dir() -> Path:
+    """Return HBCORE_CONFIG, or /etc/ha.d."""
+    return Path(os.environ.get("HBCORE_CONFIG") or "/etc/ha.d")
+
+
+def get_runtime_dir() -> Path:
+    """Return HBCORE_RUNTIME, or /run/hbcore."""
+    return Path(os.environ.get("HBCORE_RUNTIME") or "/run/hbcore")
