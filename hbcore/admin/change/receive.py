@@ -24,13 +24,13 @@ import msgspec
 from hbcore.admin.change import shared_secrets
 from hbcore.admin.change.reload_keys import reload_authkeys
 from hbcore.admin.change.staging import (
-    RejectedFilesError,
     choose_file_mode,
     is_private_file,
     read_config_file,
     stage_files,
 )
 from hbcore.admin.check.preflight import format_problems, get_local_node_name, has_errors, run_preflight
+from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.cli.operate.restart import start_service
 from hbcore.config.load import CONFIG_FILES, get_size_limit
@@ -123,7 +123,7 @@ def run() -> int:
         offered = _drop_unneeded_secrets(config_dir, _unpack_offer(_read_message(FileOffer)))
         before = {name: read_config_file(config_dir / name) for name in offered}
         offer_reply = _inspect_offer(config_dir, offered, before)
-    except (RejectedFilesError, OSError) as error:
+    except (ControlError, OSError) as error:
         _write_message(OfferReply(error=_format_error(error)))
         return 1
     _write_message(offer_reply)
@@ -134,7 +134,7 @@ def run() -> int:
             or not (request := _decode_message(line, InstallFilesRequest)).confirmed
         ):
             return 0
-    except (RejectedFilesError, OSError) as error:
+    except (ControlError, OSError) as error:
         _write_message(InstallFilesReply(error=_format_error(error)))
         return 1
     result = _install_files(config_dir, offered, before)
@@ -149,9 +149,9 @@ def run() -> int:
 def _unpack_offer(offer: FileOffer) -> dict[str, bytes]:
     for file in offer.files:
         if file.name not in CONFIG_FILES and not is_shared_secret(file.name):
-            raise RejectedFilesError(format_message("receive-name", name=file.name[:64]))
+            raise ControlError("receive-name", name=file.name[:64])
         if len(file.data) > get_size_limit(file.name):
-            raise RejectedFilesError(format_message("receive-large", name=file.name, max=get_size_limit(file.name)))
+            raise ControlError("receive-large", name=file.name, max=get_size_limit(file.name))
     return {file.name: file.data for file in offer.files}
 
 
@@ -193,7 +193,7 @@ def _install_files(
         config_dir.mkdir(mode=0o755, exist_ok=True)
         for name in offered:
             if read_config_file(config_dir / name) != before[name]:
-                raise RejectedFilesError(format_message("receive-changed", name=name))
+                raise ControlError("receive-changed", name=name)
         for name, data in offered.items():
             path, previous = config_dir / name, before[name]
             if previous == data:
@@ -207,7 +207,7 @@ def _install_files(
             replaced.append(name)
         for name in filter(is_private_file, offered):
             _restrict_permissions(config_dir / name)
-    except (RejectedFilesError, OSError) as error:
+    except (ControlError, OSError) as error:
         return InstallFilesReply(replaced, backups, _format_error(error))
     return InstallFilesReply(replaced, backups)
 
@@ -229,7 +229,7 @@ def _decode_message(line: bytes, message_type: type[T]) -> T:
     try:
         return decode(line, message_type)
     except MalformedMessageError as error:
-        raise RejectedFilesError(format_message("receive-invalid", error=error)) from None
+        raise ControlError("receive-invalid", error=error) from None
 
 
 def _write_message(message: OfferReply | InstallFilesReply) -> None:

@@ -22,6 +22,7 @@ from msgspec.structs import replace
 from hbcore.admin.change import shared_secrets
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
 from hbcore.admin.check.preflight import run_preflight
+from hbcore.api.errors import ControlError
 from hbcore.api.schema import ConfigFinding, ValidateConfigResult
 from hbcore.config.load import CONFIG_FILES, get_size_limit
 from hbcore.host.storage.config_versions import VersionStore, compute_shared_digest
@@ -30,10 +31,6 @@ from hbcore.model.config import SECRETS_DIR, Problem, is_shared_secret
 
 STAGING_PREFIX = ".hbcore-"
 STALE_AFTER_S = 600.0  # far longer than any validation takes
-
-
-class RejectedFilesError(Exception):
-    """The configuration files sent by another node cannot be accepted. The message is shown to the sender."""
 
 
 @contextmanager
@@ -127,7 +124,7 @@ def validate_files(
                 agent_problems += check_alert_targets(targets)
     problems = [_restore_paths(item, staging_dir, config_dir) for item in (*result.problems, *agent_problems)]
     findings = [
-        _problem_to_api(item)
+        problem_to_api(item)
         for item in problems
         if result.config is None or (item.code, item.args) not in existing_problems
     ]
@@ -145,6 +142,13 @@ def validate_files(
     )
 
 
+def check_files(config_dir: Path, files: Mapping[str, bytes | None]) -> list[ConfigFinding]:
+    """Return everything that `hbctl check` would report after replacing some files, including existing problems."""
+    with stage_files(config_dir, files) as staging_dir:
+        problems = run_preflight(staging_dir, os.environ.get("HBCORE_NODE")).problems
+    return [problem_to_api(_restore_paths(problem, staging_dir, config_dir)) for problem in problems]
+
+
 def _restore_paths(problem: Problem, staging_dir: Path, config_dir: Path) -> Problem:
     """Return the problem with the staging directory replaced by the real one in its arguments."""
     return replace(
@@ -152,7 +156,7 @@ def _restore_paths(problem: Problem, staging_dir: Path, config_dir: Path) -> Pro
     )
 
 
-def _problem_to_api(problem: Problem) -> ConfigFinding:
+def problem_to_api(problem: Problem) -> ConfigFinding:
     location = problem.location.file + (f":{problem.location.line}" if problem.location.line else "")
     severity: Any = str(problem.severity)
     subjects = [value for _, value in problem.args if value]
@@ -169,7 +173,7 @@ def read_config_file(path: Path) -> bytes | None:
     """Return the contents of a configuration file, or None if it does not exist.
 
     Raises:
-        RejectedFilesError: The file exceeds its size limit, so no complete backup could be made.
+        ControlError: The file exceeds its size limit, so no complete backup could be made.
     """
     try:
         with path.open("rb") as file:
@@ -177,5 +181,5 @@ def read_config_file(path: Path) -> bytes | None:
     except FileNotFoundError:
         return None
     if len(data) > get_size_limit(path.name):
-        raise RejectedFilesError(coded("receive-large", name=path, max=get_size_limit(path.name)))
+        raise ControlError("receive-large", name=path, max=get_size_limit(path.name))
     return data

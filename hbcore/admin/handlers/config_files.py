@@ -1,0 +1,126 @@
+"""Read and replace whole configuration files on this host.
+
+No file is replaced until this host has validated the resulting configuration. Each file is replaced atomically.
+authkeys and secret files are always written with mode 0600, and never appear in a preview.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import os
+import stat
+from collections.abc import Iterator
+from pathlib import Path
+
+from hbcore.admin.change import shared_secrets
+from hbcore.admin.change.reload_keys import reload_authkeys
+from hbcore.admin.change.staging import check_files, choose_file_mode, is_private_file, problem_to_api, read_config_file
+from hbcore.admin.check.preflight import get_local_node_name, run_preflight
+from hbcore.admin.diff import format_config_diff
+from hbcore.admin.dispatch import AdminContext, ChangePlan, answer_query, plan_change
+from hbcore.api.errors import ControlError, make_message
+from hbcore.api.requests.config_files import HostFiles, InstallFiles, ReadHostFiles
+from hbcore.api.schema import ApplyResult, DraftResult, Message
+from hbcore.config.load import CONFIG_FILES, get_size_limit
+from hbcore.host.storage import atomic_file
+from hbcore.host.storage.config_versions import VERSIONED_FILES, FileContents
+from hbcore.model.config import Severity, is_shared_secret
+
+
+@answer_query.register
+def read_host_files(request: ReadHostFiles, context: AdminContext) -> HostFiles:
+    context.store.complete_pending()
+    directory = context.config_dir
+    files = {name: data for name in CONFIG_FILES if (data := read_config_file(directory / name)) is not None}
+    problems = run_preflight(directory, os.environ.get("HBCORE_NODE")).problems
+    return HostFiles(
+        node=get_local_node_name(),
+        config_dir=str(directory),
+        files=files | shared_secrets.collect(directory, files, ""),
+        errors=[problem_to_api(problem) for problem in problems if problem.severity is Severity.ERROR],
+    )
+
+
+@plan_change.register
+def plan_install(request: InstallFiles, context: AdminContext) -> ChangePlan:
+    directory, node = context.config_dir, get_local_node_name()
+    for name, data in request.files.items():
+        if name not in CONFIG_FILES and not is_shared_secret(name):
+            raise ControlError("receive-name", name=name[:64])
+        if len(data or b"") > get_size_limit(name):
+            raise ControlError("receive-large", name=name, max=get_size_limit(name))
+    after = _drop_unneeded_secrets(directory, request.files, node)
+    before = {name: read_config_file(directory / name) for name in after}
+    steps = list(_describe_private_files(directory, before, after))
+    preview = DraftResult(
+        command=context.command,
+        files={
+            name: format_config_diff(before[name] or b"", data or b"", name, name)[2:]
+            for name, data in after.items()
+            if data != before[name] and not is_private_file(name)
+        },
+        steps=[*steps, *([make_message("install-reload-keys")] if request.reload_keys else [])],
+        findings={node: [finding for finding in check_files(directory, after) if finding.severity == "error"]},
+        base=compute_files_digest(before),
+    )
+    return ChangePlan(preview, lambda _: _install(request, directory, before, after))
+
+
+def compute_files_digest(files: FileContents) -> str:
+    """Hash files by name and contents. A missing file differs from an empty one."""
+    return hashlib.sha256(repr(sorted(files.items())).encode()).hexdigest()
+
+
+def _drop_unneeded_secrets(directory: Path, offered: FileContents, node: str) -> FileContents:
+    if not any(map(is_shared_secret, offered)):
+        return offered
+    files = {name: offered.get(name) or read_config_file(directory / name) for name in VERSIONED_FILES}
+    needed = shared_secrets.list_needed(files, node)
+    return {name: data for name, data in offered.items() if name in needed or not is_shared_secret(name)}
+
+
+def _describe_private_files(directory: Path, before: FileContents, after: FileContents) -> Iterator[Message]:
+    for name in filter(is_private_file, after):
+        if before[name] != after[name]:
+            yield make_message("install-private-new" if before[name] is None else "install-private-differs", name=name)
+        elif _is_exposed(directory / name):
+            yield make_message("install-private-mode", name=name)
+
+
+def _is_exposed(path: Path) -> bool:
+    return path.exists() and bool(stat.S_IMODE(path.stat().st_mode) & 0o077)
+
+
+def _install(request: InstallFiles, directory: Path, before: FileContents, after: FileContents) -> ApplyResult:
+    """Back up and replace each file that differs. After an error, the result lists the files already replaced."""
+    for name, previous in before.items():  # validation takes a moment
+        if read_config_file(directory / name) != previous:
+            raise ControlError("review-changed", name=name)
+    replaced: list[str] = []
+    backups: list[str] = []
+    refusal = None
+    try:
+        directory.mkdir(mode=0o755, exist_ok=True)
+        for name, data in after.items():
+            path, previous, mode = directory / name, before[name], choose_file_mode(directory, name)
+            if previous == data:
+                if is_private_file(name) and _is_exposed(path):
+                    path.chmod(mode)
+                continue
+            path.parent.mkdir(mode=0o700, exist_ok=True)  # the secrets directory
+            if previous is not None:
+                atomic_file.write_bytes(directory / (name + request.backup_suffix), previous, mode)
+                backups.append(name + request.backup_suffix)
+            if data is None:
+                path.unlink()
+            else:
+                atomic_file.write_bytes(path.resolve(), data, mode)
+            replaced.append(name)
+    except OSError as error:
+        refusal = make_message("receive-failed", path=error.filename or "-", error=error.strerror or error)
+    if refusal is None and request.reload_keys and (reason := asyncio.run(reload_authkeys())):
+        refusal = make_message("install-keys-not-loaded", reason=reason)
+    messages = [make_message("install-done", names=", ".join(replaced), dir=directory)] if replaced else []
+    messages += [make_message("install-backups", names=", ".join(backups))] if backups else []
+    return ApplyResult(changed=bool(replaced) or refusal is None, refusal=refusal, messages=messages)
