@@ -19,7 +19,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from hbcore import __version__
-from hbcore.cli.install import service
+from hbcore.admin.install.components import render_package_files
+from hbcore.cli.install.documentation import render_documentation
 
 SOURCE_ROOT = Path(__file__).resolve().parents[1]
 PACKAGING_DIR = SOURCE_ROOT / "scripts/package"
@@ -54,7 +55,9 @@ def main(kind: str, version: str = "") -> None:
     init_file = site_packages / "hbcore/__init__.py"  # `hbctl status` shows which package each node runs
     init_file.write_text(init_file.read_text().replace(f'__version__ = "{__version__}"', f'__version__ = "{version}"'))
     create_launchers(root)
-    for path, text in service.render_package_files(f"/{INSTALL_DIR}/bin").items():
+    for path, text in render_documentation("from the package hbtui", translated=False).items():
+        write_file(root / "usr/share" / path, text)
+    for path, text in render_package_files(f"/{INSTALL_DIR}/bin").items():
         write_file(root / path.lstrip("/"), text)
     for directory, mode in (("etc/ha.d/resource.d", 0o755), ("var/lib/hbcore", 0o750)):
         (root / directory).mkdir(parents=True)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Protocol, TypeVar
 
@@ -35,6 +35,10 @@ class AdminChannel(Protocol):
         self, request: ChangeRequest, base: str, on_progress: ProgressCallback, *, reason: str = "", wait: bool = True
     ) -> ApplyResult:
         """Apply a previewed change; see `hbcore.admin.dispatch.apply_change`."""
+
+
+# Opens a channel over SSH to [USER@]HOST[:PORT]. An operation on several hosts takes one, and runs in the client.
+ChannelFactory = Callable[[str], contextlib.AbstractContextManager[AdminChannel]]
 
 
 class LocalChannel:

@@ -20,7 +20,7 @@ seconds, and "the responding node" is the node to which the client is connected.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Annotated, ClassVar, Literal
+from typing import Annotated, Any, ClassVar, Literal
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -1343,6 +1343,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
         effects: The stops, moves and starts that the change would cause.
         steps: What the change would do besides editing `files`, such as enabling a unit or storing a secret.
         display_names: The display name of each group, by its ID.
+        details: Values specific to the request, which `hbctl --json` prints at the top level.
     """
 
     command: str
@@ -1356,6 +1357,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
     effects: list[PlannedEffect] = []
     steps: list[Message] = []
     display_names: dict[str, str] = {}
+    details: dict[str, Any] = {}
 
     @property
     def changed(self) -> bool:
@@ -1396,6 +1398,7 @@ class ApplyResult(ApiStruct, frozen=True, kw_only=True):
             `NodeStatus.config_digest` has this value.
         command_id: With Pacemaker, the ID to pass to "wait" to wait for the change to take effect; otherwise 0.
         group: With Pacemaker, the name of the group after the change; "" if there is none.
+        details: Like `DraftResult.details`, which they extend and override.
     """
 
     changed: bool = False
@@ -1405,6 +1408,7 @@ class ApplyResult(ApiStruct, frozen=True, kw_only=True):
     config_digest: str = ""
     command_id: int = 0
     group: str = ""
+    details: dict[str, Any] = {}
 
 
 class RpcError(TextStruct, frozen=True, kw_only=True):

@@ -77,6 +77,7 @@ def _print_outcome(invocation: Invocation, preview: DraftResult, result: ApplyRe
         }
         error = ControlError("review-refused").message if preview.has_errors else result.refusal
         shown = {name: value for name, value in msgspec.to_builtins(preview).items() if name not in ("base", "refusal")}
+        shown |= shown.pop("details", {}) | result.details
         print_json({**outcome, **shown, **({"error": error} if error else {})})
     elif preview.has_errors:
         print_notice("\n".join([*format_findings(preview, ("error",)), format_message("review-refused")]))

@@ -54,6 +54,7 @@ EXIT_CODES = {
     "no-daemon": EXIT_NO_DAEMON,
     "no-remote-daemon": EXIT_NO_DAEMON,
     "pcmk-stopped": EXIT_NO_DAEMON,
+    "service-is-pacemaker": EXIT_NO_DAEMON,
     "pcmk-not-permitted": EXIT_NOT_PERMITTED,
     "no-response": EXIT_NO_DAEMON,
     "not-permitted": EXIT_NOT_PERMITTED,

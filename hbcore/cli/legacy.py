@@ -163,13 +163,9 @@ def _dispatch(args: argparse.Namespace) -> int:
 
                 return explain.run_explain(args)
             case "doctor":
-                from hbcore.cli.diagnose import doctor
-
-                return doctor.run_doctor(args)
+                raise NotImplementedError
             case "facts":
-                from hbcore.cli.diagnose import doctor
-
-                return doctor.serve_facts()
+                raise NotImplementedError
             case "drill":
                 from hbcore.cli.diagnose import drill
 
@@ -181,29 +177,19 @@ def _dispatch(args: argparse.Namespace) -> int:
             case "stdio":
                 return _run_stdio(args)
             case "install-compat":
-                from hbcore.cli.install import files
-
-                return files.run_install_compat(args)
+                raise NotImplementedError
             case "install-service":
-                from hbcore.cli.install import service
-
-                return service.run_install_service(args)
+                raise NotImplementedError
             case "install-monitoring":
-                from hbcore.cli.install import monitoring
-
-                return monitoring.run_install_monitoring(args)
+                raise NotImplementedError
             case "firewall":
-                from hbcore.cli.install import firewall
-
-                return firewall.run_firewall(args)
+                raise NotImplementedError
             case "stop":
                 from hbcore.cli.operate import stop
 
                 return stop.run_stop(args)
             case "restart":
-                from hbcore.cli.operate import restart
-
-                return restart.run_restart(args)
+                raise NotImplementedError
             case "receive":
                 from hbcore.admin.change import receive
 

@@ -2,22 +2,33 @@
 
 from __future__ import annotations
 
+import json
 import re
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
-from hbcore.cli import parser
-from hbcore.cli.install import files, service
+from hbcore.admin.install import components
+from hbcore.cli import hbctl, tree
 from tests.support.paths import ROOT
 
 SCRIPTS = ROOT / "scripts/package"
+UNIT_PATH = "/usr/lib/systemd/system/hbcored.service"
+
+
+def parse_command(line: str) -> str:
+    """Return the path of the command in an hbctl command line. Raise click.UsageError if the line is invalid."""
+    words = tree.expand_alias(line.split())
+    path = " ".join(word for word in words if not word.startswith("-"))
+    tree.load_command(path).make_context(path, [word for word in words if word.startswith("-")])
+    return path
 
 
 def test_packaged_units_use_the_packaged_paths() -> None:
-    texts = service.render_package_files(f"{files.PACKAGE_PREFIX}/bin")
-    assert "ExecStart=/usr/sbin/hbcored\n" in texts[files.PACKAGED_UNIT_PATH]
+    texts = components.render_package_files(f"{components.PACKAGE_PREFIX}/bin")
+    assert "ExecStart=/usr/sbin/hbcored\n" in texts[UNIT_PATH]
     assert not [path for path, text in texts.items() if re.search("@[A-Z]+@", text) or str(ROOT) in text]
     assert all(path.startswith(("/usr/", "/etc/logrotate.d/")) for path in texts), (
         "packages must not write to /etc/ha.d"
@@ -28,7 +39,17 @@ def test_maintainer_scripts_parse_and_use_valid_hbctl_commands() -> None:
     for name in ("steps", "postinst", "prerm", "postrm"):
         subprocess.run(["sh", "-n", str(SCRIPTS / name)], check=True)
     commands = re.findall(r"^[^#\n]*\bhbctl ([a-z][\w -]*)", (SCRIPTS / "steps").read_text(), re.MULTILINE)
-    assert {parser.parse_args(command.split()).command for command in commands} == {"restart", "stop", "install-compat"}
+    assert {parse_command(command) for command in commands if "stop" not in command} == {
+        "system reload",
+        "system install compat",
+    }
+
+
+def test_stop_command_of_current_and_earlier_units_is_valid() -> None:
+    """An upgrade of a source installation leaves the unit file as it was."""
+    unit = components.render_package_files("/bin")[UNIT_PATH]
+    (current,) = re.findall(r"^ExecStop=-/usr/bin/hbctl (.*)", unit, re.MULTILINE)
+    assert parse_command(current) == parse_command("restart --by-systemd") == "system reload"
 
 
 def test_lock_file_does_not_depend_on_the_python_version() -> None:
@@ -38,10 +59,9 @@ def test_lock_file_does_not_depend_on_the_python_version() -> None:
 
 
 def test_install_service_does_nothing_in_a_packaged_installation(
-    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """A unit in /etc would override the packaged unit and never be upgraded."""
-    monkeypatch.setattr(sys, "prefix", files.PACKAGE_PREFIX)
-    assert service.run_install_service(parser.parse_args(["install-service"])) == 0
-    output = capsys.readouterr().out
-    assert "already provides the service" in output and "systemctl enable --now hbcored" in output
+    monkeypatch.setattr(sys, "prefix", components.PACKAGE_PREFIX)
+    assert hbctl.main(["system", "install", "service", "--prefix", str(tmp_path), "--json"]) == 0
+    assert json.loads(capsys.readouterr().out)["changed"] is False and not list(tmp_path.iterdir())

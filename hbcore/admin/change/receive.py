@@ -30,9 +30,9 @@ from hbcore.admin.change.staging import (
     stage_files,
 )
 from hbcore.admin.check.preflight import format_problems, get_local_node_name, has_errors, run_preflight
+from hbcore.admin.service import start_service
 from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import MalformedMessageError, decode
-from hbcore.cli.operate.restart import start_service
 from hbcore.config.load import CONFIG_FILES, get_size_limit
 from hbcore.host.storage import atomic_file
 from hbcore.host.storage.config_versions import VERSIONED_FILES

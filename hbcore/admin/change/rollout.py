@@ -17,7 +17,7 @@ from typing import TypeVar
 
 import msgspec
 
-from hbcore.admin import local_daemon
+from hbcore.admin import local_daemon, service
 from hbcore.api.client.public import RELOAD_TIMEOUT_S, ApiClient, ConnectionTarget, ControlError, connect
 from hbcore.api.schema import (
     Action,
@@ -32,7 +32,6 @@ from hbcore.api.schema import (
     PlannedEffect,
     ValidateConfigResult,
 )
-from hbcore.cli.operate import restart
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.engine.operator.config_forecast import ProposedGroups
 from hbcore.messages.coded_text import coded, join_sentences
@@ -375,7 +374,7 @@ class Rollout:
                 continue
             with contextlib.suppress(NodeWentDownError):
                 if node == self.local_node:
-                    restart.hot_restart(self._runtime_dir)
+                    service.hot_restart(self._runtime_dir)
                 else:
                     self._call_peer(node, lambda client: client.reload_config())
                 self._await_reloaded(node, digests[node])
@@ -383,7 +382,7 @@ class Rollout:
     def _reload_simultaneously(self, digests: Mapping[str, str]) -> None:
         for node in self.peers:
             self._call_peer(node, lambda client: client.reload_config())
-        restart.hot_restart(self._runtime_dir)
+        service.hot_restart(self._runtime_dir)
         for node in self.peers:
             self._await_reloaded(node, digests[node])
 

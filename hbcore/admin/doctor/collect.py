@@ -17,7 +17,10 @@ from typing import Literal
 
 from hbcore.admin import local_daemon
 from hbcore.admin.check import preflight
-from hbcore.admin.doctor.facts import (
+from hbcore.admin.firewall import list_required_packets
+from hbcore.agents.lookup import list_service_names
+from hbcore.api.client.public import ControlError
+from hbcore.api.node_facts import (
     MAX_ITEMS,
     MAX_TEXT_CHARS,
     AlarmFact,
@@ -35,10 +38,7 @@ from hbcore.admin.doctor.facts import (
     UnknownFileOwner,
     UserFact,
 )
-from hbcore.agents.lookup import list_service_names
-from hbcore.api.client.public import ControlError
 from hbcore.api.schema import ClusterStatus
-from hbcore.cli.install.firewall import list_required_packets
 from hbcore.config.load import CONFIG_FILES, load_config
 from hbcore.config.mounts import iter_mounts
 from hbcore.host.firewall import inspect_nftables
@@ -91,6 +91,7 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
         node=node,
         uname=uname,
         config_dir=str(config_dir),
+        has_config_dir=os.path.exists(config_dir),
         problems=convert_problems(config_dir, preflight_result.problems),
         resolved_addresses=resolve_hostname(node),
         addresses=local_ips[:MAX_ITEMS],

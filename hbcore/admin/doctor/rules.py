@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from msgspec import Struct, field
 
-from hbcore.admin.doctor.facts import ConfigProblemFact, NodeFacts, ServiceFact
+from hbcore.api.node_facts import ConfigProblemFact, NodeFacts, ServiceFact
 from hbcore.model.config import SECOND, Severity
 
 MAX_CLOCK_SKEW_NS = SECOND  # skew confuses logs and the expiry of overrides; leases do not use the wall clock

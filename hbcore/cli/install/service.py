@@ -1,120 +1,80 @@
-"""`hbctl install-service`: install the systemd unit, log rotation, manual pages and shell completion.
-
-With --pacemaker, the unit of the Pacemaker API backend replaces hbcored's unit and log rotation. --print shows the unit
-and the logrotate file exactly as they would be installed. Nothing is enabled or started. The distribution packages are
-built from the same templates.
-"""
+"""`hbctl system install` and `hbctl system firewall`: integrate a node with systemd, monitoring and the firewall."""
 
 from __future__ import annotations
 
-import argparse
-import sys
-from collections.abc import Mapping
-from importlib import resources
-from pathlib import Path
+import dataclasses
+import os
 
-from hbcore import python_argv
-from hbcore.cli import manpages
-from hbcore.cli.install import files
-from hbcore.cli.install.files import MARKER, UNIT_PATH, InstallFile
-from hbcore.cli.output import print_json, print_lines
-from hbcore.cli.parser import get_default_config_dir
+from hbcore.api.requests.base import ChangeRequest
+from hbcore.api.requests.host import (
+    InstallCompat,
+    InstallMonitoring,
+    InstallService,
+    ListFirewallRules,
+    ShowServiceFiles,
+)
+from hbcore.cli.changes import run_change, run_query
+from hbcore.cli.command import Invocation, command, config_option, confirmation_options, option
+from hbcore.cli.output import EXIT_OK, print_json, print_lines
 from hbcore.messages import format_message
 
-PACEMAKER_UNIT_PATH = "/etc/systemd/system/hbtui-pacemaker.service"
-MAN_DIR = "/usr/local/share/man"
-_PACKAGED_UNIT_DIR = "/usr/lib/systemd/system"
-_COMPLETIONS = {
-    "hbctl.bash": "share/bash-completion/completions/hbctl",
-    "hbctl.zsh": "share/zsh/site-functions/_hbctl",
-    "hbctl.fish": "share/fish/vendor_completions.d/hbctl.fish",
-}
-LOGROTATE_PATH = "/etc/logrotate.d/hbcored"
+_prefix_option = option("--prefix", metavar="DIR", default="/", help="help-prefix")
+_remove_option = option("--remove", is_flag=True, help="help-remove")
 
 
-def run_install_service(args: argparse.Namespace) -> int:
-    """Install, print or remove the service files and return the exit code."""
-    # files from an earlier manual installation can still be removed
-    if files.is_packaged() and not (args.remove or args.print):
-        return _report_packaged(args)
-    if args.pacemaker:
-        entries = [InstallFile(PACEMAKER_UNIT_PATH, _render_file("hbtui-pacemaker.service"))]
+@command
+@option("--pacemaker", is_flag=True, help="help-service-pacemaker")
+@option("--print", "print_only", is_flag=True, help="help-print")
+@_prefix_option
+@_remove_option
+@confirmation_options
+def install_service(invocation: Invocation, pacemaker: bool, print_only: bool, prefix: str, remove: bool) -> int:
+    if not print_only:
+        request = InstallService(pacemaker=pacemaker, prefix=os.path.abspath(prefix), remove=remove)
+        return _install(
+            invocation, request, "" if remove else "service-pacemaker-next" if pacemaker else "service-next"
+        )
+    texts = {path: data.decode() for path, data in run_query(invocation, ShowServiceFiles(pacemaker=pacemaker)).items()}
+    if invocation.json:
+        print_json(texts)
     else:
-        entries = [
-            InstallFile(UNIT_PATH, _render_file("hbcored.service")),
-            InstallFile(LOGROTATE_PATH, _render_file("hbcored.logrotate")),
-        ]
-    if args.print:
-        if args.json:
-            print_json({entry.path: entry.text for entry in entries})
-        else:
-            print_lines([line for entry in entries for line in (f"# {entry.path}", *entry.text.splitlines(), "")])
-        return 0
-    chinese_pages = manpages.render_pages("zh_CN")  # man searches this subdirectory in the zh_CN locale
-    entries += [InstallFile(f"{MAN_DIR}/zh_CN/man{name[-1]}/{name}", text) for name, text in chinese_pages.items()]
-    entries += [InstallFile(f"{MAN_DIR}/man{name[-1]}/{name}", text) for name, text in manpages.render_pages().items()]
-    entries += [InstallFile(f"/usr/local/{path}", _render_file(name)) for name, path in _COMPLETIONS.items()]
-    exit_code = files.install_or_remove(args, entries)
-    if not args.remove and not args.json:
-        print_lines(_format_next_steps(args))
+        print_lines(line for path, text in texts.items() for line in (f"# {path}", *text.splitlines(), ""))
+    return EXIT_OK
+
+
+@command
+@_prefix_option
+@_remove_option
+@confirmation_options
+def install_compat(invocation: Invocation, prefix: str, remove: bool) -> int:
+    return _install(invocation, InstallCompat(prefix=os.path.abspath(prefix), remove=remove))
+
+
+@command
+@_prefix_option
+@_remove_option
+@confirmation_options
+def install_monitoring(invocation: Invocation, prefix: str, remove: bool) -> int:
+    request = InstallMonitoring(prefix=os.path.abspath(prefix), remove=remove)
+    return _install(invocation, request, "" if remove else "monitoring-next")
+
+
+def _install(invocation: Invocation, request: ChangeRequest, next_steps_code: str = "") -> int:
+    exit_code = run_change(dataclasses.replace(invocation, yes=True), request)  # interrupts nothing, so do not ask
+    if next_steps_code and exit_code == EXIT_OK and not invocation.json and not invocation.dry_run:
+        print_lines(format_message(next_steps_code).splitlines())
     return exit_code
 
 
-def _format_next_steps(args: argparse.Namespace) -> list[str]:
-    if args.pacemaker:
-        return [format_message("service-pacemaker-next")]
-    has_config = Path(get_default_config_dir(), "ha.cf").exists()
-    return [*([] if has_config else [format_message("service-needs-config")]), format_message("service-next")]
-
-
-def _report_packaged(args: argparse.Namespace) -> int:
-    if args.json:
-        print_json({"installed": []})
+@command
+@config_option
+def firewall(invocation: Invocation) -> int:
+    rules = run_query(invocation, ListFirewallRules())
+    if invocation.json:
+        print_json(rules)
+    elif any(rules.values()):
+        lines = [line for name in rules for line in ("", f"# {format_message(f'firewall-{name}')}", *rules[name])]
+        print_lines(lines[1:])
     else:
-        print_lines([format_message("service-packaged"), *_format_next_steps(args)])
-    return 0
-
-
-def render_package_files(bin_dir: str) -> dict[str, str]:
-    """Return the contents of the service files for a distribution package, by absolute path.
-
-    `bin_dir` is the directory of the package's Python interpreter.
-    """
-    python = f"{bin_dir}/python"
-    substitutions = {
-        "@MARK@": "from the package hbtui",
-        "@HBCORED@": "/usr/sbin/hbcored",
-        "@HBCTL@": "/usr/bin/hbctl",
-        "@PACEMAKER@": " ".join([python, *python_argv("hbcore.pacemaker", "--listen")[1:]]),
-    }
-    paths = {
-        "hbcored.service": files.PACKAGED_UNIT_PATH,
-        "hbtui-pacemaker.service": f"{_PACKAGED_UNIT_DIR}/hbtui-pacemaker.service",
-        "hbcored.logrotate": "/etc/logrotate.d/hbtui",  # does not collide with the file from install-service
-        **{name: f"/usr/{path}" for name, path in _COMPLETIONS.items()},
-    }
-    pages = {f"/usr/share/man/man{name[-1]}/{name}": text for name, text in manpages.render_pages().items()}
-    return {path: _fill_template(name, substitutions) for name, path in paths.items()} | pages
-
-
-def _render_file(name: str) -> str:
-    substitutions = {
-        "@MARK@": f"{MARKER}-service",
-        "@HBCORED@": _find_program("hbcored", python_argv("hbcore.cli.hbcored")),
-        "@HBCTL@": _find_program("hbctl", python_argv("hbcore.cli.hbctl")),
-        "@PACEMAKER@": " ".join(python_argv("hbcore.pacemaker", "--listen")),
-    }
-    return _fill_template(name, substitutions)
-
-
-def _fill_template(name: str, substitutions: Mapping[str, str]) -> str:
-    text = resources.files("hbcore.cli").joinpath("files", name).read_text("utf-8")
-    for placeholder, value in substitutions.items():
-        text = text.replace(placeholder, value)
-    return text
-
-
-def _find_program(name: str, fallback: list[str]) -> str:
-    """Return the path of the program installed next to this interpreter, or else the `fallback` command line."""
-    path = Path(sys.executable).with_name(name)
-    return str(path) if path.exists() else " ".join(fallback)
+        print_lines([f"# {format_message('firewall-nothing')}"])
+    return EXIT_OK

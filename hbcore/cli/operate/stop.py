@@ -16,11 +16,11 @@ import time
 from pathlib import Path
 
 from hbcore.admin import local_daemon
+from hbcore.admin.service import UNIT_NAME
 from hbcore.api.client.public import ApiClient, ConnectionTarget, ControlError, connect
 from hbcore.api.schema import Action, ActionPlan, ClusterStatus, GroupStatus
 from hbcore.cli import render
 from hbcore.cli.operate import actions
-from hbcore.cli.operate.restart import UNIT_NAME
 from hbcore.cli.output import print_json, print_lines
 from hbcore.host.process import instance_lock
 from hbcore.messages import format_message

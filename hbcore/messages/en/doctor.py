@@ -1,7 +1,10 @@
 """Messages of `hbctl doctor`. Codes that start with "dr-" describe a problem, and "fix-" its solution."""
 
 MESSAGES: dict[str, str] = {
-    "help-doctor": "diagnose problems on this node or between nodes, and suggest a fix for each",
+    "help-doctor": "Diagnose a node and suggest a fix for each problem. This checks the configuration, host name, "
+    "interfaces, services, ports and firewall. With --peer, it also checks the other nodes over SSH and compares their "
+    "files, keys, clocks and users. It changes nothing, and exits with 1 if it finds an error or a warning.",
+    "example-doctor": "hbctl doctor\nhbctl doctor --peer\nhbctl doctor --host admin@node1 --sudo --peer",
     "help-doctor-peer": "also check other nodes over SSH (default: all nodes in ha.cf)",
     "help-facts": "print facts about this host as JSON (used by doctor --peer)",
     "doctor-good": "{node}: no problems found in the configuration, host name, interfaces, services, ports or "
@@ -13,7 +16,6 @@ MESSAGES: dict[str, str] = {
     "services, ports or firewalls; hbcored reports no alarms.",
     "doctor-line": "{node}: {severity}: {text}",
     "doctor-fix": "  fix: {text}",
-    "doctor-invalid-reply": "{target}: invalid reply from the remote hbctl; it may be an older version.",
     "doctor-no-peer": "No peer found in ha.cf; specify one: hbctl doctor --peer [USER@]HOST.",
     # Problems
     "dr-node-name-override": "HBCORE_NODE sets the node name to {node}, but `uname -n` prints {uname}",

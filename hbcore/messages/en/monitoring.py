@@ -15,7 +15,7 @@ MESSAGES: dict[str, str] = {
     "firewall to allow only your Prometheus server.",
     "monitoring-next": """
 For Prometheus and Zabbix, start the timer that writes the metrics every 30 s:
-  systemctl daemon-reload; systemctl enable --now hbtui-metrics.timer
+  systemctl enable --now hbtui-metrics.timer
 Copy prometheus-rules.yml to your Prometheus server, and import the other two files into Grafana and Zabbix \
 (docs/guide/monitoring.md).
 For Nagios and Icinga: hbctl health""",

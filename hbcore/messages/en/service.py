@@ -4,15 +4,46 @@ MESSAGES: dict[str, str] = {
     "help-install-compat": "install heartbeat's commands (hb_standby, cl_status, ...) for existing scripts",
     "help-prefix": "install under this directory instead of / (for packaging)",
     "help-remove": "remove the installed files",
-    "install-created": "{path}",
-    "install-removed": "removed {path}",
-    "install-nothing": "nothing to do",
+    "help-system-install-service": "Install the systemd service on a node. This adds hbcored.service, log rotation, "
+    "the manual pages and shell completion, and creates the groups haclient (operators) and haviewer (read-only). "
+    "Nothing is enabled or started. The deb and rpm packages already provide all of this.",
+    "example-system-install-service": "hbctl system install service\nhbctl system install service --host root@node2",
+    "help-system-install-compat": "Install heartbeat's commands for existing scripts. These are hb_standby, "
+    "hb_takeover, cl_status, ha_propagate and send_arp, at their usual paths, and the alias heartbeat.service.",
+    "example-system-install-compat": "hbctl system install compat\nhbctl system install compat --remove",
+    "help-system-install-monitoring": "Install metrics units and monitoring templates. These are systemd units that "
+    "export the metrics, Prometheus alerting rules, a Grafana dashboard and a Zabbix template. Nothing is enabled.",
+    "example-system-install-monitoring": "hbctl system install monitoring",
+    "help-system-firewall": "Print the firewall rules that the cluster needs. They are shown for nftables, iptables, "
+    "firewalld and ufw, and cover the links in ha.cf. The firewall is not changed.",
+    "example-system-firewall": "hbctl system firewall\nhbctl system firewall --host root@node2",
+    "help-system-reload": "Reload hbcored on one node without an outage. A new process loads the configuration and the "
+    "program from disk and takes over, while heartbeats, virtual IPs and services continue. If the configuration is "
+    "invalid, the old process keeps running. To restart a service, use `hbctl group restart`.",
+    "example-system-reload": "hbctl system reload\nhbctl system reload --host root@node2",
+    "help-cluster-start": "Start hbcored on one node or on all nodes. It is started through systemd.",
+    "example-cluster-start": "hbctl cluster start --enable",
+    "help-start-enable": "also start hbcored at boot",
+    "install-step": "Install {path}",
+    "install-step-remove": "Remove {path}",
+    "install-step-group": "Create the group {group}",
+    "install-groups": "To let a user operate the cluster, run `usermod -aG haclient USER` (read-only: haviewer). It "
+    "takes effect at the user's next login.",
+    "install-groups-reload": "hbcored is already running. Run `hbctl system reload` to give the new groups access.",
+    "service-command-failed": "`{command}` failed: {error}",
+    "service-is-pacemaker": "Pacemaker manages this host, so it has no hbcored. Use `pcs cluster` or `crm cluster`.",
+    "start-step": "Start hbcored on {node}",
+    "start-step-enable": "Enable hbcored at boot on {node}",
+    "start-done": "hbcored is running on {node}.",
+    "start-invalid": "hbcored cannot start on {node}: {error}. Run `hbctl check` there to list all problems.",
+    "start-no-systemd": "{node} does not run systemd. Start `hbcored` there with its own init system.",
+    "start-no-unit": "hbcored.service is not installed on {node}. Run `hbctl system install service` there.",
+    "restart-step": "Reload hbcored on {node}",
     "install-conflict": "Nothing was installed: {path} exists and does not belong to hbtui. If it comes from Debian's "
     "heartbeat package, remove that package first.",
     "install-failed": "Cannot write {path}: {error}",
     "help-install-service": "install hbcored as a systemd service, with manual pages, log rotation and shell "
     "completion",
-    "service-packaged": "The hbtui package already provides the service; there is nothing to install.",
     "help-service-pacemaker": "on a Pacemaker node: install the service that records history and provides read-only "
     "access",
     "help-print": "print the unit and the logrotate file without installing them",
@@ -34,16 +65,15 @@ MESSAGES: dict[str, str] = {
     "stop-group-running": "  {group}: running on {node}",
     "stop-group-not-running": "  {group}: NOT RUNNING ({state})",
     "stop-group-unknown": "  {group}: UNKNOWN; run `hbctl status` on another node",
-    "root-only": "Only root can stop or restart hbcored.",
+    "root-only": "Only root can start, stop or reload hbcored. Use sudo, or --sudo with --host.",
     "restart-done": "hbcored reloaded without interruption in {duration} ms (PID {old} -> {new})",
     "restart-refused": "hbcored was not reloaded; PID {pid} is still running:\n{reason}",
     "restart-log": "the new hbcored exited immediately; see `journalctl -u hbcored`",
-    "service-needs-config": "first: create a configuration with `hbctl init --peer NAME`",
-    "service-pacemaker-next": "next: systemctl daemon-reload && systemctl enable --now hbtui-pacemaker. To give a "
-    "user read-only access: groupadd --system haviewer; usermod -aG haviewer USER",
-    "service-next": "next: systemctl daemon-reload && systemctl enable --now hbcored",
-    "firewall-config-error": "{location}: {error} (fix this, then run `hbctl firewall` again; `hbctl check {path}` "
-    "lists all problems)",
+    "service-pacemaker-next": "next: systemctl enable --now hbtui-pacemaker",
+    "service-next": "next: create a cluster with `hbctl cluster setup NODE...`, or start a configured node with `hbctl "
+    "cluster start --enable`",
+    "firewall-config-error": "{location}: {error} (fix this, then run `hbctl system firewall` again; `hbctl check "
+    "{path}` lists all problems)",
     "firewall-nftables": "nftables, with the table and chain of Debian's /etc/nftables.conf; add the rules there to "
     "make them persistent",
     "firewall-iptables": "iptables; make the rules persistent with netfilter-persistent save (Debian's "

@@ -20,7 +20,7 @@ from tests.support.paths import ROOT
 pytestmark = pytest.mark.system
 
 GROUP_HERE = re.compile(r"^hbcore_group_active\{.*\} ([01])\.0$", re.M)
-FILES = ROOT / "hbcore/cli/files"
+FILES = ROOT / "hbcore/admin/install/templates"
 DASHBOARD = json.loads((FILES / "grafana-dashboard.json").read_text())
 NODES = ("192.168.100.1:9694", "192.168.100.2:9694")
 PROMETHEUS = "127.0.0.1:9090"

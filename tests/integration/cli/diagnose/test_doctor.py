@@ -8,7 +8,6 @@ import shutil
 import socket
 import string
 import subprocess
-import time
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, Literal
@@ -16,8 +15,12 @@ from typing import Any, Literal
 import msgspec
 import pytest
 
+from hbcore.admin.channel import LocalChannel
+from hbcore.admin.dispatch import AdminContext
 from hbcore.admin.doctor import collect
-from hbcore.admin.doctor.facts import (
+from hbcore.admin.doctor.examine import examine_node
+from hbcore.admin.doctor.rules import DoctorFinding, diagnose_node, diagnose_pair, has_problems, sort_findings
+from hbcore.api.node_facts import (
     AlarmFact,
     BlockedPort,
     ClusterManagerFact,
@@ -33,7 +36,6 @@ from hbcore.admin.doctor.facts import (
     UnknownFileOwner,
     UserFact,
 )
-from hbcore.admin.doctor.rules import DoctorFinding, diagnose_node, diagnose_pair, has_problems, sort_findings
 from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.cli.diagnose.doctor import _format_text
 from hbcore.config.load import load_config
@@ -400,22 +402,10 @@ def test_every_finding_has_a_fully_formatted_message_and_fix() -> None:
 # -- command line ------------------------------------------------------------------------------------------------------
 
 
-def test_facts_command_answers_only_known_requests(tmp_path: Path) -> None:
-    config = str(write_config(tmp_path / "ha.d", BASE))
-    before = time.time_ns()
-    result = hbctl(
-        "facts",
-        stdin='{"kind":"facts"}\n{"kind":"clock"}\n',
-        HBCORE_CONFIG=config,
-        HBCORE_NODE="node1",
-        HBCORE_RUNTIME=str(tmp_path),
-    )
-    first, second = result.stdout.splitlines()
-    facts = decode(first.encode(), NodeFacts)
-    assert (facts.node, facts.nodes, facts.daemon_running) == ("node1", ["node1", "node2"], False)
-    assert before < json.loads(second)["unix_ns"] < time.time_ns()
-    result = hbctl("facts", stdin='{"kind":"keys"}\n', HBCORE_CONFIG=config)
-    assert (result.returncode, result.stdout) == (1, "")
+def test_examined_node_has_the_facts_of_its_configuration_and_no_clock_offset(tmp_path: Path) -> None:
+    node = examine_node(LocalChannel(AdminContext(config_dir=write_config(tmp_path / "ha.d", BASE))))
+    assert node.facts.nodes == ["node1", "node2"]
+    assert abs(node.offset_ns) - node.uncertainty_ns < SECOND
 
 
 @pytest.mark.parametrize(
@@ -458,7 +448,7 @@ def test_unreachable_peer_is_a_finding(tmp_path: Path) -> None:
     assert result.returncode == 1 and "Cannot connect to" in unreachable["text"] and "ssh" in unreachable["fix"]
 
 
-@pytest.mark.parametrize(("words", "code"), [(["--config", "/nonexistent"], 2), (["--host", "node1"], 2)])
+@pytest.mark.parametrize(("words", "code"), [(["--config", "/nonexistent"], 2), (["--host", "a b"], 2)])
 def test_usage_error_is_a_one_line_message(words: list[str], code: int) -> None:
     result = hbctl("doctor", *words)
     assert result.returncode == code

@@ -61,15 +61,16 @@ def test_legacy_commands_are_installed_at_heartbeats_paths_and_work(served: Serv
 
 
 def test_install_is_idempotent_and_remove_keeps_other_files(served: ServerThread, tmp_path: Path) -> None:
-    for _ in range(2):
-        assert served.hbctl("install-compat", "--prefix", str(tmp_path)).returncode == 0
+    for changed in (True, False):
+        result = served.hbctl("system", "install", "compat", "--prefix", str(tmp_path), "--json")
+        assert (result.returncode, json.loads(result.stdout)["changed"]) == (0, changed)
     user_file = tmp_path / "usr/share/heartbeat/my-own"
     user_file.write_text("x")
     assert served.hbctl("install-compat", "--prefix", str(tmp_path), "--remove").returncode == 0
     assert list_files(tmp_path) == {"usr/share/heartbeat/my-own"}
     assert not (tmp_path / "usr/local/lib/hbtui").exists()
-    result = served.hbctl("install-compat", "--prefix", str(tmp_path), "--remove")
-    assert result.returncode == 0 and "nothing to do" in result.stdout
+    result = served.hbctl("install-compat", "--prefix", str(tmp_path), "--remove", "--json")
+    assert (result.returncode, json.loads(result.stdout)["changed"]) == (0, False)
 
 
 @pytest.mark.parametrize("kind", ["file", "link", "folder"])

@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.cli.install import firewall
+from hbcore.admin import firewall
 from hbcore.host import clock
 from hbcore.host.firewall.inspect_nftables import SimulatedPacket
 from hbcore.links.ping import Pinger

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from hbcore.cli.install import monitoring
+from hbcore.admin.install.components import MONITORING_TEMPLATES, MONITORING_UNITS
 from hbcore.messages import CATALOG
 from tests.support.api.hbctl import hbctl
 from tests.support.paths import ROOT
@@ -33,14 +33,14 @@ def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def test_all_files_are_installed_without_placeholders_and_can_be_removed(installed: Path, tmp_path: Path) -> None:
     files = [path for path in installed.rglob("*") if path.is_file()]
-    assert {path.name for path in files} == {*monitoring.UNITS, *monitoring.TEMPLATES}
+    assert {path.name for path in files} == {*MONITORING_UNITS, *MONITORING_TEMPLATES}
     assert [path for path in files if re.search("@[A-Z]+@", path.read_text())] == []
     assert hbctl("install-monitoring", "--prefix", str(tmp_path)).returncode == 0
     assert hbctl("install-monitoring", "--prefix", str(tmp_path), "--remove").returncode == 0
     assert [path for path in tmp_path.rglob("*") if path.is_file() or path.name == "hbtui"] == []
 
 
-@pytest.mark.parametrize("name", monitoring.TEMPLATES)
+@pytest.mark.parametrize("name", MONITORING_TEMPLATES)
 def test_templates_refer_only_to_existing_metrics(installed: Path, name: str) -> None:
     text = (installed / SHARE / name).read_text()
     named = set(re.findall(r"\bhbcore_[a-z_]+", text))
@@ -63,7 +63,7 @@ def test_zabbix_template_defines_the_items_it_uses_and_has_valid_uuids(installed
 
 
 @pytest.mark.needs("systemd-analyze")
-@pytest.mark.parametrize("unit", monitoring.UNITS)
+@pytest.mark.parametrize("unit", MONITORING_UNITS)
 def test_units_pass_systemd_analyze_verify(installed: Path, unit: str) -> None:
     argv = ["systemd-analyze", "verify", "--man=no", str(installed / UNITS / unit)]
     result = subprocess.run(argv, capture_output=True, text=True, timeout=30, check=False)

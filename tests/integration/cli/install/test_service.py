@@ -27,7 +27,7 @@ PAGES = ("man8/hbctl.8", "man8/hbcored.8", "man5/hbcore-ha.cf.5")
 def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
     prefix = tmp_path_factory.mktemp("root")
     result = hbctl("install-service", "--prefix", str(prefix))
-    assert result.returncode == 0 and "systemctl daemon-reload" in result.stdout, result.stderr
+    assert result.returncode == 0 and "hbctl cluster start" in result.stdout, result.stderr
     return prefix
 
 
@@ -62,7 +62,7 @@ def test_unit_has_the_settings_that_keep_services_running(installed: Path) -> No
 @pytest.mark.parametrize("unit", [UNIT, PACEMAKER])
 def test_units_pass_systemd_analyze_verify(installed: Path, unit: str) -> None:
     result = hbctl("install-service", "--pacemaker", "--prefix", str(installed))
-    assert result.returncode == 0 and "groupadd --system haviewer" in result.stdout, result
+    assert result.returncode == 0 and "enable --now hbtui-pacemaker" in result.stdout, result
     argv = ["systemd-analyze", "verify", "--man=no", str(installed / unit)]
     result = subprocess.run(argv, capture_output=True, text=True, timeout=30, check=False)
     assert [line for line in result.stderr.splitlines() if Path(unit).stem in line] == [], result.stderr

@@ -1,4 +1,4 @@
-"""`hbctl firewall`: print nftables, iptables, firewalld and ufw rules that allow cluster traffic.
+"""Build the nftables, iptables, firewalld and ufw rules that allow cluster traffic.
 
 The rules cover exactly the interfaces, ports, multicast groups and peers in ha.cf. They allow:
 
@@ -6,42 +6,22 @@ The rules cover exactly the interfaces, ports, multicast groups and peers in ha.
 - IGMP and MLD queries for multicast links. A switch drops the membership of a host that does not answer them.
 - Neighbor discovery for IPv6 links, which connection tracking does not cover.
 
-Replies from ping nodes need no rule: each of these firewalls accepts replies, or even DNS would fail. The command does
-not change the firewall.
+Replies from ping nodes need no rule: each of these firewalls accepts replies, or even DNS would fail. Nothing here
+changes the firewall.
 """
 
 from __future__ import annotations
 
-import argparse
 from collections.abc import Callable, Sequence
 from ipaddress import ip_address
-from pathlib import Path
 
-from hbcore.admin.load_config import load_valid_config
-from hbcore.cli.output import print_json, print_lines
 from hbcore.host.firewall.inspect_nftables import SimulatedPacket
-from hbcore.host.net.procfs_net import list_local_addresses
 from hbcore.links.sockets import get_broadcast_address
-from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Media
 
 IPV6_MEDIA = (Media.MCAST6, Media.UCAST6)
 NDP_TYPES = ("neighbour-solicitation", "neighbour-advertisement")  # RFC 4861
 MLD_QUERY = "130"  # RFC 3810; iptables has no name for it
-
-
-def run_firewall(args: argparse.Namespace) -> int:
-    """Print the rules for each supported firewall. Raise ControlError if the configuration is invalid."""
-    config, _, _ = load_valid_config(Path(args.config), "firewall")
-    packets = list_required_packets(config, list_local_addresses())
-    if args.json:
-        print_json({name: format_rules(packets) for name, format_rules in RULE_FORMATTERS.items()})
-        return 0
-    lines = []
-    for name, format_rules in RULE_FORMATTERS.items():
-        lines += [f"# {format_message(f'firewall-{name}')}", *format_rules(packets), ""]
-    print_lines(lines[:-1] if packets else [f"# {format_message('firewall-nothing')}"])
-    return 0
 
 
 def list_required_packets(config: ClusterConfig, local_ips: set[str]) -> list[SimulatedPacket]:

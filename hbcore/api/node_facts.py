@@ -1,7 +1,6 @@
-"""The facts that `hbctl doctor` collects about a node, and the messages that carry them over SSH.
+"""The facts that `hbctl doctor` collects about a node.
 
-The protocol is one JSON message per line: a `DoctorRequest` is answered with `NodeFacts` or a `ClockReply`. Every
-string and list has a maximum length, so a remote node's reply is safe to decode.
+Every string and list has a maximum length, so a remote node's reply is safe to decode.
 """
 
 from __future__ import annotations
@@ -16,10 +15,6 @@ MAX_TEXT_CHARS = 1000
 BoundedText = Annotated[str, Meta(max_length=MAX_TEXT_CHARS)]
 BoundedTextList = Annotated[list[BoundedText], Meta(max_length=MAX_ITEMS)]
 BoundedInt = Annotated[int, Meta(ge=0, le=2**32)]
-
-
-class DoctorRequest(msgspec.Struct, frozen=True):
-    kind: Literal["facts", "clock"]
 
 
 class ClockReply(msgspec.Struct, frozen=True):
@@ -140,6 +135,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
         node: The node name that hbcored uses.
         uname: The kernel's host name.
         config_dir: The path of the configuration directory.
+        has_config_dir: Whether that directory exists.
         nodes: The configured nodes.
         problems: The errors and warnings of `hbctl check`.
         resolved_addresses: The addresses that the node resolves its own name to.
@@ -168,6 +164,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
     node: BoundedText
     uname: BoundedText
     config_dir: BoundedText
+    has_config_dir: bool = True
     nodes: BoundedTextList = []
     problems: Annotated[list[ConfigProblemFact], Meta(max_length=MAX_ITEMS)] = []
     resolved_addresses: BoundedTextList = []

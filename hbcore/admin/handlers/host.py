@@ -1,0 +1,169 @@
+"""Inspect and set up this host, and control its hbcored."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from pathlib import Path
+
+from hbcore.admin import firewall, service
+from hbcore.admin.check.preflight import get_local_node_name
+from hbcore.admin.dispatch import (
+    AdminContext,
+    ChangePlan,
+    ProgressCallback,
+    answer_query,
+    plan_change,
+    plan_pacemaker_change,
+)
+from hbcore.admin.doctor import collect
+from hbcore.admin.install import components, files
+from hbcore.admin.install.files import InstallFile
+from hbcore.admin.load_config import load_valid_config
+from hbcore.api.errors import ControlError, make_message
+from hbcore.api.node_facts import ClockReply, NodeFacts
+from hbcore.api.requests.base import ChangeRequest
+from hbcore.api.requests.host import (
+    CollectFacts,
+    InstallCompat,
+    InstallMonitoring,
+    InstallService,
+    ListFirewallRules,
+    ReadClock,
+    ReloadDaemon,
+    ShowServiceFiles,
+    StartDaemon,
+)
+from hbcore.api.schema import ApplyResult, DraftResult
+from hbcore.api.server.auth import GROUP_ROLES, lookup_gid
+from hbcore.host.net.procfs_net import list_local_addresses
+from hbcore.paths import get_runtime_dir
+
+# -- Queries -----------------------------------------------------------------------------------------------------------
+
+
+@answer_query.register
+def collect_facts(request: CollectFacts, context: AdminContext) -> NodeFacts:
+    return collect.collect_facts(context.config_dir)
+
+
+@answer_query.register
+def read_clock(request: ReadClock, context: AdminContext) -> ClockReply:
+    return ClockReply(time.time_ns())
+
+
+@answer_query.register
+def list_firewall_rules(request: ListFirewallRules, context: AdminContext) -> dict[str, list[str]]:
+    config, _, _ = load_valid_config(context.config_dir, "firewall")
+    packets = firewall.list_required_packets(config, list_local_addresses())
+    return {name: format_rules(packets) for name, format_rules in firewall.RULE_FORMATTERS.items()}
+
+
+@answer_query.register
+def show_service_files(request: ShowServiceFiles, context: AdminContext) -> dict[str, bytes]:
+    return {entry.path: entry.text.encode() for entry in components.list_service_files(pacemaker=request.pacemaker)}
+
+
+# -- Installation ------------------------------------------------------------------------------------------------------
+
+
+@plan_change.register
+@plan_pacemaker_change.register
+def plan_install_service(request: InstallService, context: AdminContext) -> ChangePlan:
+    # A unit in /etc would override the packaged one and never be upgraded, but an old one can still be removed.
+    if components.is_packaged() and not request.remove:
+        return _plan_install(request, context, [])
+    entries = [*components.list_service_files(pacemaker=request.pacemaker), *components.list_documentation_files()]
+    needs_groups = request.prefix == "/" and not request.remove
+    groups = [name for name in GROUP_ROLES if needs_groups and lookup_gid(name) is None]
+    return _plan_install(request, context, entries, groups)
+
+
+@plan_change.register
+@plan_pacemaker_change.register
+def plan_install_compat(request: InstallCompat, context: AdminContext) -> ChangePlan:
+    return _plan_install(request, context, components.list_compat_files())
+
+
+@plan_change.register
+@plan_pacemaker_change.register
+def plan_install_monitoring(request: InstallMonitoring, context: AdminContext) -> ChangePlan:
+    return _plan_install(request, context, components.list_monitoring_files())
+
+
+def _plan_install(
+    request: InstallService | InstallCompat | InstallMonitoring,
+    context: AdminContext,
+    entries: Sequence[InstallFile],
+    new_groups: Sequence[str] = (),
+) -> ChangePlan:
+    prefix = Path(request.prefix)
+    pending = files.list_installed(entries, prefix) if request.remove else files.list_outdated(entries, prefix)
+    paths = [str(entry.resolve_path(prefix)) for entry in pending]
+    steps = [make_message("install-step-remove" if request.remove else "install-step", path=path) for path in paths]
+    steps += [make_message("install-step-group", group=name) for name in new_groups]
+
+    def apply(on_progress: ProgressCallback) -> ApplyResult:
+        (files.remove if request.remove else files.install)(pending, prefix)
+        for name in new_groups:
+            service.run_command("groupadd", "--system", name)
+        if request.prefix == "/" and service.has_systemd():
+            service.run_command("systemctl", "daemon-reload")
+        messages = [make_message("install-groups")] if new_groups else []
+        if new_groups and service.find_pid():  # it looked the groups up when it started
+            messages.append(make_message("install-groups-reload"))
+        return ApplyResult(changed=True, messages=messages)
+
+    details = {"removed" if request.remove else "installed": paths}
+    return ChangePlan(DraftResult(command=context.command, steps=steps, details=details), apply)
+
+
+# -- hbcored -----------------------------------------------------------------------------------------------------------
+
+
+@plan_change.register
+def plan_start(request: StartDaemon, context: AdminContext) -> ChangePlan:
+    node = get_local_node_name()
+    start = not service.find_pid()
+    enable = request.enable and not collect.is_enabled_at_boot(service.UNIT_NAME, Path("/"))
+    if start or enable:
+        service.check_unit()
+    if start and (errors := service.list_config_errors()):
+        raise ControlError("start-invalid", node=node, error=errors[0])
+    steps = [make_message("start-step-enable", node=node)] if enable else []
+    steps += [make_message("start-step", node=node)] if start else []
+
+    def apply(on_progress: ProgressCallback) -> ApplyResult:
+        if enable:
+            service.run_command("systemctl", "enable", service.UNIT_NAME)
+        if start:
+            service.start()
+        return ApplyResult(changed=True, messages=[make_message("start-done", node=node)])
+
+    return ChangePlan(DraftResult(command=context.command, steps=steps), apply)
+
+
+@plan_change.register
+def plan_reload(request: ReloadDaemon, context: AdminContext) -> ChangePlan:
+    service.require_pid()
+
+    def apply(on_progress: ProgressCallback) -> ApplyResult:
+        started, requested_at = time.monotonic(), time.time()
+        old_pid, new_pid = service.hot_restart(get_runtime_dir())
+        duration_ms = round((time.monotonic() - started) * 1000)
+        deferred = service.list_deferred_changes(requested_at)
+        texts = [message.text for message in deferred]
+        return ApplyResult(
+            changed=True,
+            messages=[make_message("restart-done", old=old_pid, new=new_pid, duration=duration_ms), *deferred],
+            details={"old_pid": old_pid, "new_pid": new_pid, "duration_ms": duration_ms, "deferred": texts},
+        )
+
+    step = make_message("restart-step", node=get_local_node_name())
+    return ChangePlan(DraftResult(command=context.command, steps=[step]), apply)
+
+
+@plan_pacemaker_change.register(StartDaemon)
+@plan_pacemaker_change.register(ReloadDaemon)
+def refuse_daemon_control(request: ChangeRequest, context: AdminContext) -> ChangePlan:
+    raise ControlError("service-is-pacemaker")

@@ -1,0 +1,219 @@
+"""Start, stop and reload the hbcored on this host.
+
+A reload is a hot restart: a new hbcored, with the code and configuration on disk, replaces the running one while the
+resources keep running. `systemctl restart` is a stop followed by a start: the unit's stop command requests the hot
+restart, and the start command then finds the new hbcored already running (docs/decisions/0010-hot-restart.md).
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import time
+from pathlib import Path
+
+from hbcore.admin import local_daemon
+from hbcore.admin.check.preflight import format_problems, get_local_node_name, has_errors, run_preflight
+from hbcore.api.client.public import ControlError
+from hbcore.api.schema import ClusterEvent, Message
+from hbcore.host.process import instance_lock
+from hbcore.messages import format_message
+from hbcore.messages.coded_text import coded
+from hbcore.paths import get_config_dir, get_runtime_dir
+
+RESTART_TIMEOUT_S = 120.0  # a resource start or stop in progress has to finish first
+SUCCESSOR_GRACE_S = 2.0  # give up once there has been no successor process for this long
+EVENT_PREFIX = "reload-"  # identifies the events that hbcored logs about a hot restart
+POLL_INTERVAL_S = 0.02
+COMMAND_TIMEOUT_S = 90.0  # longer than the unit's TimeoutStartSec
+UNIT_NAME = "hbcored.service"
+
+
+def find_pid() -> int:
+    """Return the PID of hbcored, or 0 if it is not running. Raises ControlError if this user may not know."""
+    try:
+        return instance_lock.find_holder(get_runtime_dir())
+    except PermissionError:
+        raise ControlError("not-permitted", coded("root-only")) from None
+
+
+def require_pid() -> int:
+    """Like `find_pid`, but also raise ControlError if hbcored is not running."""
+    if not (pid := find_pid()):
+        raise ControlError("no-daemon", path=get_runtime_dir() / instance_lock.LOCK_FILE)
+    return pid
+
+
+def list_config_errors() -> list[str]:
+    """Return the errors that would keep hbcored from starting, each with its location."""
+    config_dir = get_config_dir()
+    errors = [problem for problem in run_preflight(config_dir, get_local_node_name()).problems if has_errors([problem])]
+    return format_problems(errors, f"{config_dir}/")
+
+
+# -- systemd -----------------------------------------------------------------------------------------------------------
+
+
+def has_systemd() -> bool:
+    return Path("/run/systemd/system").is_dir()  # sd_booted(3)
+
+
+def run_command(*argv: str) -> str:
+    """Run a system administration command and return its output. Raises ControlError if it fails."""
+    environment = {**os.environ, "PATH": f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/sbin"}
+    try:
+        result = subprocess.run(
+            argv,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            errors="replace",
+            env=environment,
+            timeout=COMMAND_TIMEOUT_S,
+            check=False,
+        )
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise ControlError("service-command-failed", command=" ".join(argv), error=error) from None
+    if result.returncode:
+        raise ControlError("service-command-failed", command=" ".join(argv), error=" ".join(result.stderr.split()))
+    return result.stdout
+
+
+def _read_unit_property(name: str) -> str:
+    return run_command("systemctl", "show", f"--property={name}", "--value", UNIT_NAME).strip()
+
+
+def check_unit() -> None:
+    """Raise ControlError unless this process can enable and start hbcored's unit."""
+    if not has_systemd():
+        raise ControlError("start-no-systemd", node=get_local_node_name())
+    if _read_unit_property("LoadState") == "not-found":
+        raise ControlError("start-no-unit", node=get_local_node_name())
+    if os.geteuid() != 0:
+        raise ControlError("not-permitted", coded("root-only"))
+
+
+def start() -> None:
+    """Start the unit and wait until hbcored answers. Raises ControlError if it does not."""
+    run_command("systemctl", "start", UNIT_NAME)
+    _wait_for_daemon(get_runtime_dir(), time.monotonic() + RESTART_TIMEOUT_S)
+
+
+def start_service() -> bool:
+    """Start hbcored through systemd and return True on success. Enabling the unit is left to the administrator."""
+    try:
+        check_unit()
+        run_command("systemctl", "start", UNIT_NAME)
+    except ControlError:
+        return False
+    return True
+
+
+def handle_unit_stop() -> None:
+    """Act as the unit's stop command: perform a hot restart if systemd is restarting the unit.
+
+    On a plain stop, systemd sends SIGTERM next. The job's type tells the two apart (systemctl(1), list-jobs).
+
+    Raises:
+        ControlError: See `hot_restart`.
+    """
+    jobs = run_command("systemctl", "list-jobs", "--no-legend", "--full", UNIT_NAME)
+    if any(line.split()[1:3] == [UNIT_NAME, "restart"] for line in jobs.splitlines()):
+        hot_restart(get_runtime_dir(), by_systemd=True)
+
+
+# -- Hot restart -------------------------------------------------------------------------------------------------------
+
+
+def list_deferred_changes(since_s: float) -> list[Message]:
+    """Return what the hot restarts since `since_s` (Unix seconds) could not apply to running resources."""
+    events = _query_restart_events(since_s)
+    return [Message(code=event.code, text=event.coded) for event in events if event.code.endswith("-deferred")]
+
+
+def _query_restart_events(since_s: float) -> list[ClusterEvent]:
+    """Return the hot restart events since `since_s` (Unix seconds), or [] if hbcored does not answer."""
+    try:
+        events = local_daemon.call(lambda client: client.get_events(since_s))
+    except ControlError:
+        return []
+    return [event for event in events if event.code.startswith(EVENT_PREFIX)]
+
+
+def hot_restart(runtime: Path, *, by_systemd: bool = False) -> tuple[int, int]:
+    """Make hbcored replace itself with a new process without stopping resources, and wait for the handover.
+
+    Args:
+        runtime: The runtime directory, which contains the instance lock.
+        by_systemd: The request comes from the unit's stop command. Do not wait for the new daemon's API.
+
+    Returns:
+        The PIDs of the old and the new hbcored.
+
+    Raises:
+        ControlError: hbcored is not running (no-daemon), may not be signaled (not-permitted), or was not replaced
+            (restart-refused), or the new daemon does not answer.
+    """
+    requested_at, deadline = time.time(), time.monotonic() + RESTART_TIMEOUT_S
+    try:
+        old_pid = instance_lock.signal_holder(runtime, signal.SIGUSR1 if by_systemd else signal.SIGUSR2)
+    except PermissionError:
+        raise ControlError("not-permitted", coded("root-only")) from None
+    if not old_pid:
+        raise ControlError("no-daemon", path=runtime / instance_lock.LOCK_FILE)
+    if not (new_pid := _wait_for_successor(runtime, old_pid, deadline)):
+        raise ControlError("restart-refused", pid=old_pid, reason=_explain_failure(requested_at))
+    if not by_systemd:  # systemd has its own readiness protocol
+        _wait_for_daemon(runtime, deadline)
+    return old_pid, new_pid
+
+
+def _wait_for_daemon(runtime: Path, deadline: float) -> None:
+    """Wait until the new daemon answers. Raise ControlError if hbcored exits or the monotonic `deadline` passes."""
+    while True:
+        try:
+            local_daemon.get_status()
+            return
+        except ControlError:
+            if time.monotonic() > deadline or not instance_lock.find_holder(runtime):
+                raise
+        time.sleep(POLL_INTERVAL_S)
+
+
+def _explain_failure(since_s: float) -> str:
+    """Return why the restart failed: the old hbcored's reason, or else the errors in the configuration."""
+    events = _query_restart_events(since_s)
+    if events and not events[-1].code.endswith("-failed"):
+        return events[-1].text
+    return "\n".join(list_config_errors()) or format_message("restart-log")
+
+
+def _wait_for_successor(runtime: Path, old_pid: int, deadline: float) -> int:
+    """Wait until a new hbcored holds the instance lock and return its PID, or 0 if none does."""
+    last_seen = time.monotonic()
+    while (now := time.monotonic()) < deadline:
+        holder_pid = instance_lock.find_holder(runtime)
+        if holder_pid not in (0, old_pid):
+            return holder_pid
+        if _has_successor_child(old_pid):
+            last_seen = now
+        elif now - last_seen > SUCCESSOR_GRACE_S and holder_pid == old_pid:
+            return 0  # the successor has exited or never started
+        time.sleep(POLL_INTERVAL_S)
+    return 0
+
+
+def _has_successor_child(pid: int) -> bool:
+    """True if the hbcored with this PID has started the new hbcored that is to replace it in a hot restart."""
+    for child in _read_proc_file(f"/proc/{pid}/task/{pid}/children").split():
+        argv = _read_proc_file(f"/proc/{child}/cmdline").split("\0")
+        if any("hbcored" in arg for arg in argv) and "hbcore.daemon" not in argv:
+            return True
+    return False
+
+
+def _read_proc_file(path: str) -> str:
+    try:
+        return Path(path).read_text(errors="replace")
+    except OSError:
+        return ""

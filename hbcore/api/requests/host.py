@@ -1,0 +1,98 @@
+"""Requests that inspect or set up one host, and that start, stop or reload its hbcored."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from msgspec import Meta
+
+from hbcore.api.node_facts import ClockReply, NodeFacts
+from hbcore.api.requests.base import ChangeRequest, QueryRequest
+
+InstallPrefix = Annotated[str, Meta(pattern="^/", max_length=1024)]
+
+
+class CollectFacts(QueryRequest[NodeFacts], frozen=True, kw_only=True):
+    """Inspect the host and its configuration for `hbctl doctor`. A missing configuration is one of the problems."""
+
+
+class ReadClock(QueryRequest[ClockReply], frozen=True, kw_only=True):
+    """Return the host's wall clock."""
+
+
+class ListFirewallRules(QueryRequest[dict[str, list[str]]], frozen=True, kw_only=True):
+    """Return the shell commands that allow cluster traffic, for "nftables", "iptables", "firewalld" and "ufw"."""
+
+
+class ShowServiceFiles(QueryRequest[dict[str, bytes]], frozen=True, kw_only=True):
+    """Return the unit and the logrotate file that `InstallService` would install, by path.
+
+    Attributes:
+        pacemaker: As in `InstallService`.
+    """
+
+    pacemaker: bool = False
+
+
+class InstallService(ChangeRequest, frozen=True, kw_only=True):
+    """Install the systemd unit, log rotation, manual pages and completion, and create haclient and haviewer.
+
+    Nothing is enabled or started. A host that has the distribution package needs no change.
+
+    Attributes:
+        pacemaker: Install the unit of the Pacemaker API backend instead of hbcored's.
+        prefix: The root directory to install into. Unless it is "/", only files are changed.
+        remove: Remove the files instead. The groups are kept.
+    """
+
+    COMMAND = "system install service"
+
+    pacemaker: bool = False
+    prefix: InstallPrefix = "/"
+    remove: bool = False
+
+
+class InstallCompat(ChangeRequest, frozen=True, kw_only=True):
+    """Install heartbeat's command names and the alias heartbeat.service.
+
+    Attributes:
+        prefix: The root directory to install into.
+        remove: Remove the files instead.
+    """
+
+    COMMAND = "system install compat"
+
+    prefix: InstallPrefix = "/"
+    remove: bool = False
+
+
+class InstallMonitoring(ChangeRequest, frozen=True, kw_only=True):
+    """Install the metrics units, and templates for Prometheus, Grafana and Zabbix. Nothing is enabled or started.
+
+    Attributes:
+        prefix: The root directory to install into.
+        remove: Remove the files instead.
+    """
+
+    COMMAND = "system install monitoring"
+
+    prefix: InstallPrefix = "/"
+    remove: bool = False
+
+
+class StartDaemon(ChangeRequest, frozen=True, kw_only=True):
+    """Start hbcored through systemd, and wait until it answers.
+
+    Attributes:
+        enable: Also start it at boot.
+    """
+
+    COMMAND = "cluster start"
+
+    enable: bool = False
+
+
+class ReloadDaemon(ChangeRequest, frozen=True, kw_only=True):
+    """Replace hbcored with one that uses the code and configuration on disk. Resources keep running."""
+
+    COMMAND = "system reload"
