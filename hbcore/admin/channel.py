@@ -2,22 +2,29 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
-from collections.abc import Callable, Iterator
-from pathlib import Path
+import time
+from collections.abc import Awaitable, Callable, Iterator
 from typing import Protocol, TypeVar
 
-import msgspec
+from msgspec.structs import replace
 
 from hbcore.admin import dispatch
 from hbcore.admin.dispatch import AdminContext, ProgressCallback
-from hbcore.api.client.pacemaker_launcher import is_pacemaker_host
+from hbcore.admin.jobs import start_job
+from hbcore.api.client.changes import apply_and_follow, build_apply_params, generate_job_id
+from hbcore.api.client.connection import ApiClient, connect
 from hbcore.api.client.target import ConnectionTarget
 from hbcore.api.client.transport import HostKeyPrompt
-from hbcore.api.errors import ControlError
+from hbcore.api.errors import ControlError, make_message
+from hbcore.api.job_log import JobLogs
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.schema import ApplyResult, DraftResult
-from hbcore.paths import get_config_dir
+from hbcore.paths import get_config_dir, get_runtime_dir
+
+LOCAL_POLL_INTERVAL_S = 0.02
+IDLE_CHECK_S = 1.0  # a connection that was unused for this long is tested before the next request
 
 T = TypeVar("T")
 
@@ -34,7 +41,10 @@ class AdminChannel(Protocol):
     def apply(
         self, request: ChangeRequest, base: str, on_progress: ProgressCallback, *, reason: str = "", wait: bool = True
     ) -> ApplyResult:
-        """Apply a previewed change; see `hbcore.admin.dispatch.apply_change`."""
+        """Apply a previewed change; see `hbcore.admin.dispatch.apply_change`.
+
+        The change runs as a job (`hbcore.admin.jobs`). It continues if this call is interrupted.
+        """
 
 
 # Opens a channel over SSH to [USER@]HOST[:PORT]. An operation on several hosts takes one, and runs in the client.
@@ -56,8 +66,84 @@ class LocalChannel:
     def apply(
         self, request: ChangeRequest, base: str, on_progress: ProgressCallback, *, reason: str = "", wait: bool = True
     ) -> ApplyResult:
-        context = msgspec.structs.replace(self._context, reason=reason, wait=wait)
-        return dispatch.apply_change(request, context, base, on_progress)
+        context = replace(self._context, reason=reason, wait=wait)
+        if context.config_dir.resolve() != get_config_dir().resolve():  # an offline directory changes in one step
+            return dispatch.apply_change(request, context, base, on_progress)
+        logs, job_id, offset = JobLogs(get_runtime_dir()), generate_job_id(), 0
+        with _report_interruption(on_progress):
+            start_job(job_id, request, context, base)
+            while True:
+                status = logs.read(job_id, offset)
+                offset += len(status.progress)
+                for message in status.progress:
+                    on_progress(message)
+                if status.result is not None:
+                    return status.result
+                time.sleep(LOCAL_POLL_INTERVAL_S)
+
+
+class RemoteChannel:
+    """A channel to another process: a daemon, or `hbctl stdio --direct` over SSH or through sudo.
+
+    It reconnects when necessary. Its event loop runs only during a call. The arguments are those of `open_channel`.
+    """
+
+    def __init__(
+        self, target: ConnectionTarget, config_dir: str, local_only: bool, host_key_prompt: HostKeyPrompt | None
+    ) -> None:
+        self._target, self._host_key_prompt = target, host_key_prompt
+        self._config_dir, self._local_only = config_dir, local_only
+        self._runner = asyncio.Runner(loop_factory=asyncio.new_event_loop)  # not the thread's default loop
+        self._connection = contextlib.AsyncExitStack()
+        self._client: ApiClient | None = None
+
+    def open(self) -> None:
+        self._runner.run(self._get_client())
+
+    def close(self) -> None:
+        with self._runner:
+            self._runner.run(self._connection.aclose())
+
+    def query(self, request: QueryRequest[T]) -> T:
+        return self._call(lambda client: client.query(request, self._config_dir, local_only=self._local_only))
+
+    def preview(self, request: ChangeRequest) -> DraftResult:
+        return self._call(lambda client: client.draft_change(request, self._config_dir, local_only=self._local_only))
+
+    def apply(
+        self, request: ChangeRequest, base: str, on_progress: ProgressCallback, *, reason: str = "", wait: bool = True
+    ) -> ApplyResult:
+        params = build_apply_params(request, base, reason=reason, wait=wait)
+        params = replace(params, config_dir=self._config_dir, local_only=self._local_only)
+        with _report_interruption(on_progress):
+            return self._runner.run(apply_and_follow(self._get_client, params, on_progress))
+
+    def _call(self, call: Callable[[ApiClient], Awaitable[T]]) -> T:
+        async def run() -> T:
+            return await call(await self._get_client())
+
+        return self._runner.run(run())
+
+    async def _get_client(self) -> ApiClient:
+        if (client := self._client) is not None and client.is_connected:
+            with contextlib.suppress(ControlError):
+                if time.monotonic() - client.last_received_at > IDLE_CHECK_S:
+                    await client.ping()
+                return client
+        await self._connection.aclose()
+        self._client = await self._connection.enter_async_context(
+            connect(self._target, tool="hbctl", host_key_prompt=self._host_key_prompt, direct=True)
+        )
+        return self._client
+
+
+@contextlib.contextmanager
+def _report_interruption(on_progress: ProgressCallback) -> Iterator[None]:
+    try:
+        yield
+    except KeyboardInterrupt:
+        on_progress(make_message("job-continues"))
+        raise
 
 
 @contextlib.contextmanager
@@ -71,7 +157,7 @@ def open_channel(
     """Yield a channel to a host. An SSH target, like this host, needs no running daemon.
 
     Args:
-        target: An SSH host or a control socket; None for this host.
+        target: An SSH host, a control socket or this host through sudo; None for this host and user.
         config_dir: The configuration directory on that host; None for its default.
         local_only: As in `AdminContext`.
         host_key_prompt: Decides whether to trust an unknown SSH host key. If None, such hosts are rejected.
@@ -79,8 +165,9 @@ def open_channel(
     Raises:
         ControlError: The connection failed or was refused.
     """
-    if target is not None:
-        raise ControlError("only-local", command="this command")
-    path = Path(config_dir or get_config_dir()).absolute()
-    is_pacemaker = config_dir is None and is_pacemaker_host()
-    yield LocalChannel(AdminContext(config_dir=path, is_pacemaker=is_pacemaker, local_only=local_only))
+    if target is None:
+        yield LocalChannel(dispatch.build_context(config_dir, local_only=local_only))
+        return
+    with contextlib.closing(RemoteChannel(target, config_dir or "", local_only, host_key_prompt)) as channel:
+        channel.open()
+        yield channel

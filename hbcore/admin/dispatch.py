@@ -6,19 +6,23 @@ requests run with the privileges of this process. The handlers are in `hbcore.ad
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import importlib
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, TypeVar, cast
 
 import msgspec
 
+from hbcore.api.client.pacemaker_launcher import is_pacemaker_host
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import AdminRequest, ChangeRequest, QueryRequest
 from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.api.schema import ApplyResult, DraftResult, Message
+from hbcore.api.server.connection import sanitize_reason
 from hbcore.host.storage.config_versions import VersionStore
+from hbcore.paths import get_config_dir
 
 T = TypeVar("T")
 ProgressCallback = Callable[[Message], object]
@@ -55,6 +59,15 @@ class AdminContext(msgspec.Struct, frozen=True, kw_only=True):
         return self.store.read_files()
 
 
+def build_context(config_dir: str | None, *, local_only: bool) -> AdminContext:
+    """Return the context for a user's own requests. Without `config_dir`, they concern this host's cluster."""
+    return AdminContext(
+        config_dir=Path(config_dir or get_config_dir()).absolute(),
+        is_pacemaker=not config_dir and is_pacemaker_host(),
+        local_only=local_only,
+    )
+
+
 class ChangePlan(msgspec.Struct, frozen=True):
     """A validated change. Creating a plan modifies nothing.
 
@@ -88,7 +101,8 @@ def answer_query(request: QueryRequest[Any], context: AdminContext) -> Any:
 
 def run_query(request: QueryRequest[T], context: AdminContext) -> T:
     """Answer a query. Raises ControlError if it is invalid or fails."""
-    return cast(T, answer_query(_load_handler(request), context))
+    with _convert_os_errors():
+        return cast(T, answer_query(_load_handler(request), context))
 
 
 def preview_change(request: ChangeRequest, context: AdminContext) -> DraftResult:
@@ -120,15 +134,26 @@ def apply_change(
             return ApplyResult()
         if plan.preview.base != base:
             raise ControlError("review-changed", name=context.config_dir)
-        return plan.apply(on_progress)
+        with _convert_os_errors():
+            return plan.apply(on_progress)
     except ControlError as error:
         return ApplyResult(refusal=error.message)
 
 
 def _plan(request: ChangeRequest, context: AdminContext) -> ChangePlan:
     request = _load_handler(request)
-    context = msgspec.structs.replace(context, command=request.format_command())
-    return (plan_pacemaker_change if context.is_pacemaker else plan_change)(request, context)
+    context = msgspec.structs.replace(context, command=request.format_command(), reason=sanitize_reason(context.reason))
+    with _convert_os_errors():
+        return (plan_pacemaker_change if context.is_pacemaker else plan_change)(request, context)
+
+
+@contextlib.contextmanager
+def _convert_os_errors() -> Iterator[None]:
+    """Report a failed system call like any other refusal, so that handlers need not catch OSError."""
+    try:
+        yield
+    except OSError as error:
+        raise ControlError.from_os_error(error) from None
 
 
 RequestT = TypeVar("RequestT", bound=AdminRequest)

@@ -5,6 +5,8 @@ Both carry a code and its text. The text comes from `hbcore.messages` or, for a 
 
 from __future__ import annotations
 
+import errno
+
 import msgspec
 
 from hbcore.api.sanitize import decode, sanitize_text
@@ -35,6 +37,14 @@ class ControlError(Exception):
         """Build a `ControlError` from a server's JSON-RPC error object, removing unsafe characters from its text."""
         error = decode(msgspec.json.encode(error), RpcError)
         return cls(sanitize_text(error.data, 64) or "refused", error.coded)
+
+    @classmethod
+    def from_os_error(cls, error: OSError) -> ControlError:
+        """Build a `ControlError` that names the file and the cause of a failed system call."""
+        cause = error.strerror or str(error) or type(error).__name__
+        if error.errno in (errno.EACCES, errno.EPERM):
+            return cls("path-denied", path=error.filename or "-", error=cause)
+        return cls("path-failed", path=error.filename or "-", error=cause)
 
     def __str__(self) -> str:
         return self.text

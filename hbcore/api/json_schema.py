@@ -15,6 +15,8 @@ from typing import Any
 import msgspec
 
 from hbcore.api.methods import METHODS, NOTIFICATIONS
+from hbcore.api.requests.base import QueryRequest
+from hbcore.api.requests.registry import load_request_types
 from hbcore.api.schema import API_VERSION, RpcError, ServerHello
 
 REF_TEMPLATE = "#/types/{name}"
@@ -22,8 +24,11 @@ _ANNOTATION_KEYS = ("description", "title", "default")
 
 
 def export_schema() -> dict[str, Any]:
-    """Return the API's methods, notifications and types as a JSON-serializable document."""
+    """Return the API's methods, notifications, requests and types as a JSON-serializable document."""
     method_types = [t for m in METHODS.values() for t in (m.params, m.result)]
+    request_types = load_request_types()
+    result_types = {tag: t.get_result_type() for tag, t in request_types.items() if issubclass(t, QueryRequest)}
+    method_types += [*request_types.values(), *result_types.values()]
     schemas, types = msgspec.json.schema_components(
         [*method_types, *NOTIFICATIONS.values(), ServerHello, RpcError], ref_template=REF_TEMPLATE
     )
@@ -31,6 +36,16 @@ def export_schema() -> dict[str, Any]:
     methods = {
         name: {"params": schema_by_type[repr(m.params)], "result": schema_by_type[repr(m.result)], "role": m.min_role}
         for name, m in METHODS.items()
+    }
+    requests = {
+        tag: {
+            "methods": ["query"],
+            "request": schema_by_type[repr(t)],
+            "result": schema_by_type[repr(result_types[tag])],
+        }
+        if tag in result_types
+        else {"methods": ["draft", "apply"], "request": schema_by_type[repr(t)]}
+        for tag, t in request_types.items()
     }
     notifications = {
         name: {"$ref": REF_TEMPLATE.format(name=params_type.__name__)} for name, params_type in NOTIFICATIONS.items()
@@ -42,6 +57,7 @@ def export_schema() -> dict[str, Any]:
         "first line": {"$ref": REF_TEMPLATE.format(name=ServerHello.__name__)},
         "methods": methods,
         "notifications": notifications,
+        "requests": requests,
         "types": {name: types[name] for name in sorted(types)},
     }
 
@@ -57,7 +73,8 @@ def find_breaking_changes(old: dict[str, Any], new: dict[str, Any]) -> list[str]
 
 
 def _iter_breaking_changes(old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
-    request_types = _find_referenced_types([m["params"] for m in new["methods"].values()], new["types"])
+    sent = [*(m["params"] for m in new["methods"].values()), *(r["request"] for r in new["requests"].values())]
+    request_types = _find_referenced_types(sent, new["types"])
     for name, method in old["methods"].items():
         if name not in new["methods"]:
             yield f"method {name} was removed"

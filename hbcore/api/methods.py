@@ -10,6 +10,8 @@ from typing import Any
 
 import msgspec
 
+from hbcore.api.errors import ControlError
+from hbcore.api.sanitize import decode, decode_envelope, sanitize_text
 from hbcore.api.schema import (
     Action,
     ActionPlan,
@@ -19,7 +21,6 @@ from hbcore.api.schema import (
     AgentsParams,
     ApiStruct,
     ApplyParams,
-    ApplyResult,
     ChecksParams,
     CheckStatus,
     ClusterEvent,
@@ -40,11 +41,15 @@ from hbcore.api.schema import (
     InstallConfigParams,
     InstallConfigResult,
     InventoryParams,
+    JobParams,
+    JobStatus,
     LvsDirector,
     NodeInventory,
     OperationOutput,
     OutputParams,
     PlannedEffect,
+    QueryParams,
+    RequestParams,
     Role,
     SecretsParams,
     SecretsResult,
@@ -90,8 +95,10 @@ METHODS: dict[str, MethodSpec] = {
     # These require the admin role, because the configuration may contain passwords.
     "inventory": MethodSpec(InventoryParams, list[NodeInventory], "admin", is_config=True),
     "group-config": MethodSpec(GroupConfigParams, GroupConfigInfo, "admin", is_config=True),
+    "query": MethodSpec(QueryParams, Any, "admin", is_config=True),
     "draft": MethodSpec(DraftParams, DraftResult, "admin", is_config=True),
-    "apply": MethodSpec(ApplyParams, ApplyResult, "admin", is_config=True),
+    "apply": MethodSpec(ApplyParams, JobStatus, "admin", is_config=True),
+    "job": MethodSpec(JobParams, JobStatus, "admin", is_config=True),
     # Nodes call these on each other to replicate the configuration.
     "versions": MethodSpec(EmptyPayload, list[ConfigVersionInfo], "admin", is_config=True),
     "version": MethodSpec(ConfigVersionParams, ConfigVersionInfo, "admin", is_config=True),
@@ -102,6 +109,7 @@ METHODS: dict[str, MethodSpec] = {
     "reload": MethodSpec(EmptyPayload, EmptyPayload, "admin", is_config=True),
 }
 CONFIG_METHODS = tuple(name for name, method in METHODS.items() if method.is_config)
+REQUEST_METHODS = tuple(name for name, method in METHODS.items() if issubclass(method.params, RequestParams))
 
 # Sent by the server after "subscribe".
 NOTIFICATIONS: dict[str, type[ApiStruct]] = {"status": ClusterStatus, "event": ClusterEvent}
@@ -116,8 +124,23 @@ MAX_REQUEST_BYTES: dict[Role, int] = {"viewer": 16 << 10, "operator": 16 << 10, 
 ADMIN_VERBS = ("group-inherit",)
 
 
-def can_call(role: Role, method: MethodSpec) -> bool:
-    return ROLE_RANK[role] >= ROLE_RANK[method.min_role]
+def require_role(role: Role, method: str) -> None:
+    """Raise ControlError unless `role` may call a method of `METHODS`."""
+    if ROLE_RANK[role] < ROLE_RANK[required := METHODS[method].min_role]:
+        raise ControlError("role-too-low", method=method, role=role, required_role=required)
+
+
+def decode_params(method: str, data: bytes) -> ApiStruct:
+    """Decode and sanitize the parameters of a call. An administrative request and its reason are left to the worker.
+
+    Raises:
+        MalformedMessageError: They are invalid.
+    """
+    params_type = METHODS[method].params
+    if not issubclass(params_type, RequestParams):
+        return decode(data, params_type)
+    params = decode_envelope(data, params_type)
+    return msgspec.structs.replace(params, config_dir=sanitize_text(params.config_dir))
 
 
 def lower_role(role: Role, requested: Role | None) -> Role:

@@ -45,10 +45,10 @@ def sanitize_text(text: str, max_bytes: int = MAX_TEXT_BYTES) -> str:
 def _sanitize_value(value: Any) -> Any:
     if isinstance(value, str):
         return sanitize_text(value)
-    if isinstance(value, list):
+    if isinstance(value, list | tuple):
         return [_sanitize_value(item) for item in value]
     if isinstance(value, dict):
-        return {sanitize_text(key): _sanitize_value(item) for key, item in value.items()}
+        return {_sanitize_value(key): _sanitize_value(item) for key, item in value.items()}
     return value
 
 

@@ -41,6 +41,7 @@ Role = Literal["viewer", "operator", "admin"]
 Scope = Literal["all", "local", "foreign", "failback"]
 Operation = Literal["start", "stop", "status"]
 AgentClass = Literal["script", "lsb", "ocf", "systemd"]
+JobId = Annotated[str, msgspec.Meta(pattern="^[0-9a-f]{16}$", max_length=16)]
 
 
 class ApiStruct(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -1317,15 +1318,36 @@ class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
     relations: dict[str, str] = {}
 
 
-class DraftParams(ApiStruct, frozen=True, kw_only=True):
-    """Parameters of "draft", which previews a cluster-wide configuration change.
+class RequestParams(ApiStruct, frozen=True, kw_only=True):
+    """Base of the parameters that carry an administrative request."""
+
+    request: msgspec.Raw = msgspec.field(default_factory=lambda: msgspec.Raw(b"null"))
+    config_dir: str = ""
+    local_only: bool = False
+
+
+class QueryParams(RequestParams, frozen=True, kw_only=True):
+    """Parameters of "query", which answers a request that changes nothing.
 
     Attributes:
-        argv: The arguments that follow `hbctl group`, such as ["add", "192.168.100.100"]. For a load balancer, "lvs"
-            and the arguments that follow it, such as ["lvs", "drain", "192.168.100.3"].
+        request: One of the queries under "requests" in the schema, where the type of its result is given too.
+        config_dir: As in `DraftParams`.
+        local_only: As in `DraftParams`.
     """
 
-    argv: list[str]
+
+class DraftParams(RequestParams, frozen=True, kw_only=True):
+    """Parameters of "draft", which validates and previews a change.
+
+    Attributes:
+        request: One of the changes under "requests" in the schema.
+        config_dir: Another configuration directory than the node's. Only `hbctl stdio --direct` accepts this, because
+            it has no more privileges than its user.
+        local_only: Change only this node's files, even if the cluster is running.
+        argv: Instead of `request`, the arguments that follow `hbctl group`.
+    """
+
+    argv: list[str] = []
 
 
 class DraftResult(ApiStruct, frozen=True, kw_only=True):
@@ -1369,25 +1391,32 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
         return any(finding.severity == "error" for findings in self.findings.values() for finding in findings)
 
 
-class ApplyParams(ApiStruct, frozen=True, kw_only=True):
-    """Parameters of "apply", which makes a configuration change that was previewed with "draft".
+class ApplyParams(RequestParams, frozen=True, kw_only=True):
+    """Parameters of "apply", which starts a job that makes a change. The job continues if the client disconnects.
 
     Attributes:
-        argv: As in `DraftParams.argv`.
+        request: As in the `DraftParams` of the preview.
+        config_dir: As in the `DraftParams` of the preview.
+        local_only: As in the `DraftParams` of the preview.
+        job_id: 16 random hexadecimal digits, to pass to "job". Repeating a call with the same ID starts nothing.
         base: The `DraftResult.base` of the preview that the user confirmed. If it is out of date, the change is
             refused.
         reason: The operator's comment, which is stored with the change.
+        wait: After loading the change, wait until it has taken effect, for example until a new group runs.
         by: Ignored in requests. The server replaces it with the name of the authenticated user.
+        argv: As in `DraftParams.argv`.
     """
 
-    argv: list[str]
+    job_id: JobId = "0000000000000000"
     base: str
     reason: str = ""
+    wait: bool = True
     by: str = ""
+    argv: list[str] = []
 
 
 class ApplyResult(ApiStruct, frozen=True, kw_only=True):
-    """The result of "apply". On success, the change is stored but may not have taken effect yet.
+    """The outcome of a change.
 
     Attributes:
         changed: Something was changed. False if everything was already as requested, or the change was refused.
@@ -1409,6 +1438,32 @@ class ApplyResult(ApiStruct, frozen=True, kw_only=True):
     command_id: int = 0
     group: str = ""
     details: dict[str, Any] = {}
+
+
+class JobParams(ApiStruct, frozen=True, kw_only=True):
+    """Parameters of "job", which reports on a change. It works on any connection to the node that runs the job.
+
+    Attributes:
+        job_id: The `ApplyParams.job_id` of the change.
+        offset: The number of progress messages that the client has already received.
+    """
+
+    job_id: JobId
+    offset: Annotated[int, msgspec.Meta(ge=0)] = 0
+
+
+class JobStatus(ApiStruct, frozen=True, kw_only=True):
+    """The result of "apply" and "job".
+
+    Attributes:
+        job_id: The job's ID.
+        progress: The progress messages after `JobParams.offset`, oldest first.
+        result: The outcome; null while the job is running.
+    """
+
+    job_id: str
+    progress: list[Message] = []
+    result: ApplyResult | None = None
 
 
 class RpcError(TextStruct, frozen=True, kw_only=True):

@@ -15,6 +15,7 @@ A command is a function that takes an `Invocation` and its own parameters, and r
 from __future__ import annotations
 
 import dataclasses
+import os
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -66,18 +67,25 @@ class Invocation:
 
     @property
     def target(self) -> ConnectionTarget | None:
-        """The target of --host or --socket, or None for this host. Raises ControlError if it is invalid."""
-        from hbcore.api.client.target import parse_target
+        """The target of --host, --socket and --sudo; None for this host and user. Raises ControlError if invalid."""
+        from msgspec.structs import replace
+
+        from hbcore.api.client.target import ConnectionTarget, parse_target
 
         if self.host:
             return self.parse_host(self.host)
-        return parse_target(self.socket) if self.socket else None
+        target = parse_target(self.socket) if self.socket else None
+        if self.sudo and os.geteuid() != 0:
+            return replace(target or ConnectionTarget(), sudo=True)
+        return target
 
     def parse_host(self, text: str) -> ConnectionTarget:
         """Parse [USER@]HOST[:PORT] into a target to which --sudo applies. Raises ControlError if it is invalid."""
+        from msgspec.structs import replace
+
         from hbcore.api.client.target import parse_host
 
-        return parse_host(text)
+        return replace(parse_host(text), sudo=self.sudo)
 
     def call_api(self, job: Callable[[ApiClient], Awaitable[T]]) -> T:
         """Connect to the daemon, and run `job` until it returns or the user presses Ctrl-C.

@@ -36,6 +36,7 @@ _EXIT_NAGIOS_UNKNOWN = 3
 EXIT_CODES = {
     "bad-target": EXIT_USAGE,
     "bad-time": EXIT_USAGE,
+    "config-dir-not-accepted": EXIT_USAGE,
     "not-a-config-file": EXIT_USAGE,
     "only-local": EXIT_USAGE,
     "password-in-arguments": EXIT_USAGE,
@@ -63,6 +64,7 @@ EXIT_CODES = {
     "role-too-low": EXIT_NOT_PERMITTED,
     "socket-not-permitted": EXIT_NOT_PERMITTED,
     "ssh-auth": EXIT_NOT_PERMITTED,
+    "sudo-failed": EXIT_NOT_PERMITTED,
 }
 
 
@@ -125,8 +127,7 @@ def _run_command(invocation: Invocation, arguments: list[str]) -> int:
     except OSError as error:
         if error.filename is None:
             raise
-        code = "path-denied" if error.errno in (errno.EACCES, errno.EPERM) else "path-failed"
-        return _report_error(invocation, ControlError(code, path=error.filename, error=error.strerror))
+        return _report_error(invocation, ControlError.from_os_error(error))
 
 
 def _report_error(invocation: Invocation, error: ControlError) -> int:

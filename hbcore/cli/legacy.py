@@ -223,16 +223,7 @@ def _report_error(args: argparse.Namespace, error: ControlError) -> int:
 
 
 def _run_stdio(args: argparse.Namespace) -> int:
-    from hbcore.api.client.target import parse_target
-    from hbcore.api.errors import ControlError
-    from hbcore.cli.operate import stdio
-
-    path = parse_target(args.socket).socket
-    if path is None or args.host:
-        raise ControlError("bad-target", target=args.socket or args.host)
-    args.json = False  # the relay writes its own error to stdout
-    stdio.run(path, args.role)
-    return EXIT_OK
+    raise NotImplementedError
 
 
 def _run_api_command(args: argparse.Namespace) -> int:

@@ -24,6 +24,8 @@ from msgspec.structs import replace
 from hbcore import low_priority_argv
 from hbcore.api import schema
 from hbcore.api.errors import ControlError, check_helper_reply, make_message
+from hbcore.api.job_log import JobLogs
+from hbcore.api.methods import REQUEST_METHODS
 from hbcore.api.schema import (
     Action,
     ActionResponse,
@@ -44,6 +46,7 @@ from hbcore.pacemaker.planner import MAX_PATCH_ATTEMPTS, POLL_INTERVAL_S
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
 from hbcore.pacemaker.status import build_links, build_status
 from hbcore.pacemaker.stop_reasons import strip_clone_suffix
+from hbcore.paths import get_runtime_dir
 
 # A background crm_mon redraws its screen on every change, which signals that a refresh is due. Since Pacemaker 3 it
 # does so only on a terminal, so it runs on a pty. With an interval below 100 ms it would spin while Pacemaker is down.
@@ -62,7 +65,7 @@ CONFIG_EVENT_ID_BASE = -(2**31)
 
 IDLE_POLLS_TO_SETTLE = 2  # consecutive idle polls after which an action counts as finished
 GROUP_CHANGE_VERB = "group-made"  # the verb recorded for adding or editing a group
-WORKER_TIMEOUT_S, APPLY_TIMEOUT_S = 25.0, 350.0  # below the timeouts in hbcore.api.client.connection
+WORKER_TIMEOUT_S, REQUEST_TIMEOUT_S = 25.0, 170.0  # below the timeouts in hbcore.api.client.connection
 RETRY_WINDOW_S = 8.0  # no retry after this, so that the last attempt ends within the client's PLAN_TIMEOUT_S
 
 ABILITIES = BackendCapabilities(
@@ -155,8 +158,10 @@ class PacemakerBackend:
         return msgspec.json.decode(await _call_worker("agent", schema.AgentParams(name=name)), type=schema.AgentDetails)
 
     async def handle_config_request(self, method: str, params: schema.ApiStruct) -> Any:
+        if isinstance(params, schema.JobParams):
+            return JobLogs(get_runtime_dir()).read(params.job_id, params.offset)
         reply = await _call_worker(method, params)
-        if method != "apply":
+        if not isinstance(params, schema.ApplyParams) or not params.argv:  # TEMPORARY: the rest
             return reply
         applied = msgspec.json.decode(reply, type=schema.ApplyResult)
         if applied.refusal is not None:
@@ -467,10 +472,11 @@ async def _call_worker(method: str, params: schema.ApiStruct) -> msgspec.Raw:
     Raises:
         ControlError: The helper reported an error or timed out.
     """
-    argv, timeout_s = (
-        low_priority_argv("hbcore.admin.change.cib_worker", method),
-        APPLY_TIMEOUT_S if method == "apply" else WORKER_TIMEOUT_S,
-    )
+    if method in REQUEST_METHODS and not getattr(params, "argv", None):  # TEMPORARY: the second condition
+        argv = low_priority_argv("hbcore.admin.serve", "pacemaker", method)
+    else:
+        argv = low_priority_argv("hbcore.admin.change.cib_worker", method)
+    timeout_s = REQUEST_TIMEOUT_S if method in REQUEST_METHODS else WORKER_TIMEOUT_S
     try:
         return check_helper_reply(
             await call_helper(argv, msgspec.json.encode(params), timeout_s, keep_running=method == "apply")

@@ -6,13 +6,15 @@ the read-only viewer role, whichever key, command or dialog made it, and the dae
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections.abc import Callable, Mapping, Sequence
 
 import msgspec
 from msgspec import Struct, field
 
-from hbcore.api.client.public import ApiClient, ControlError
+from hbcore.api.client.public import ApiClient, ControlError, apply_and_follow, build_apply_params
+from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.schema import (
     Action,
     ActionPlan,
@@ -23,6 +25,7 @@ from hbcore.api.schema import (
     ClusterStatus,
     DraftResult,
     GroupStatus,
+    Message,
     NodeStatus,
 )
 from hbtui.state import filter
@@ -291,21 +294,28 @@ class AppModel(Struct):
         if self.history_point is not None:
             raise ControlError("tui-history-read-only")
 
-    async def draft(self, target: str, args: Sequence[str]) -> DraftResult:
-        """Preview the configuration change `hbctl group ARGS` without applying it.
+    async def draft(self, target: str, request: ChangeRequest | Sequence[str]) -> DraftResult:
+        """Preview a configuration change without applying it.
 
         Raises:
             ControlError: The target is not connected, or the request failed.
         """
-        return await self.get_client(target).draft_change(args)
+        return await self.get_client(target).draft_change(request)
 
-    async def apply(self, target: str, args: Sequence[str], draft: DraftResult) -> ApplyResult:
-        """Apply a configuration change and log it. All configuration changes go through this method.
+    async def apply(
+        self,
+        target: str,
+        request: ChangeRequest | Sequence[str],
+        draft: DraftResult,
+        on_progress: Callable[[Message], object],
+    ) -> ApplyResult:
+        """Apply a configuration change, wait for its effect and log it. All such changes go through this method.
 
         Args:
             target: The target to send the change to.
-            args: The arguments of `hbctl group`.
+            request: The change.
             draft: The preview that the user confirmed.
+            on_progress: Receives the progress messages.
 
         Raises:
             ControlError: History is displayed, the role is viewer, or the request failed.
@@ -313,9 +323,20 @@ class AppModel(Struct):
         self._require_live()
         if self.store.sources[target].role == "viewer":
             raise ControlError("tui-viewer")
-        result = await self.get_client(target).apply_change(args, draft.base)
-        self.log.record_config_change(time.time(), target, draft.command, result.refusal.text if result.refusal else "")
-        return result
+
+        async def get_client() -> ApiClient:
+            return self.get_client(target)  # the feed reconnects by itself
+
+        async def apply_and_log() -> ApplyResult:
+            if isinstance(request, ChangeRequest):
+                result = await apply_and_follow(get_client, build_apply_params(request, draft.base), on_progress)
+            else:  # TEMPORARY
+                result = await self.get_client(target).apply_change(request, draft.base)
+            refusal = result.refusal.text if result.refusal else ""
+            self.log.record_config_change(time.time(), target, draft.command, refusal)
+            return result
+
+        return await asyncio.shield(apply_and_log())  # the change is logged even if its dialog is closed
 
     async def plan(self, target: str, action: Action) -> ActionPlan:
         """Return the target's plan for a command without executing it.

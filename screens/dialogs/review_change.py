@@ -17,7 +17,8 @@ from textual.screen import ModalScreen
 from textual.widgets import Button, Input
 
 from hbcore.api.client.public import RELOAD_TIMEOUT_S, ControlError
-from hbcore.api.schema import DraftResult
+from hbcore.api.requests.base import ChangeRequest
+from hbcore.api.schema import ApplyResult, DraftResult, Message
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
@@ -39,7 +40,7 @@ class ReviewDialog(ModalScreen[bool]):
     """The confirmation dialog for a configuration change, dismissed with True if all nodes have received it.
 
     Attributes:
-        args: The arguments that follow `hbctl group`, or "lvs" and the arguments that follow `hbctl lvs`.
+        request: The change.
         confirm_name: The name that must be typed to confirm the change, or "" if none is required.
     """
 
@@ -52,11 +53,13 @@ class ReviewDialog(ModalScreen[bool]):
         Binding("right", "app.focus_next", show=False, id="change.right"),
     ]
 
-    def __init__(self, model: AppModel, title: str, args: Sequence[str], confirm_name: str = "") -> None:
+    def __init__(
+        self, model: AppModel, title: str, request: ChangeRequest | Sequence[str], confirm_name: str = ""
+    ) -> None:
         super().__init__()
         self.model = model
         self.title_text = title
-        self.args = list(args)
+        self.request = request
         self.confirm_name = confirm_name
         self.target = model.source.target
         self.draft: DraftResult | None = None
@@ -110,7 +113,7 @@ class ReviewDialog(ModalScreen[bool]):
         self.draft_failed = False
         self.paint()
         try:
-            self.draft = await self.model.draft(self.target, self.args)
+            self.draft = await self.model.draft(self.target, self.request)
             self.note = note
         except ControlError as error:
             self.note = ((format_message("tui-plan-failed", reason=str(error)), "bad"),)
@@ -130,7 +133,7 @@ class ReviewDialog(ModalScreen[bool]):
         The reason is "" if there is nothing to apply.
         """
         draft = self.draft
-        if draft is None or draft.refusal is not None or self.sent_at is not None or not draft.files:
+        if draft is None or draft.refusal is not None or self.sent_at is not None or not draft.changed:
             return ""
         if any(finding.severity == "error" for findings in draft.findings.values() for finding in findings):
             return format_message("tui-change-errors")
@@ -142,7 +145,7 @@ class ReviewDialog(ModalScreen[bool]):
 
     def tick(self) -> None:
         if self.sent_at is not None and self.elapsed_s is None:
-            if self.applied and not self.config_digest:
+            if self.applied and not self.config_digest and not isinstance(self.request, ChangeRequest):
                 elapsed = formatting.format_age(self.model.clock() - self.sent_at)
                 self.note = ((format_message("tui-plan-running", elapsed=elapsed), "busy"),)
             self.check_loaded()
@@ -206,7 +209,7 @@ class ReviewDialog(ModalScreen[bool]):
         command = wrap_runs(((pad(_("command"), 9), "muted"), (draft.command, "text")), width)
         if len(command) > MAX_COMMAND_LINES:
             command = [*command[: MAX_COMMAND_LINES - 1], ((f"  {format_message('tui-change-command')}", "muted"),)]
-        changes: list[Cell] = []
+        changes = [line for step in draft.steps for line in wrap_runs(((step.text, "text"),), width)]
         for name, diff in draft.files.items():
             changes.append(((name, "strong"),))
             for text in diff:
@@ -288,6 +291,20 @@ class ReviewDialog(ModalScreen[bool]):
             text = " ".join(message.text for message in result.messages)
             self.note = ((text, "bad" if result.done and not result.ok else "warn"),)
 
+    def show_progress(self, message: Message) -> None:
+        self.applied = True  # closing the dialog from now on does not return to the form
+        self.note = ((message.text, "busy"),)
+
+    def show_result(self, result: ApplyResult) -> None:
+        assert self.sent_at is not None, "the change has been sent"
+        self.applied, self.elapsed_s = True, self.model.clock() - self.sent_at
+        if result.refusal is not None:
+            self.note = ((result.refusal.text, "bad"),)
+        else:
+            elapsed = formatting.format_latency(self.elapsed_s * 1000)
+            self.note = ((format_message("tui-change-done", elapsed=elapsed), "ok"),)
+        self.cancel_button.focus()
+
     @work(exclusive=True, group="apply", exit_on_error=False)
     async def apply_change(self) -> None:
         assert self.draft is not None
@@ -295,11 +312,13 @@ class ReviewDialog(ModalScreen[bool]):
         self.note = ((format_message("tui-change-sent"), "busy"),)
         self.paint()
         try:
-            result = await self.model.apply(self.target, self.args, self.draft)
+            result = await self.model.apply(self.target, self.request, self.draft, self.show_progress)
             refusal = result.refusal
         except ControlError as error:
-            refusal = error.message
-        if refusal is None:
+            result, refusal = ApplyResult(), error.message
+        if isinstance(self.request, ChangeRequest) and (result.changed or refusal is None):
+            self.show_result(result)
+        elif refusal is None:
             self.applied = True
             self.config_digest = result.config_digest
             self.note = ((format_message("tui-change-loading"), "busy"),)
@@ -308,5 +327,6 @@ class ReviewDialog(ModalScreen[bool]):
                 await self.wait_until_settled(result.command_id)
         else:
             self.sent_at = self.draft = None
+            self.applied = False
             self.fetch_draft(((refusal.text, "bad"),))
         self.paint()

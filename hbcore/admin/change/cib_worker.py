@@ -18,8 +18,7 @@ from hbcore.admin import inventory, offline_agents
 from hbcore.admin.change import cib
 from hbcore.admin.change.worker import write_reply
 from hbcore.api.errors import ControlError
-from hbcore.api.methods import METHODS
-from hbcore.api.sanitize import decode
+from hbcore.api.methods import decode_params
 from hbcore.api.schema import (
     AgentParams,
     AgentsParams,
@@ -65,7 +64,7 @@ async def _run_with_timeout(job: Coroutine[Any, Any, Any], timeout_s: float | No
 
 
 def main() -> int:
-    params = decode(sys.stdin.buffer.read(), METHODS[sys.argv[1]].params)
+    params = decode_params(sys.argv[1], sys.stdin.buffer.read())
     try:
         write_reply(
             asyncio.run(

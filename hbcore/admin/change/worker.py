@@ -22,8 +22,7 @@ from hbcore.admin.change.changeset import Changeset
 from hbcore.admin.change.rollout import Rollout
 from hbcore.admin.change.staging import validate_files
 from hbcore.api.client.public import ConnectionTarget, ControlError, connect
-from hbcore.api.methods import METHODS
-from hbcore.api.sanitize import decode
+from hbcore.api.methods import decode_params
 from hbcore.api.schema import (
     ApplyParams,
     ApplyResult,
@@ -66,7 +65,7 @@ def main() -> int:
                 changeset.stop_leftovers(config_dir)
         write_reply(result)
         return 0
-    params = decode(request, METHODS[method].params)
+    params = decode_params(method, request)
     if isinstance(params, ApplyParams):
         return apply_change(config_dir, params)
     try:

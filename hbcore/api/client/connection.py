@@ -24,6 +24,7 @@ from hbcore.api.client.translate import translate
 from hbcore.api.client.transport import ApiTransport, HostKeyPrompt, UnixSocketTransport
 from hbcore.api.errors import ControlError
 from hbcore.api.methods import METHODS
+from hbcore.api.requests.base import AdminRequest, ChangeRequest, QueryRequest
 from hbcore.api.sanitize import MalformedMessageError, decode, decode_envelope
 from hbcore.api.schema import (
     API_VERSION,
@@ -57,6 +58,8 @@ from hbcore.api.schema import (
     InstallConfigParams,
     InstallConfigResult,
     InventoryParams,
+    JobParams,
+    JobStatus,
     LvsDirector,
     NodeChange,
     NodeInventory,
@@ -64,6 +67,7 @@ from hbcore.api.schema import (
     OperationOutput,
     OutputParams,
     PlannedEffect,
+    QueryParams,
     Role,
     RpcRequest,
     RpcResponse,
@@ -86,6 +90,8 @@ AGENT_TIMEOUT_S = 30.0  # an agent has 10 s to print its metadata, and may be qu
 HELLO_TIMEOUT_S = 10.0  # over SSH, a slow node needs time to start `hbctl stdio`
 HISTORY_TIMEOUT_S = 15.0  # the request may be forwarded to a node with a busy disk
 CONFIG_TIMEOUT_S = 30.0  # the node starts a worker process, possibly under load
+REQUEST_TIMEOUT_S = 180.0  # an administrative request may consult every node, or test a fence device
+SUDO_TIMEOUT_S = 300.0  # the user may have to type a password; this is sudo's own limit
 APPLY_TIMEOUT_S = 360.0  # includes stopping the groups that the change removes
 MAX_EVENTS = 1000
 _MAX_BANNER_LINES = 50  # lines a login script may print before the bridge's hello
@@ -130,6 +136,11 @@ class ApiClient:
         self._updated = asyncio.Event()
         self._disconnect_error: ControlError | None = None
         self._read_task: asyncio.Task[None] | None = None
+
+    @property
+    def is_connected(self) -> bool:
+        """False once the connection is known to have ended."""
+        return self._disconnect_error is None
 
     async def get_status(self) -> ClusterStatus:
         return await self._call("status", EmptyPayload(), ClusterStatus)
@@ -191,9 +202,28 @@ class ApiClient:
             "inventory", InventoryParams(local_only=local_only), list[NodeInventory], CONFIG_TIMEOUT_S
         )
 
-    async def draft_change(self, argv: Sequence[str]) -> DraftResult:
-        """Preview a configuration change. `argv` is what follows `hbctl group`, or "lvs" and its arguments."""
-        return await self._call("draft", DraftParams(argv=list(argv)), DraftResult, CONFIG_TIMEOUT_S)
+    async def query(self, request: QueryRequest[T], config_dir: str = "", *, local_only: bool = False) -> T:
+        """Return the result of an administrative query."""
+        params = QueryParams(request=_encode_request(request), config_dir=config_dir, local_only=local_only)
+        result_type: type[T] = request.get_result_type()
+        return await self._call("query", params, result_type, REQUEST_TIMEOUT_S)
+
+    async def draft_change(
+        self, request: ChangeRequest | Sequence[str], config_dir: str = "", *, local_only: bool = False
+    ) -> DraftResult:
+        """Validate and preview a change."""
+        if not isinstance(request, ChangeRequest):  # TEMPORARY
+            return await self._call("draft", DraftParams(argv=list(request)), DraftResult, CONFIG_TIMEOUT_S)
+        params = DraftParams(request=_encode_request(request), config_dir=config_dir, local_only=local_only)
+        return await self._call("draft", params, DraftResult, REQUEST_TIMEOUT_S)
+
+    async def start_change(self, params: ApplyParams) -> JobStatus:
+        """Start the job that applies a previewed change. `changes.apply_and_follow` also waits for its result."""
+        return await self._call("apply", params, JobStatus, REQUEST_TIMEOUT_S)
+
+    async def get_job(self, job_id: str, offset: int = 0) -> JobStatus:
+        """Return the status of a job, without its first `offset` progress messages."""
+        return await self._call("job", JobParams(job_id=job_id, offset=offset), JobStatus)
 
     async def apply_change(self, argv: Sequence[str], base: str, reason: str = "") -> ApplyResult:
         """Apply a previewed configuration change. `base` comes from its `DraftResult`."""
@@ -268,15 +298,16 @@ class ApiClient:
 
     # -- Connection handling -------------------------------------------------------------------------------------------
 
-    async def start(self, params: HelloParams) -> None:
+    async def start(self, params: HelloParams, timeout_s: float | None = None) -> None:
         """Open the transport, check the server's API version and send "hello". Called by `connect`."""
+        timeout_s = timeout_s or HELLO_TIMEOUT_S
         reader = await self._transport.open()
         try:
-            async with asyncio.timeout(HELLO_TIMEOUT_S):
+            async with asyncio.timeout(timeout_s):
                 hello = await self._read_hello(reader)
         except TimeoutError:
             raise self._transport.get_exit_error() or ControlError(
-                "no-response", target=self.target_name, seconds=HELLO_TIMEOUT_S
+                "no-response", target=self.target_name, seconds=timeout_s
             ) from None
         server_major, client_major = hello.api.partition(".")[0], API_VERSION.partition(".")[0]
         if server_major != client_major:
@@ -396,6 +427,7 @@ async def connect(
     tool: str = "",
     role: Role | None = None,
     host_key_prompt: HostKeyPrompt | None = None,
+    direct: bool = False,
 ) -> AsyncIterator[ApiClient]:
     """Connect to a node, yield the client, and close it on exit.
 
@@ -404,17 +436,20 @@ async def connect(
         tool: The name of this program, which the node records with its commands.
         role: A lower role to use than the one that the server grants.
         host_key_prompt: Decides whether to trust an unknown SSH host key. If None, such hosts are rejected.
+        direct: Unless the target is a socket, talk to hbctl there instead of the daemon. It serves only administrative
+            requests, with the privileges of the user who logged in.
 
     Raises:
         ControlError: The target is invalid, or the connection failed or was refused.
     """
     resolved = target if isinstance(target, ConnectionTarget) else targets.parse_target(target)
-    transport = _create_transport(resolved, role, host_key_prompt)
+    transport = _create_transport(resolved, role, host_key_prompt, direct=direct)
     client = ApiClient(transport, str(resolved))
     try:
         # Over SSH, `hbctl stdio` reports the origin. This host's own SSH_CONNECTION would be misleading there.
         ssh = os.environ.get("SSH_CONNECTION", "") if resolved.is_local else ""
-        await client.start(HelloParams(tool=tool, role=role, ssh=ssh))
+        timeout_s = SUDO_TIMEOUT_S if resolved.is_local and resolved.sudo else CONFIG_TIMEOUT_S if direct else None
+        await client.start(HelloParams(tool=tool, role=role, ssh=ssh), timeout_s)
         yield client
     finally:
         client.close()
@@ -422,10 +457,22 @@ async def connect(
 
 
 def _create_transport(
-    target: ConnectionTarget, role: Role | None, host_key_prompt: HostKeyPrompt | None
+    target: ConnectionTarget, role: Role | None, host_key_prompt: HostKeyPrompt | None, *, direct: bool
 ) -> ApiTransport:
-    if target.socket is not None:
+    if target.socket is not None and not target.sudo:
         return UnixSocketTransport(target.socket)
-    from hbcore.api.client.ssh import build_bridge_command, create_ssh_transport
+    from hbcore.api.client.ssh import SudoTransport, build_remote_command, create_ssh_transport
 
-    return create_ssh_transport(target, build_bridge_command(role), host_key_prompt)
+    arguments = ["stdio", *(["--role", role] if role else [])]
+    if target.socket is not None:
+        arguments += ["--socket", str(target.socket)]
+    elif direct:
+        arguments.append("--direct")
+    if target.is_local:
+        return SudoTransport(target, arguments)
+    command = build_remote_command(" ".join(arguments), sudo=target.sudo and target.user != "root")
+    return create_ssh_transport(target, command, host_key_prompt)
+
+
+def _encode_request(request: AdminRequest) -> msgspec.Raw:
+    return msgspec.Raw(msgspec.json.encode(request))

@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
+import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
@@ -22,6 +23,7 @@ from hbcore.api.client.connection import ApiClient, connect
 from hbcore.api.client.target import ConnectionTarget, parse_host, parse_target
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import ClusterStatus
+from hbcore.api.server.listener import default_socket_path
 
 POLL_INTERVAL_S = 1.0  # the rate at which hbcored sends status notifications
 MAX_FULL_RATE_NODES = 8  # with more nodes than this, each is polled less often
@@ -49,7 +51,7 @@ class PeerPollState(Struct):
     error: str = ""
 
 
-def resolve_node_target(node: str, target: str) -> ConnectionTarget:
+def resolve_node_target(node: str, target: ConnectionTarget | str) -> ConnectionTarget:
     """Return the target through which to reach another node of the cluster.
 
     Args:
@@ -60,13 +62,14 @@ def resolve_node_target(node: str, target: str) -> ConnectionTarget:
     Raises:
         ControlError: With the code "bad-target" or "control-path-long".
     """
-    entry_target = parse_target(target)
+    entry_target = target if isinstance(target, ConnectionTarget) else parse_target(target)
     if not node:
         return entry_target
     host = parse_host(node).host  # the name came from a node, so allow only a host name
-    if entry_target.socket is not None:
-        return parse_target(str(Path(entry_target.socket).parent / "nodes" / host))
-    return ConnectionTarget(host=host, user=entry_target.user, port=entry_target.port)
+    if entry_target.is_local:
+        directory = Path(entry_target.socket or default_socket_path()).parent
+        return msgspec.structs.replace(parse_target(str(directory / "nodes" / host)), sudo=entry_target.sudo)
+    return msgspec.structs.replace(entry_target, host=host)
 
 
 class PeerStatusPoller:

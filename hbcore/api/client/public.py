@@ -16,6 +16,7 @@ from hbcore.api.analysis.split_brain_advice import (
     recommend_survivor,
 )
 from hbcore.api.analysis.status_delta import replay_records
+from hbcore.api.client.changes import apply_and_follow, build_apply_params
 from hbcore.api.client.connection import RELOAD_TIMEOUT_S, ApiClient, EventUpdate, Notification, StatusUpdate, connect
 from hbcore.api.client.peer_sessions import PeerPollState, PeerStatusPoller, add_split_brain_alarms, resolve_node_target
 from hbcore.api.client.session import ClientSession, Connected, Disconnected, SessionUpdate
@@ -47,6 +48,8 @@ __all__ = [
     "StatusUpdate",
     "UnknownHostKey",
     "add_split_brain_alarms",
+    "apply_and_follow",
+    "build_apply_params",
     "build_node_view",
     "build_split_brain_alarms",
     "connect",

@@ -1,13 +1,14 @@
 """Reach a remote node's API by running `hbctl stdio` there over SSH, using paramiko or the ssh program.
 
 That command, the bridge, connects its standard streams to the control socket. No password or private key is
-transmitted. sshd authenticates the user, and the control socket determines the role.
+transmitted. sshd authenticates the user, and the control socket determines the role. On this host, sudo takes the
+place of SSH for --sudo.
 
 Environment variables:
 
 - HBCORE_SSH: "paramiko" or "ssh". The default is paramiko if it is installed.
 - HBCORE_SSH_CONFIG: The path of an alternative ssh_config.
-- HBCORE_REMOTE: The program to run on the node, such as "sudo -n hbctl". The default is "hbctl".
+- HBCORE_REMOTE: The program to run on the node, such as "/opt/hbtui/bin/hbctl". The default is "hbctl".
 """
 
 from __future__ import annotations
@@ -17,8 +18,11 @@ import contextlib
 import importlib.util
 import os
 import shlex
+import sys
 from collections import deque
+from collections.abc import Sequence
 
+from hbcore import python_argv
 from hbcore.api.client.target import ConnectionTarget
 from hbcore.api.client.transport import (
     MAX_REPLY_BYTES,
@@ -30,19 +34,13 @@ from hbcore.api.client.transport import (
 )
 from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import sanitize_text
-from hbcore.api.schema import Role
 
 _STDERR_TAIL_BYTES = 2000
 
 
-def build_remote_command(arguments: str) -> str:
+def build_remote_command(arguments: str, *, sudo: bool = False) -> str:
     """Return the remote hbctl command line. `arguments` is not quoted, so it must not contain user input."""
-    return f"{os.environ.get('HBCORE_REMOTE') or 'hbctl'} {arguments}"
-
-
-def build_bridge_command(role: Role | None) -> str:
-    """Return the `hbctl stdio` command line, restricted to `role` if one is given."""
-    return build_remote_command("stdio" + (f" --role {role}" if role else ""))
+    return f"{'sudo -n ' if sudo else ''}{os.environ.get('HBCORE_REMOTE') or 'hbctl'} {arguments}"
 
 
 def create_ssh_transport(target: ConnectionTarget, command: str, host_key_prompt: HostKeyPrompt | None) -> ApiTransport:
@@ -63,38 +61,26 @@ def create_ssh_transport(target: ConnectionTarget, command: str, host_key_prompt
     return OpenSshTransport(target, command)
 
 
-class OpenSshTransport:
-    """A transport that runs the ssh program.
+class ProcessTransport:
+    """A transport to the standard streams of a local program. `missing_code` is the error if it is not installed."""
 
-    It supports all of ssh_config, including ControlMaster and hardware keys, but never prompts (BatchMode).
-    """
-
-    def __init__(self, target: ConnectionTarget, command: str) -> None:
+    def __init__(self, target: ConnectionTarget, argv: Sequence[str], missing_code: str) -> None:
         self._target = target
-        self._command = command
+        self._argv = argv
+        self._missing_code = missing_code
         self._process: asyncio.subprocess.Process | None = None
         self._stderr: deque[bytes] = deque(maxlen=20)
         self._tasks: list[asyncio.Task[None]] = []
         self._exit_status: int | None = None
 
     async def open(self) -> asyncio.StreamReader:
-        config = os.environ.get("HBCORE_SSH_CONFIG")
-        target = self._target
-        argv = ["ssh", "-T", *(["-F", config] if config else []), "-o", "BatchMode=yes"]
-        argv += ["-o", f"ConnectTimeout={SSH_CONNECT_TIMEOUT_S:.0f}", "-o", f"ServerAliveInterval={SSH_KEEPALIVE_S}"]
-        argv += [
-            *(["-p", str(target.port)] if target.port else []),
-            *(["-l", target.user] if target.user else []),
-            "--",
-            target.host,
-        ]
         pipe = asyncio.subprocess.PIPE
         try:
             process = await asyncio.create_subprocess_exec(
-                *argv, *shlex.split(self._command), stdin=pipe, stdout=pipe, stderr=pipe, limit=MAX_REPLY_BYTES
+                *self._argv, stdin=pipe, stdout=pipe, stderr=pipe, limit=MAX_REPLY_BYTES
             )
         except FileNotFoundError:
-            raise ControlError("no-ssh", host=target) from None
+            raise ControlError(self._missing_code, host=self._target) from None
         self._process = process
         assert process.stdout is not None and process.stderr is not None, "stdout and stderr must be pipes"
         reader = asyncio.StreamReader(MAX_REPLY_BYTES)
@@ -135,10 +121,43 @@ class OpenSshTransport:
             task.cancel()
         if self._process is not None:
             # This kills ssh and also closes the pipes, which a surviving ProxyCommand would keep open.
-            self._process._transport.close()  # type: ignore[attr-defined]
+            with contextlib.suppress(PermissionError):  # sudo cannot be killed, but exits when its pipes are closed
+                self._process._transport.close()  # type: ignore[attr-defined]
 
     async def wait_closed(self) -> None:
         if self._process is not None:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(0.5):
                     await self._process.wait()
+
+
+class OpenSshTransport(ProcessTransport):
+    """A transport that runs the ssh program.
+
+    It supports all of ssh_config, including ControlMaster and hardware keys, but never prompts (BatchMode).
+    """
+
+    def __init__(self, target: ConnectionTarget, command: str) -> None:
+        config = os.environ.get("HBCORE_SSH_CONFIG")
+        argv = ["ssh", "-T", *(["-F", config] if config else []), "-o", "BatchMode=yes"]
+        argv += ["-o", f"ConnectTimeout={SSH_CONNECT_TIMEOUT_S:.0f}", "-o", f"ServerAliveInterval={SSH_KEEPALIVE_S}"]
+        argv += [*(["-p", str(target.port)] if target.port else []), *(["-l", target.user] if target.user else [])]
+        super().__init__(target, [*argv, "--", target.host, *shlex.split(command)], "no-ssh")
+
+
+class SudoTransport(ProcessTransport):
+    """A transport that runs hbctl on this host through sudo, which may ask for a password on the terminal.
+
+    Only that process is privileged. The caller keeps the user's SSH keys and editor, and owns the files that it writes.
+    """
+
+    def __init__(self, target: ConnectionTarget, arguments: Sequence[str]) -> None:
+        is_hbctl = os.path.basename(sys.argv[0]) == "hbctl"  # a sudoers rule would name this program
+        hbctl = [os.path.abspath(sys.argv[0])] if is_hbctl else python_argv("hbcore.cli.hbctl")
+        super().__init__(target, [*build_sudo_argv(), *hbctl, *arguments], "no-sudo")
+
+
+def build_sudo_argv() -> list[str]:
+    """Return the start of a local sudo command line that keeps the choice of directories."""
+    names = [name for name in ("HBCORE_CONFIG", "HBCORE_RUNTIME") if os.environ.get(name)]
+    return ["sudo", *([f"--preserve-env={','.join(names)}"] if names else []), "--"]

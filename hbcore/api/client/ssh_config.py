@@ -23,6 +23,7 @@ _QUERY_TIMEOUT_S = 5.0
 MAX_INCLUDE_DEPTH = 3  # also ends Include loops
 _DEFAULT_IDENTITIES = ("id_ed25519", "id_ecdsa", "id_rsa")
 _UNSET_VALUES = ("", "none", "no")
+_ACCEPT_NEW_VALUES = ("accept-new", "no", "off", "false")  # `ssh -G` prints "no" and "off" as "false"
 
 
 class SshSettings(Struct, frozen=True):
@@ -36,6 +37,7 @@ class SshSettings(Struct, frozen=True):
         known_hosts: The user's and the system's known_hosts files.
         jump_hosts: The ProxyJump hosts, nearest first.
         proxy_command: The ProxyCommand, or "".
+        accept_new: Trust and save the key of an unknown host without asking (StrictHostKeyChecking accept-new or no).
     """
 
     host: str
@@ -47,6 +49,7 @@ class SshSettings(Struct, frozen=True):
     known_hosts: tuple[Path, ...]
     jump_hosts: tuple[str, ...] = ()
     proxy_command: str = ""
+    accept_new: bool = False
 
 
 def load_ssh_settings(target: ConnectionTarget) -> SshSettings:
@@ -149,6 +152,7 @@ def _build_settings(target: ConnectionTarget, options: Mapping[str, list[str]]) 
             hop.strip().removeprefix("ssh://") for hop in get_option("proxyjump").split(",") if hop.strip()
         ),
         proxy_command=get_option("proxycommand"),
+        accept_new=options.get("stricthostkeychecking", [""])[0].lower() in _ACCEPT_NEW_VALUES,
     )
 
 

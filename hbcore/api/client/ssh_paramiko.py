@@ -1,8 +1,8 @@
 """The SSH transport that uses paramiko, including host key checks, authentication and jump hosts.
 
 paramiko runs in daemon threads, so it never blocks the event loop and exiting does not wait for it. An unknown host key
-is accepted only if the user confirms it, and a changed one is always rejected. This module is imported only when an SSH
-target is used.
+is accepted only if the user confirms it or ssh_config says so, and a changed one is always rejected. This module is
+imported only when an SSH target is used.
 """
 
 from __future__ import annotations
@@ -243,6 +243,9 @@ class ParamikoTransport:
         Raises:
             ControlError: There is no prompt, the user did not accept the key in time, or it could not be saved.
         """
+        if settings.accept_new:
+            _save_host_key(name, key)
+            return
         if self._host_key_prompt is None:
             raise ControlError("host-key-unknown", name=name, kind=key.get_name(), fingerprint=key.fingerprint)
         unknown_key = UnknownHostKey(

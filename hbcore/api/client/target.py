@@ -20,24 +20,25 @@ _USER_PATTERN = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.@\\-]{0,63}\Z")
 
 
 class ConnectionTarget(Struct, frozen=True):
-    """A local socket or an SSH host. Exactly one of `socket` and `host` is set.
+    """A local socket or an SSH host. With `sudo` and neither of them, it is this host.
 
-    If `user` or `port` is None, ssh_config determines it.
+    If `user` or `port` is None, ssh_config determines it. With `sudo`, hbctl runs there as root and relays the calls.
     """
 
     socket: Path | None = None
     host: str = ""
     user: str | None = None
     port: int | None = None
+    sudo: bool = False
 
     @property
     def is_local(self) -> bool:
-        return self.socket is not None
+        return not self.host
 
     def __str__(self) -> str:
         if self.socket is not None:
             return str(self.socket)
-        host = f"[{self.host}]" if ":" in self.host else self.host
+        host = f"[{self.host}]" if ":" in self.host else self.host or "localhost"
         return (f"{self.user}@" if self.user else "") + host + (f":{self.port}" if self.port else "")
 
 

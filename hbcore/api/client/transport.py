@@ -110,6 +110,8 @@ def translate_ssh_exit(target_name: str, status: int | None, stderr: str) -> Con
     match status:
         case None | 0:
             return None
+        case 1 if last_line.startswith(("sudo:", "sudo-rs:")):
+            return ControlError("sudo-failed", target=target_name, output=last_line)
         case 3:
             return ControlError("no-remote-daemon", target=target_name)
         case 4:

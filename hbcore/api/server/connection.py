@@ -18,8 +18,16 @@ import msgspec
 
 from hbcore import __version__
 from hbcore.api.errors import ControlError
-from hbcore.api.methods import ADMIN_VERBS, CONFIG_METHODS, MAX_REQUEST_BYTES, METHODS, MethodSpec, can_call, lower_role
-from hbcore.api.sanitize import MalformedMessageError, decode, decode_envelope, sanitize_text
+from hbcore.api.methods import (
+    ADMIN_VERBS,
+    CONFIG_METHODS,
+    MAX_REQUEST_BYTES,
+    METHODS,
+    decode_params,
+    lower_role,
+    require_role,
+)
+from hbcore.api.sanitize import MalformedMessageError, decode_envelope, sanitize_text
 from hbcore.api.schema import (
     API_VERSION,
     Action,
@@ -38,6 +46,7 @@ from hbcore.api.schema import (
     HelloParams,
     HistoryParams,
     OutputParams,
+    RequestParams,
     Role,
     RpcError,
     RpcRequest,
@@ -282,20 +291,18 @@ class ClientConnection:
             except MalformedMessageError as error:
                 raise _RequestError(_PARSE_ERROR, "bad-request", error=error) from None
             request_id = request.id
-            method = METHODS.get(request.method)
-            if method is None:
+            if request.method not in METHODS:
                 raise _RequestError(_METHOD_NOT_FOUND, "no-such-method", method=sanitize_text(request.method, MAX_NAME))
-            if not can_call(self.role, method):
-                raise _RequestError(
-                    _NOT_PERMITTED, "role-too-low", method=request.method, role=self.role, required_role=method.min_role
-                )
-            self._dispatch(request, method)
+            require_role(self.role, request.method)
+            self._dispatch(request)
+        except ControlError as error:
+            self._send_response(request_id, error=RpcError(code=_NOT_PERMITTED, message=error.coded, data=error.code))
         except _RequestError as request_error:
             self._send_response(request_id, error=request_error.error)
 
-    def _dispatch(self, request: RpcRequest, method: MethodSpec) -> None:
+    def _dispatch(self, request: RpcRequest) -> None:
         try:
-            params = decode(bytes(request.params), method.params)
+            params = decode_params(request.method, bytes(request.params))
         except MalformedMessageError as error:
             raise _RequestError(_INVALID_PARAMS, "bad-params", method=request.method, error=error) from None
         if request.method in ASYNC_METHODS:
@@ -344,10 +351,10 @@ class ClientConnection:
         result: Any
         try:
             match params:
+                case RequestParams(config_dir=config_dir) if config_dir:
+                    raise ControlError("config-dir-not-accepted")
                 case ApplyParams():
-                    apply_params = msgspec.structs.replace(
-                        params, by=self.caller.name, reason=_sanitize_reason(params.reason)
-                    )
+                    apply_params = msgspec.structs.replace(params, by=self.caller.name or str(self.caller.uid))
                     result = await self._backend.handle_config_request(request.method, apply_params)
                 case _ if request.method in CONFIG_METHODS:
                     result = await self._backend.handle_config_request(request.method, params)
@@ -416,7 +423,7 @@ class ClientConnection:
     def _sanitize_action(self, action: Action) -> Action:
         return msgspec.structs.replace(
             action,
-            reason=_sanitize_reason(action.reason),
+            reason=sanitize_reason(action.reason),
             tool=sanitize_text(action.tool, MAX_NAME),
             alarm=sanitize_text(action.alarm, MAX_NAME * 32),
         )
@@ -433,6 +440,6 @@ class ClientConnection:
         )
 
 
-def _sanitize_reason(text: str) -> str:
+def sanitize_reason(text: str) -> str:
     """Sanitize an operator's comment and redact secrets, because it is sent to all nodes and stored."""
     return redact_secrets(sanitize_text(text, MAX_REASON))

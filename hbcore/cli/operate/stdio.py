@@ -2,26 +2,55 @@
 
 The relay is binary-safe, needs no terminal and uses bounded buffers. The first line of output is either the daemon's
 hello, with the role that was granted, or an error message. Later messages are not interpreted.
+
+With --direct, this process serves administrative requests itself (`hbcore.admin.serve`) and uses no daemon.
 """
 
 from __future__ import annotations
 
+import contextlib
 import os
 import socket
 import sys
 import threading
 from pathlib import Path
 
+import click
 import msgspec
 
 from hbcore.api.client.relay import encode_refusal, open_control_socket
+from hbcore.api.client.target import parse_target
 from hbcore.api.errors import ControlError
+from hbcore.api.methods import ROLE_RANK
 from hbcore.api.schema import HelloParams, Role
+from hbcore.cli.command import Invocation, command, option
+from hbcore.cli.output import EXIT_OK
+from hbcore.messages import i18n
 
 _CHUNK_BYTES = 65536
 
 
-def run(path: Path, role: Role | None) -> None:
+@command
+@option("--role", type=click.Choice(list(ROLE_RANK)), help="help-role")
+@option("--direct", is_flag=True, help="help-stdio-direct")
+def stdio(invocation: Invocation, role: Role | None, direct: bool) -> int:
+    i18n.set_language({})  # the client translates
+    invocation.json = False  # stdout carries only the protocol
+    path = parse_target(invocation.socket).socket
+    if path is None or invocation.host:
+        raise ControlError("bad-target", target=invocation.socket or invocation.host)
+    if direct:
+        from hbcore.admin import serve
+
+        reader, writer = serve.claim_standard_streams()
+        with contextlib.suppress(BrokenPipeError), reader, writer:
+            serve.serve_client(reader, writer, role or "admin")
+    else:
+        relay(path, role)
+    return EXIT_OK
+
+
+def relay(path: Path, role: Role | None) -> None:
     """Relay data until either side closes the connection.
 
     Args:

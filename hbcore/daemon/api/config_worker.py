@@ -1,7 +1,7 @@
 """Serve the API's configuration methods through helper processes.
 
-Short-lived processes (`hbcore.admin.change.worker`) read, validate and write the configuration, so the daemon never
-blocks on its disk.
+Short-lived processes read, validate and write the configuration, so the daemon never blocks on its disk:
+`hbcore.admin.serve` for administrative requests, and `hbcore.admin.change.worker` for the other methods.
 """
 
 from __future__ import annotations
@@ -16,7 +16,9 @@ import msgspec
 
 from hbcore import low_priority_argv
 from hbcore.api.errors import ControlError, check_helper_reply
-from hbcore.api.schema import ApiStruct, EmptyPayload, SecretsParams, SecretsResult
+from hbcore.api.job_log import JobLogs
+from hbcore.api.methods import REQUEST_METHODS
+from hbcore.api.schema import ApiStruct, EmptyPayload, JobParams, SecretsParams, SecretsResult
 from hbcore.daemon.state_writer import LogCallback
 from hbcore.host.process import instance_lock
 from hbcore.host.process.run import call_helper
@@ -28,8 +30,8 @@ MAX_WORKERS = 4  # concurrent helper processes
 POLL_INTERVAL_S = 5.0
 ROLLOUT_GRACE_S = 15.0  # how long hbctl may take to distribute a change to all nodes and load it
 WRITE_METHODS = ("apply", "install-config", "catch-up")
-STOPS_GROUPS = ("apply", "catch-up")  # these may wait for a slow stop
-APPLY_TIMEOUT_S = 350.0  # below hbcore.api.client.connection.APPLY_TIMEOUT_S
+CATCH_UP_TIMEOUT_S = 350.0  # it may wait for a slow stop
+REQUEST_TIMEOUT_S = 170.0  # below hbcore.api.client.connection.REQUEST_TIMEOUT_S
 TIMEOUT_S = 25.0  # below hbcore.api.client.connection.CONFIG_TIMEOUT_S
 
 
@@ -84,7 +86,7 @@ class ConfigWorkerClient:
     async def call(self, method: str, params: ApiStruct) -> msgspec.Raw | ApiStruct:
         """Execute one of `hbcore.api.methods.CONFIG_METHODS` and return its result.
 
-        "reload" only requests a hot restart, and peers poll "secrets", so these two use no helper.
+        "reload" only requests a hot restart, and "secrets" and "job" are polled, so these use no helper.
 
         Raises:
             ControlError: The helper returned an error or timed out.
@@ -95,6 +97,8 @@ class ConfigWorkerClient:
             return EmptyPayload()
         if isinstance(params, SecretsParams):
             return self._answer_secrets(params)
+        if isinstance(params, JobParams):
+            return await asyncio.to_thread(JobLogs(self._runtime).read, params.job_id, params.offset)
         async with self._slots:
             try:
                 reply = await self._run_worker(method, msgspec.json.encode(params))
@@ -146,13 +150,15 @@ class ConfigWorkerClient:
     async def _run_worker(self, method: str, request: bytes) -> bytes:
         """Run a helper process and return its reply.
 
-        A helper that writes is not killed on timeout or cancellation, because that would leave a partial change. An
-        "apply" helper continues after its reply: it loads the configuration, which replaces this daemon.
+        A helper that writes is not killed on timeout or cancellation, because that would leave a partial change.
         """
         timeout_s = _get_timeout_s(method)
-        argv = low_priority_argv("hbcore.admin.change.worker", method)
+        if method in REQUEST_METHODS and b'"argv":["' not in request:  # TEMPORARY: the second condition
+            argv = low_priority_argv("hbcore.admin.serve", "hbcore", method)
+        else:
+            argv = low_priority_argv("hbcore.admin.change.worker", method)
         return await call_helper(argv, request, timeout_s, self._environment, keep_running=method in WRITE_METHODS)
 
 
 def _get_timeout_s(method: str) -> float:
-    return APPLY_TIMEOUT_S if method in STOPS_GROUPS else TIMEOUT_S
+    return CATCH_UP_TIMEOUT_S if method == "catch-up" else REQUEST_TIMEOUT_S if method in REQUEST_METHODS else TIMEOUT_S

@@ -17,7 +17,24 @@ MESSAGES: dict[str, str] = {
     "control-internal": "Internal error while handling {method}. See the daemon's log.",
     "config-request-timeout": "The configuration request timed out after {seconds} s. Check `hbctl config history` "
     "before you try again.",
+    # Jobs, which apply changes
+    "job-continues": "Stopped waiting. The change continues; check it with `hbctl status` and `hbctl config history`.",
+    "job-reconnecting": "Reconnecting to {target}. The change continues there.",
+    "job-contact-lost": "Lost contact with {target} during the change. {reason} A change that has started continues "
+    "there. Check `hbctl status` and `hbctl config history`, or repeat the command.",
+    "job-killed": "The process that applied the change was killed, so the change may be incomplete. Check `hbctl "
+    "status` and `hbctl config history`, then repeat the command.",
+    "job-crashed": "Internal error while applying the change: {error}. It may be incomplete. Check `hbctl status` and "
+    "`hbctl config history`.",
+    "no-such-job": "The node has no record of the change; it may have rebooted. Check `hbctl status` and `hbctl config "
+    "history`, then repeat the command.",
+    "too-many-jobs": "The limit of {max} concurrent changes is reached. Wait for one to finish.",
+    "job-directory-unsafe": "{path} must be a directory that only you can access. Remove it, or add --sudo.",
     # Requests that the server refuses
+    "unknown-request": "hbcore {version} on the node does not support the request {type}. Install the same version "
+    "there as on the client.",
+    "config-dir-not-accepted": "The daemon manages only its own configuration directory. Omit --config, or use it "
+    "without --socket and without a forced SSH command.",
     "not-permitted": "Permission denied. Use sudo, or join the group {group}.",
     "role-too-low": "{method} requires the role {required_role}; your role is {role}.",
     "too-many-clients": "The daemon has reached its limit of {max} clients. Close one and try again.",
@@ -66,7 +83,10 @@ MESSAGES: dict[str, str] = {
     "host-key-not-saved": "Cannot save the host key to {path}: {error}.",
     "too-many-jumps": "The route to {host} has more than {max} jump hosts.",
     "no-remote-hbctl": "Cannot run hbctl on {target} ({output}). Install it, or set HBCORE_REMOTE to its path.",
-    "remote-not-permitted": "Permission denied on {target}. Log in as root or as a member of haclient.",
+    "remote-not-permitted": "Permission denied on {target}. Add --sudo, or log in as root or as a member of haclient.",
+    "sudo-failed": "Cannot run hbctl through sudo on {target} ({output}). Without a terminal or over SSH, sudo cannot "
+    "ask for a password: allow hbctl with NOPASSWD in sudoers there, or log in as root.",
+    "no-sudo": "sudo is not installed. Run the command as root, without --sudo.",
     "remote-stdio-failed": "hbctl stdio on {target} exited with code {status}: {output}.",
 }
 

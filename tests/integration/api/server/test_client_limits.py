@@ -298,7 +298,7 @@ async def test_viewers_cannot_take_reserved_admin_slots(cluster: InstrumentedBac
 
 async def test_config_timeout_reports_the_limit_of_the_method(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr("hbcore.daemon.api.config_worker.call_helper", AsyncMock(side_effect=TimeoutError))
-    with pytest.raises(ControlError, match="350 s"):
+    with pytest.raises(ControlError, match="170 s"):
         await ConfigWorkerClient(tmp_path, tmp_path, "node1", "", lambda _: SecretsResult()).call(
             "apply", EmptyPayload()
         )

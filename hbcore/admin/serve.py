@@ -1,0 +1,137 @@
+"""Serve the API methods that carry administrative requests, with the privileges of this process.
+
+There are two entry points. Either backend runs `python -m hbcore.admin.serve BACKEND METHOD` for each call, with the
+parameters on stdin and the reply on stdout. `hbctl stdio --direct` calls `serve_client`, which speaks the API's
+protocol itself and therefore needs no daemon.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+from typing import Any, BinaryIO
+
+import msgspec
+from msgspec.structs import replace
+
+from hbcore import __version__
+from hbcore.admin import dispatch
+from hbcore.admin.dispatch import AdminContext
+from hbcore.admin.jobs import start_job
+from hbcore.api.errors import ControlError
+from hbcore.api.job_log import JobLogs
+from hbcore.api.methods import MAX_REQUEST_BYTES, METHODS, decode_params, lower_role, require_role
+from hbcore.api.requests.base import ChangeRequest, QueryRequest
+from hbcore.api.requests.registry import decode_request
+from hbcore.api.sanitize import MalformedMessageError, decode_envelope, sanitize_text
+from hbcore.api.schema import (
+    API_VERSION,
+    ApplyParams,
+    EmptyPayload,
+    HelloParams,
+    JobParams,
+    JobStatus,
+    QueryParams,
+    RequestParams,
+    Role,
+    RpcError,
+    RpcRequest,
+    RpcResponse,
+    ServerHello,
+)
+from hbcore.paths import get_config_dir, get_runtime_dir
+
+
+def handle_request(params: RequestParams, context: AdminContext) -> Any:
+    """Return the result of "query", "draft" or "apply". Raises ControlError on failure."""
+    if isinstance(params, QueryParams):
+        return dispatch.run_query(decode_request(bytes(params.request), QueryRequest), context)
+    request = decode_request(bytes(params.request), ChangeRequest)
+    if not isinstance(params, ApplyParams):
+        return dispatch.preview_change(request, context)
+    start_job(params.job_id, request, replace(context, reason=params.reason, wait=params.wait), params.base)
+    return JobStatus(job_id=params.job_id)
+
+
+def serve_client(reader: BinaryIO, writer: BinaryIO, role: Role) -> None:
+    """Answer one client's calls in turn until it disconnects. `role` is the highest role that it may have."""
+    _send(writer, _build_hello(role))
+    while line := reader.readline(MAX_REQUEST_BYTES[role]):
+        call_id = None
+        try:
+            if not line.endswith(b"\n"):
+                raise ControlError("line-too-long", max=MAX_REQUEST_BYTES[role])
+            call = decode_envelope(line, RpcRequest)
+            call_id = call.id
+            result = _handle_call(call, role)
+        except MalformedMessageError as error:
+            _send_error(writer, call_id, ControlError("bad-request", error=error))
+        except ControlError as error:
+            _send_error(writer, call_id, error)
+        else:
+            if isinstance(result, ServerHello):
+                role = result.role
+            _send(writer, RpcResponse(id=call_id, result=msgspec.Raw(msgspec.json.encode(result))))
+        if not line.endswith(b"\n"):
+            return
+
+
+def _handle_call(call: RpcRequest, role: Role) -> Any:
+    if call.method in METHODS:
+        require_role(role, call.method)
+        match params := decode_params(call.method, bytes(call.params)):
+            case HelloParams():
+                return _build_hello(lower_role(role, params.role))
+            case EmptyPayload() if call.method == "ping":
+                return params
+            case JobParams():
+                return JobLogs(get_runtime_dir()).read(params.job_id, params.offset)
+            case RequestParams():
+                return handle_request(params, dispatch.build_context(params.config_dir, local_only=params.local_only))
+    raise ControlError("no-such-method", method=sanitize_text(call.method, 64))
+
+
+def _build_hello(role: Role) -> ServerHello:
+    return ServerHello(product="hbcore", version=__version__, api=API_VERSION, role=role, node=os.uname().nodename)
+
+
+def _send_error(writer: BinaryIO, call_id: int | None, error: ControlError) -> None:
+    _send(writer, RpcResponse(id=call_id, error=RpcError(code=-32000, message=error.coded, data=error.code)))
+
+
+def _send(writer: BinaryIO, message: Any) -> None:
+    writer.write(msgspec.json.encode(message) + b"\n")
+    writer.flush()
+
+
+def claim_standard_streams() -> tuple[BinaryIO, BinaryIO]:
+    """Return private copies of stdin and stdout, so that a handler's child cannot disturb the protocol."""
+    reader, writer = os.fdopen(os.dup(0), "rb"), os.fdopen(os.dup(1), "wb")
+    with open(os.devnull, "r+b") as null:
+        os.dup2(null.fileno(), 0)
+        os.dup2(null.fileno(), 1)
+    return reader, writer
+
+
+def main() -> None:
+    """Handle one call for a daemon, which has checked the caller's role and filled in `ApplyParams.by`."""
+    backend, method = sys.argv[1:]
+    reader, writer = claim_standard_streams()
+    with contextlib.suppress(BrokenPipeError), reader, writer:  # the daemon may have been replaced
+        params = decode_params(method, reader.read())
+        assert isinstance(params, RequestParams), "the method carries a request"
+        context = AdminContext(
+            config_dir=get_config_dir().absolute(),
+            is_pacemaker=backend == "pacemaker",
+            local_only=params.local_only,
+            user=params.by if isinstance(params, ApplyParams) else "",
+        )
+        try:
+            _send(writer, handle_request(params, context))
+        except ControlError as error:
+            _send(writer, {"error": error.message})
+
+
+if __name__ == "__main__":
+    main()
