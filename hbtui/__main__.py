@@ -10,6 +10,7 @@ with the lab's status.
 from __future__ import annotations
 
 import argparse
+import contextlib
 import logging
 import os
 import shutil
@@ -54,6 +55,7 @@ def build_parser() -> argparse.ArgumentParser:
     output_group.add_argument("--json", action="store_true", help=format_message("hbtui-help-json"))
     parser.add_argument("--ascii", action="store_true", help=format_message("hbtui-help-ascii"))
     parser.add_argument("--viewer", action="store_true", help=format_message("hbtui-help-viewer"))
+    parser.add_argument("--sudo", action="store_true", help=format_message("hbtui-help-sudo"))
     parser.add_argument(
         "--version", action="version", version=f"hbtui {__version__}", help=format_message("argparse-version")
     )
@@ -66,6 +68,23 @@ def _is_in_background() -> bool:
         return os.tcgetpgrp(sys.stdin.fileno()) != os.getpgrp()
     except OSError:  # stdin is a terminal, but not the controlling one
         return False
+
+
+def _enable_sudo(targets: Sequence[str], arguments: Sequence[str]) -> None:
+    """Make every SSH connection use sudo. If all targets are local, replace this process with one that runs as root.
+
+    A local sudo may ask for a password, which is possible only before the TUI takes over the terminal.
+    """
+    from hbcore.api.client.public import ControlError, build_remote_command, build_sudo_argv, parse_target
+
+    os.environ["HBCORE_REMOTE"] = build_remote_command("", sudo=True).rstrip()
+    with contextlib.suppress(ControlError):  # an invalid target is reported when connecting
+        if os.geteuid() != 0 and all(parse_target(target).is_local for target in targets):
+            try:
+                os.execvp("sudo", [*build_sudo_argv(), *python_argv("hbtui", *arguments)])
+            except FileNotFoundError:
+                print(f"hbtui: {format_message('no-sudo')}", file=sys.stderr)
+                sys.exit(2)
 
 
 def main(argv: Sequence[str] | None = None) -> int:
@@ -87,6 +106,8 @@ def main(argv: Sequence[str] | None = None) -> int:
             node_args = ["--nodes", format_node_names(args.nodes)] if args.nodes > 2 else []
             os.execv(sys.executable, python_argv("hbcore.lab", "--demo", "--once", *json_args, *node_args))
     targets = args.targets or [""]
+    if args.sudo and args.demo is None:
+        _enable_sudo(targets, raw_args)
     if not interactive:
         from hbtui import text_mode
 

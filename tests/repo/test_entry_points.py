@@ -21,6 +21,7 @@ PACKAGES = ("hbcore", "hbtui", "screens")
 ENTRY_POINTS = {
     "hbcore.admin.change.cib_worker",
     "hbcore.admin.change.worker",
+    "hbcore.admin.serve",
     "hbcore.alerts.delivery",
     "hbcore.checker",
     "hbcore.cli.format_status",
@@ -36,6 +37,7 @@ ENTRY_POINTS = {
     "hbcore.lvs",
     "hbcore.pacemaker",
     "hbcore.tunnel",
+    "hbtui",
 }
 
 

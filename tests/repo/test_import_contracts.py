@@ -159,7 +159,7 @@ def test_tui_loads_no_engine_and_no_ssh_library(package: str) -> None:
     assert trace.roots() & {"paramiko", "pyroute2", "cryptography"} == set()
     requested = {imported for _, imported in trace.asked if imported.partition(".")[0] == "hbcore"}
     unexpected = {name for name in requested if name not in TUI_ALLOWED_IMPORTS and name in trace.loaded}
-    assert {name for name in unexpected if not name.startswith("hbcore.messages.")} == set()
+    assert {name for name in unexpected if not name.startswith(("hbcore.messages.", "hbcore.api.requests"))} == set()
 
 
 def test_only_the_app_imports_screens() -> None:

@@ -20,6 +20,7 @@ from hbcore.api.client.changes import apply_and_follow, build_apply_params
 from hbcore.api.client.connection import RELOAD_TIMEOUT_S, ApiClient, EventUpdate, Notification, StatusUpdate, connect
 from hbcore.api.client.peer_sessions import PeerPollState, PeerStatusPoller, add_split_brain_alarms, resolve_node_target
 from hbcore.api.client.session import ClientSession, Connected, Disconnected, SessionUpdate
+from hbcore.api.client.ssh import build_remote_command, build_sudo_argv
 from hbcore.api.client.ssh_config import list_ssh_hosts
 from hbcore.api.client.target import ConnectionTarget, parse_host, parse_target
 from hbcore.api.client.transport import HostKeyPrompt, UnknownHostKey
@@ -51,7 +52,9 @@ __all__ = [
     "apply_and_follow",
     "build_apply_params",
     "build_node_view",
+    "build_remote_command",
     "build_split_brain_alarms",
+    "build_sudo_argv",
     "connect",
     "evaluate_health",
     "find_acknowledgment",

@@ -186,6 +186,7 @@ MESSAGES: dict[str, str] = {
     "hbtui-help-once": "print the status as text and exit",
     "hbtui-help-json": "print the status as JSON and exit",
     "hbtui-help-ascii": "use only ASCII characters",
+    "hbtui-help-sudo": "use sudo on each target; over SSH, it must not need a password",
     "hbtui-help-viewer": "read-only mode",
     # Screens
     "tui-welcome": "Welcome",

@@ -154,6 +154,21 @@ async def test_unknown_host_key_is_rejected_without_a_prompt(place: SshNode) -> 
     assert error.value.code == "host-key-unknown" and _fingerprint(place) in str(error.value)
 
 
+async def test_accept_new_saves_an_unknown_host_key_but_rejects_a_changed_one(place: SshNode, way: str) -> None:
+    place.known_hosts.write_text("")
+    place.write_ssh_config("  StrictHostKeyChecking accept-new")
+    async with connect("node1") as client:
+        assert client.hello.role == "admin"
+    place.kill_sshd()
+    (place.dir / "host").unlink()
+    _keygen(place.dir / "host")
+    place.start_sshd()
+    with pytest.raises(ControlError) as error:
+        async with connect("node1"):
+            pass
+    assert error.value.code == ("host-key-changed" if way == "paramiko" else "ssh-failed")
+
+
 @pytest.mark.parametrize("answer", ["once", "save", "abort"])
 async def test_unknown_host_key_is_handled_according_to_the_prompt_answer(place: SshNode, answer: str) -> None:
     place.known_hosts.write_text("")

@@ -1,0 +1,99 @@
+"""Administrative requests over real SSH and real sudo, to a host without a running daemon."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+
+from hbcore.admin.channel import AdminChannel, open_channel
+from hbcore.api.client.target import ConnectionTarget
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.config_files import ReadHostFiles
+from hbcore.api.requests.load_balancer import DrainServer
+from hbcore.api.schema import ApplyResult
+from hbcore.host.storage.config_versions import VersionStore
+from hbcore.lab.lab import TEMPLATE_DIR
+from tests.support.api.sshd import HBCTL, USER, SshNode, place
+from tests.support.cluster.queries import HOST
+
+__all__ = ["place"]  # fixtures
+
+pytestmark = pytest.mark.needs("sshd", "ssh", "ssh-keygen", "ps", "setpriv")
+needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+
+NODE = ConnectionTarget(host="node1")
+DRAIN = DrainServer(server="10.9.0.1")
+FILE = "virtual=192.168.100.100:80\n    real=10.9.0.1:80 gate\n    real=10.9.0.2:80 gate\n    checktype=on\n"
+
+
+@pytest.fixture
+def config(place: SshNode, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Return the configuration directory of the SSH host."""
+    directory = Path(shutil.copytree(TEMPLATE_DIR, place.dir / "config"))
+    (directory / "authkeys").chmod(0o600)
+    (directory / "ldirectord.cf").write_text(FILE)
+    settings = f"HBCORE_CONFIG={directory} HBCORE_RUNTIME={place.dir}/run HBCORE_NODE={HOST['node1']}"
+    monkeypatch.setenv("HBCORE_REMOTE", f"env {settings} {HBCTL}")
+    return directory
+
+
+def apply(channel: AdminChannel, base: str | None = None) -> ApplyResult:
+    return channel.apply(DRAIN, base or channel.preview(DRAIN).base, lambda message: None, reason="ticket\x1b7")
+
+
+def is_drained(directory: Path) -> bool:
+    return "10.9.0.1:80 gate 0" in (directory / "ldirectord.cf").read_text()
+
+
+@pytest.mark.parametrize("client", ["paramiko", "ssh"])
+def test_change_is_applied_over_ssh_although_sshd_restarts(
+    place: SshNode, config: Path, monkeypatch: pytest.MonkeyPatch, client: str
+) -> None:
+    monkeypatch.setenv("HBCORE_SSH", client)
+    with open_channel(NODE) as channel:
+        assert channel.query(ReadHostFiles()).files["ldirectord.cf"] == FILE.encode()
+        stale = apply(channel, "outdated")
+        assert stale.refusal is not None and stale.refusal.code == "review-changed" and not is_drained(config)
+        base = channel.preview(DRAIN).base
+        place.kill_sshd()
+        place.start_sshd()
+        assert apply(channel, base).changed and is_drained(config)
+        assert not channel.preview(DRAIN).changed
+    version = VersionStore(config).list_versions()[0]
+    assert (version.by, version.command, version.reason) == (USER, "hbctl lb drain 10.9.0.1", "ticket 7")
+
+
+def test_other_directory_is_that_of_the_remote_host(config: Path) -> None:
+    other = Path(shutil.copytree(config, config.with_name("other dir; true")))
+    with open_channel(NODE, config_dir=str(other)) as channel:
+        assert apply(channel).changed
+    assert is_drained(other) and not is_drained(config)
+
+
+@pytest.mark.parametrize("options", ["--role operator", "--role viewer --direct"])
+def test_forced_command_keeps_its_role(place: SshNode, options: str) -> None:
+    place.authorize_key(f'command="{HBCTL} --socket {place.dir}/hbcore.sock stdio {options}",restrict')
+    with open_channel(NODE) as channel, pytest.raises(ControlError) as error:
+        channel.query(ReadHostFiles())
+    assert error.value.code == "role-too-low"
+
+
+@needs_root
+@pytest.mark.needs("sudo")
+@pytest.mark.parametrize("host", ["node1", ""], ids=["ssh", "local"])
+def test_requests_are_served_through_sudo(config: Path, monkeypatch: pytest.MonkeyPatch, host: str) -> None:
+    monkeypatch.setenv("HBCORE_CONFIG", str(config))
+    with open_channel(ConnectionTarget(host=host, sudo=True)) as channel:
+        assert channel.query(ReadHostFiles()).config_dir == str(config)
+
+
+@needs_root
+@pytest.mark.needs("sudo")
+def test_sudo_that_needs_a_password_is_explained(place: SshNode) -> None:
+    place.authorize_key('command="setpriv --reuid=nobody --regid=nogroup --clear-groups $SSH_ORIGINAL_COMMAND"')
+    with pytest.raises(ControlError) as error, open_channel(ConnectionTarget(host="node1", sudo=True)):
+        pass
+    assert error.value.code == "sudo-failed"

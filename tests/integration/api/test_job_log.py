@@ -1,0 +1,59 @@
+"""Job logs are private and bounded, and show a killed job as such."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+
+from hbcore.api.errors import ControlError
+from hbcore.api.job_log import MAX_FINISHED_JOBS, MAX_PROGRESS_BYTES, MAX_RUNNING_JOBS, JobLogs, JobLogWriter
+from hbcore.api.schema import ApplyResult, Message
+
+STEP = Message(code="step", text="x" * 1000)
+
+
+def create(logs: JobLogs, number: int) -> JobLogWriter:
+    log = logs.create(f"{number:016x}")
+    assert log is not None
+    return log
+
+
+def test_job_is_running_until_its_result_or_its_death(tmp_path: Path) -> None:
+    logs, job_id = JobLogs(tmp_path), f"{1:016x}"
+    log = create(logs, 1)
+    log.add_progress(STEP)
+    assert (logs.read(job_id).progress, logs.read(job_id).result) == ([STEP], None)
+    assert logs.read(job_id, offset=1).progress == []
+    assert logs.create(job_id) is None
+    assert (tmp_path / "jobs" / job_id).stat().st_mode & 0o777 == 0o600
+    os.close(log.fd)
+    result = logs.read(job_id).result
+    assert result is not None and result.refusal is not None and result.refusal.code == "job-killed"
+
+
+def test_endless_progress_is_cut_but_the_result_is_kept(tmp_path: Path) -> None:
+    logs = JobLogs(tmp_path)
+    log = create(logs, 1)
+    for _ in range(2000):
+        log.add_progress(STEP)
+    log.add_result(ApplyResult(changed=True))
+    assert os.fstat(log.fd).st_size < MAX_PROGRESS_BYTES + 2000
+    os.close(log.fd)
+    assert logs.read(f"{1:016x}").result == ApplyResult(changed=True)
+
+
+def test_number_of_jobs_is_bounded_and_running_ones_are_kept(tmp_path: Path) -> None:
+    logs = JobLogs(tmp_path)
+    running = [create(logs, number) for number in range(MAX_RUNNING_JOBS - 1)]
+    for number in range(100, 100 + 2 * MAX_FINISHED_JOBS):
+        os.close(create(logs, number).fd)
+    running.append(create(logs, 99))
+    with pytest.raises(ControlError) as error:
+        create(logs, 98)
+    assert logs.read(f"{0:016x}").result is None
+    for log in running:
+        os.close(log.fd)
+    assert error.value.code == "too-many-jobs"
+    assert len(list((tmp_path / "jobs").iterdir())) == MAX_RUNNING_JOBS + MAX_FINISHED_JOBS
