@@ -116,7 +116,8 @@ def test_equivalent_command_parses_back_to_the_request(
         assert CHANGES[tag].COMMAND in tree.COMMANDS  # it carries file contents, which are not on a command line
         return
     for request in build_variants(info):
-        if type(sent := parse_back(request)) is type(request):
+        sent = parse_back(request)
+        if isinstance(sent, CHANGES[tag]):
             assert sent == request, request.format_command()
 
 
