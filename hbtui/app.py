@@ -19,6 +19,7 @@ from textual.command import CommandPalette
 from textual.screen import Screen
 
 from hbcore.api.client.public import ControlError, UnknownHostKey, list_ssh_hosts
+from hbcore.api.requests.group import DeleteGroup
 from hbcore.api.schema import HOOKS_RESOURCE, Action, Role
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
@@ -468,7 +469,7 @@ class HbApp(TypeaheadApp):
             self.notify(format_message("tui-select-group"), markup=False)
             return
         title = format_message("tui-form-delete", group=group.display_name)
-        self.push_screen(ReviewDialog(self.model, title, ["delete", group.name], group.display_name))
+        self.push_screen(ReviewDialog(self.model, title, DeleteGroup(group=group.name), group.display_name))
 
     def switch_cluster(self, targets: Sequence[str]) -> None:
         """Connect to another cluster in the background, canceling any switch that is still in progress."""

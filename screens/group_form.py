@@ -217,14 +217,14 @@ class GroupForm(ModalScreen[bool]):
         """
         if self.validating or any(row.is_missing for row in self.rows) or not self.is_current:
             return
-        args, draft = self.form_data.args, None
+        request, draft = self.form_data.request, None
         self.validating = True
         try:
             with contextlib.suppress(ControlError):
-                draft = await self.model.draft(self.model.source.target, args)
+                draft = await self.model.draft(self.model.source.target, request)
         finally:
             self.validating = False
-        if self.form_data.args != args:
+        if self.form_data.request != request:
             self.schedule_validation()
         else:
             self.draft = draft
@@ -290,7 +290,7 @@ class GroupForm(ModalScreen[bool]):
             if applied:
                 self.dismiss(True)
 
-        self.app.push_screen(ReviewDialog(self.model, self.form_data.title, self.form_data.args), on_dismiss)
+        self.app.push_screen(ReviewDialog(self.model, self.form_data.title, self.form_data.request), on_dismiss)
 
     def action_leave(self) -> None:
         self.store_values()

@@ -12,6 +12,7 @@ from textual.binding import Binding
 from textual.widgets import Input
 
 from hbcore.api.client.public import ApiClient
+from hbcore.api.requests.load_balancer import AddServer, DrainServer, RemoveServer, RestoreServer
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
 from hbcore.messages import format_message
 from hbtui.state.model import AppModel
@@ -20,6 +21,8 @@ from hbtui.views.rows import Column, Row, ViewContext
 from hbtui.views.sparkline import SampleSeries
 from screens.base import InputPage, TablePage
 from screens.dialogs.review_change import ReviewDialog
+
+_REQUESTS: dict[str, type[AddServer | DrainServer | RemoveServer | RestoreServer]] = {"add": AddServer, "drain": DrainServer, "remove": RemoveServer, "restore": RestoreServer}
 
 
 class RealServersPage(InputPage, TablePage):
@@ -75,11 +78,19 @@ class RealServersPage(InputPage, TablePage):
             None,
         )
 
+    @property
+    def selected_service(self) -> LvsService | None:
+        """The virtual service under the cursor, which need not have any real server, or None."""
+        if self.selected_server is not None:
+            return self.selected_server[0]
+        services = (item for director in real_servers.primary_directors(self.directors) for item in director.services)
+        return next((item for item in services if real_servers.placeholder_key(item) == self.table.cursor_key), None)
+
     def open_review(self, verb: str, server: str, service: LvsService, confirm_name: str = "") -> None:
-        """Open the review dialog for `hbctl lvs VERB SERVER`."""
+        """Open the review dialog for `hbctl lb VERB SERVER`."""
         title = format_message(f"tui-lvs-{verb}", server=server, service=service.endpoint)
-        args = ["lvs", verb, server, "--service", service.name or service.endpoint]
-        self.app.push_screen(ReviewDialog(self.model, title, args, confirm_name))
+        request = _REQUESTS[verb](server=server, service=service.name or service.endpoint)
+        self.app.push_screen(ReviewDialog(self.model, title, request, confirm_name))
 
     def action_drain(self) -> None:
         if self.selected_server is not None:
@@ -92,13 +103,13 @@ class RealServersPage(InputPage, TablePage):
             self.open_review("remove", server.name or server.endpoint, service, server.endpoint)
 
     def action_add(self) -> None:
-        if self.selected_server is not None:
+        if self.selected_service is not None:
             self.open_input()
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
         self.close_input()
-        if self.selected_server is not None and event.value.strip():
-            self.open_review("add", event.value.strip(), self.selected_server[0])
+        if self.selected_service is not None and event.value.strip():
+            self.open_review("add", event.value.strip(), self.selected_service)
 
     def clipboard_text(self) -> str:
         return " ".join(["hbctl", "lvs", "status"])

@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import importlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, TypeVar, cast
 
@@ -19,7 +19,7 @@ from hbcore.api.client.pacemaker_launcher import is_pacemaker_host
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import AdminRequest, ChangeRequest, QueryRequest
 from hbcore.api.sanitize import MalformedMessageError, decode
-from hbcore.api.schema import ApplyResult, DraftResult, Message
+from hbcore.api.schema import ApplyResult, ConfigFinding, DraftResult, Message
 from hbcore.api.server.connection import sanitize_reason
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.paths import get_config_dir
@@ -79,6 +79,11 @@ class ChangePlan(msgspec.Struct, frozen=True):
 
     preview: DraftResult
     apply: Callable[[ProgressCallback], ApplyResult]
+
+    def add_findings(self, findings: Sequence[ConfigFinding]) -> ChangePlan:
+        """Return this plan with further findings, which concern all nodes."""
+        by_node = {node: [*found, *findings] for node, found in (self.preview.findings or {"": []}).items()}
+        return ChangePlan(msgspec.structs.replace(self.preview, findings=by_node), self.apply)
 
 
 @functools.singledispatch

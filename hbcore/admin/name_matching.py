@@ -38,12 +38,27 @@ def resolve_name(kind: str, given: str, known: Sequence[str], *, allow_prefix: b
         return matches[0]
     if matches:
         raise ControlError(f"ambiguous-{kind}", value=given, matches=", ".join(matches))
+    raise _make_unknown_error(kind, given, known)
+
+
+def resolve_full_name(kind: str, given: str, known: Sequence[str]) -> str:
+    """Like `resolve_name`, but accept no abbreviation. Only case and the suffix ".service" may differ.
+
+    Use this for a change of the configuration, so that repeating a removal cannot match something else.
+    """
+    for name in (given, f"{given}.service"):
+        if matches := [item for item in known if item == name] or [n for n in known if n.lower() == name.lower()]:
+            return matches[0]
+    raise _make_unknown_error(kind, given, known)
+
+
+def _make_unknown_error(kind: str, given: str, known: Sequence[str]) -> ControlError:
     import difflib
 
     labels = {name.partition(".")[0]: name for name in known}
     close_matches = difflib.get_close_matches(given, [*known, *labels], 1, 0.4)
     nearest = labels.get(close_matches[0], close_matches[0]) if close_matches else ", ".join(known) or "-"
-    raise ControlError(f"unknown-{kind}", value=given[:64], closest=nearest)
+    return ControlError(f"unknown-{kind}", value=given[:64], closest=nearest)
 
 
 def _is_address(name: str) -> bool:
@@ -84,9 +99,7 @@ def resolve_group(given: str, titles: Mapping[str, str], *, allow_prefix: bool =
         given = str(ip_address(given))  # normalize the notation of an IPv6 address
     by_title = {title: name for name, title in titles.items() if title}
     known = [*titles, *by_title]
-    resolved = resolve_name("group", given, known, allow_prefix=allow_prefix)
-    if not allow_prefix and given.lower() not in (resolved.lower(), resolved.lower().removesuffix(".service")):
-        raise ControlError("unknown-group", value=given[:64], closest=resolved)
+    resolved = (resolve_name if allow_prefix else resolve_full_name)("group", given, known)
     return resolved if resolved in titles else by_title[resolved]
 
 

@@ -1344,10 +1344,7 @@ class DraftParams(RequestParams, frozen=True, kw_only=True):
         config_dir: Another configuration directory than the node's. Only `hbctl stdio --direct` accepts this, because
             it has no more privileges than its user.
         local_only: Change only this node's files, even if the cluster is running.
-        argv: Instead of `request`, the arguments that follow `hbctl group`.
     """
-
-    argv: list[str] = []
 
 
 class DraftResult(ApiStruct, frozen=True, kw_only=True):
@@ -1404,15 +1401,13 @@ class ApplyParams(RequestParams, frozen=True, kw_only=True):
         reason: The operator's comment, which is stored with the change.
         wait: After loading the change, wait until it has taken effect, for example until a new group runs.
         by: Ignored in requests. The server replaces it with the name of the authenticated user.
-        argv: As in `DraftParams.argv`.
     """
 
-    job_id: JobId = "0000000000000000"
+    job_id: JobId
     base: str
     reason: str = ""
     wait: bool = True
     by: str = ""
-    argv: list[str] = []
 
 
 class ApplyResult(ApiStruct, frozen=True, kw_only=True):
@@ -1425,7 +1420,6 @@ class ApplyResult(ApiStruct, frozen=True, kw_only=True):
         version: With hbcored, the number of the new configuration version.
         config_digest: With hbcored, the digest of the new configuration. A node has loaded the change once its
             `NodeStatus.config_digest` has this value.
-        command_id: With Pacemaker, the ID to pass to "wait" to wait for the change to take effect; otherwise 0.
         group: With Pacemaker, the name of the group after the change; "" if there is none.
         details: Like `DraftResult.details`, which they extend and override.
     """
@@ -1435,7 +1429,6 @@ class ApplyResult(ApiStruct, frozen=True, kw_only=True):
     messages: list[Message] = []
     version: int = 0
     config_digest: str = ""
-    command_id: int = 0
     group: str = ""
     details: dict[str, Any] = {}
 

@@ -180,6 +180,17 @@ def argument(name: str, *, help: str, **settings: Any) -> Callable[[F], F]:
     return click.argument(name, cls=HbctlArgument, help=help, **settings)
 
 
+def combine_decorators(*decorators: Callable[[Any], Any]) -> Callable[[F], F]:
+    """Return one decorator for several arguments and options that commands share."""
+
+    def decorate(function: F) -> F:
+        for decorator in reversed(decorators):
+            function = decorator(function)
+        return function
+
+    return decorate
+
+
 def _store_in_invocation(ctx: click.Context, param: click.Parameter, value: object) -> None:
     assert param.name is not None, "an option has a name"
     if ctx.get_parameter_source(param.name) is not ParameterSource.DEFAULT:  # it may have preceded the command

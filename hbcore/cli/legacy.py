@@ -101,23 +101,11 @@ def _dispatch(args: argparse.Namespace) -> int:
         local_only = args.command in LOCAL_ONLY_COMMANDS or (args.command == "lvs" and args.act != "status")
         if local_only and (args.host or args.socket):
             raise ControlError("only-local", command=args.command)
-        if args.command == "group" and args.act in parser.GROUP_EDITS and any("=" in word for word in args.words):
-            from hbcore.cli import passwords
-
-            words = passwords.fill_passwords(args.words)
-            filled = parser.parse_args(["group", *words])
-            for name in ("resources", "add", "changed"):
-                setattr(args, name, getattr(filled, name, None))
-            args.words = words
         match args.command:
-            case "group" if args.act in parser.GROUP_EDITS and not _edits_via_api(args):
-                from hbcore.cli.configure import group
-
-                return group.run_group_edit(args)
+            case "group" if args.act in parser.GROUP_EDITS:
+                raise NotImplementedError
             case "lvs" if args.act in parser.LVS_EDITS:
-                from hbcore.cli.configure import lvs
-
-                return lvs.run_lvs_edit(args)
+                raise NotImplementedError
             case "config":
                 from hbcore.cli.configure import config
 
@@ -231,7 +219,6 @@ def _run_api_command(args: argparse.Namespace) -> int:
     import asyncio
 
     from hbcore.api.client.target import ConnectionTarget, parse_host, parse_target
-    from hbcore.cli.configure import group_pacemaker
     from hbcore.cli.diagnose import report
     from hbcore.cli.operate import ack, actions, agents, lvs, status
     from hbcore.cli.prompts import get_host_key_prompt
@@ -248,8 +235,7 @@ def _run_api_command(args: argparse.Namespace) -> int:
         "report": report.run_report,
         "ack": ack.run_ack,
     }
-    is_group_edit = args.command == "group" and args.act in parser.GROUP_EDITS
-    handler = group_pacemaker.run_group_edit if is_group_edit else handlers.get(args.command, actions.run_action)
+    handler = handlers.get(args.command, actions.run_action)
     try:
         return asyncio.run(_run_interruptible(handler(args, target, get_host_key_prompt())))
     except asyncio.CancelledError:

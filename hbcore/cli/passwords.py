@@ -12,6 +12,7 @@ import sys
 from collections.abc import Sequence
 
 from hbcore.api.errors import ControlError
+from hbcore.api.sanitize import MAX_TEXT_BYTES
 from hbcore.messages import format_message
 from hbcore.redact import MASK, is_secret_name, split_parameters
 
@@ -22,13 +23,28 @@ def fill_passwords(argv: Sequence[str]) -> list[str]:
     """Return `argv` with each `NAME=-` placeholder filled in, if NAME is a secret parameter.
 
     Raises:
-        ControlError: A resource has a password that is written out, or an answer cannot be used.
+        ControlError: A resource has a password that is written out, an answer cannot be used, or the text would not
+            reach the node unchanged.
     """
     for parameter in (parameter for arg in argv for parameter in split_parameters(arg)[1:]):
         name, _, value = parameter.partition("=")
         if is_secret_name(name) and value.partition("::")[0] not in ("", "-", MASK):
             raise ControlError("password-in-arguments", name=name)
-    return [_PLACEHOLDER.sub(_replace_placeholder, arg) for arg in argv]
+    filled = [_PLACEHOLDER.sub(_replace_placeholder, arg) for arg in argv]
+    if not all(text.isprintable() and len(text.encode()) <= MAX_TEXT_BYTES for text in filled):
+        raise ControlError("resource-control-character", limit=MAX_TEXT_BYTES)
+    return filled
+
+
+def fill_parameter(name: str, value: str) -> str:
+    """Return the value of one parameter, asking for it if it is a secret's placeholder. Raises as above."""
+    if not is_secret_name(name) or value in ("", MASK):
+        return value
+    if value != "-":
+        raise ControlError("password-in-arguments", name=name)
+    if not (password := _read_password(name)):  # an empty value would remove the parameter
+        raise ControlError("password-unusable", name=name)
+    return password
 
 
 def _replace_placeholder(match: re.Match[str]) -> str:

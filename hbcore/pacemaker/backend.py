@@ -160,13 +160,7 @@ class PacemakerBackend:
     async def handle_config_request(self, method: str, params: schema.ApiStruct) -> Any:
         if isinstance(params, schema.JobParams):
             return JobLogs(get_runtime_dir()).read(params.job_id, params.offset)
-        reply = await _call_worker(method, params)
-        if not isinstance(params, schema.ApplyParams) or not params.argv:  # TEMPORARY: the rest
-            return reply
-        applied = msgspec.json.decode(reply, type=schema.ApplyResult)
-        if applied.refusal is not None:
-            return applied
-        return replace(applied, command_id=self._register_action(Action(verb=GROUP_CHANGE_VERB, group=applied.group)))
+        return await _call_worker(method, params)
 
     async def plan_action(self, action: Action) -> schema.ActionPlan:
         return (await self._plan_action(action)).plan
@@ -211,6 +205,10 @@ class PacemakerBackend:
         self._changed.set()
         self._submitted.append(SubmittedAction(time.monotonic(), action, process, command))
         return len(self._submitted)
+
+    async def wait_for_group_change(self, group: str, timeout_s: float) -> SettleResult:
+        """Like `wait_settled`, for a change of a group's definition that has just been written to the CIB."""
+        return await self.wait_settled(self._register_action(Action(verb=GROUP_CHANGE_VERB, group=group)), timeout_s)
 
     async def wait_settled(self, command_id: int, timeout_s: float) -> SettleResult:
         """Wait until the cluster has finished an action, and report whether it had the intended result.
@@ -472,7 +470,7 @@ async def _call_worker(method: str, params: schema.ApiStruct) -> msgspec.Raw:
     Raises:
         ControlError: The helper reported an error or timed out.
     """
-    if method in REQUEST_METHODS and not getattr(params, "argv", None):  # TEMPORARY: the second condition
+    if method in REQUEST_METHODS:
         argv = low_priority_argv("hbcore.admin.serve", "pacemaker", method)
     else:
         argv = low_priority_argv("hbcore.admin.change.cib_worker", method)

@@ -11,13 +11,13 @@ from collections.abc import Sequence
 
 from msgspec import Struct, field
 
+from hbcore.api.requests.config import UndoChange
 from hbcore.api.schema import Action, ActionResponse, SettleResult
 from hbcore.messages import format_message
 
 MAX_ENTRIES = 500
-CONFIG_UNDO_ARGS = ("undo",)  # `hbctl group` arguments that revert the last configuration change
 
-UndoStep = Action | tuple[str, ...]  # a command, or the `hbctl group` arguments of a configuration change
+UndoStep = Action | UndoChange
 
 
 class CommandLogEntry(Struct):
@@ -61,13 +61,13 @@ class CommandLog(Struct):
             CommandLogEntry(at, target, plan.command, action.reason, refusal, outcome.command_id, undo_steps=undo_steps)
         )
 
-    def record_config_change(self, at: float, target: str, command: str, refusal: str) -> None:
-        """Log a configuration change. Only the most recent successful change can be undone."""
-        if not refusal:
+    def record_config_change(self, at: float, target: str, command: str, refusal: str, *, changed: bool) -> None:
+        """Log a configuration change. Only the last one that was written can be undone, even if it then failed."""
+        if changed:
             for entry in self.entries:
                 entry.undo_steps = [step for step in entry.undo_steps if isinstance(step, Action)]
         self._add(
-            CommandLogEntry(at, target, command, refusal=refusal, undo_steps=[] if refusal else [CONFIG_UNDO_ARGS])
+            CommandLogEntry(at, target, command, refusal=refusal, undo_steps=[UndoChange()] if changed else [])
         )
 
     def _add(self, entry: CommandLogEntry) -> None:

@@ -294,7 +294,7 @@ class AppModel(Struct):
         if self.history_point is not None:
             raise ControlError("tui-history-read-only")
 
-    async def draft(self, target: str, request: ChangeRequest | Sequence[str]) -> DraftResult:
+    async def draft(self, target: str, request: ChangeRequest) -> DraftResult:
         """Preview a configuration change without applying it.
 
         Raises:
@@ -305,7 +305,7 @@ class AppModel(Struct):
     async def apply(
         self,
         target: str,
-        request: ChangeRequest | Sequence[str],
+        request: ChangeRequest,
         draft: DraftResult,
         on_progress: Callable[[Message], object],
     ) -> ApplyResult:
@@ -328,12 +328,9 @@ class AppModel(Struct):
             return self.get_client(target)  # the feed reconnects by itself
 
         async def apply_and_log() -> ApplyResult:
-            if isinstance(request, ChangeRequest):
-                result = await apply_and_follow(get_client, build_apply_params(request, draft.base), on_progress)
-            else:  # TEMPORARY
-                result = await self.get_client(target).apply_change(request, draft.base)
+            result = await apply_and_follow(get_client, build_apply_params(request, draft.base), on_progress)
             refusal = result.refusal.text if result.refusal else ""
-            self.log.record_config_change(time.time(), target, draft.command, refusal)
+            self.log.record_config_change(time.time(), target, draft.command, refusal, changed=result.changed)
             return result
 
         return await asyncio.shield(apply_and_log())  # the change is logged even if its dialog is closed

@@ -35,6 +35,11 @@ def server_key(service: LvsService, server: LvsServer) -> str:
     return f"server:{service.endpoint} {server.endpoint}"
 
 
+def placeholder_key(service: LvsService) -> str:
+    """Return the key of the row that stands in for the servers of an empty service, so that it can be selected."""
+    return f"empty:{service.endpoint}"
+
+
 def build_rows(
     directors: Sequence[LvsDirector], view: ViewContext, series_by_key: Mapping[str, SampleSeries], now: float
 ) -> list[Row]:
@@ -78,6 +83,9 @@ def _director_rows(
     for service in director.services:
         title = "  ".join(filter(None, (service.endpoint, service.title, service.scheduler)))
         yield Row(f"service:{service.endpoint}", (((title, "strong"), (f"  {role_text}", "muted")),), is_note=True)
+        if not service.servers:
+            blanks = (EMPTY_CELL,) * (len(build_columns(view.width)) - 1)
+            yield Row(placeholder_key(service), (cell(f"  {format_message('tui-lvs-no-servers')}", "muted"), *blanks))
         for server in service.servers:
             key = server_key(service, server)
             yield Row(key, tuple(_server_cells(server, view, series_by_key.get(key), now)))

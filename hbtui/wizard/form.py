@@ -1,11 +1,13 @@
-"""The contents of the group form, and the `hbctl group` arguments that they translate to."""
+"""The contents of the group form, and the request that they translate to."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from typing import Any
 
 from msgspec import Struct, field
 
+from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings, ResourceAddition
 from hbcore.api.schema import GroupConfigInfo
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
@@ -79,30 +81,41 @@ class GroupFormData(Struct):
         return cls(title, resources, dict(options), group, config.resources, options)
 
     @property
-    def args(self) -> list[str]:
-        """The `hbctl group` arguments that add the group or apply the edits."""
+    def request(self) -> AddGroup | EditGroup:
+        """The request that adds the group or applies the edits."""
         if not self.group:
-            return _build_add_args(self.resources, self.options)
+            return _build_add_request(self.resources, self.options)
         changed_options = {
             key: value for key, value in self.options.items() if value != self.original_options.get(key, "")
         }
-        return _build_edit_args(self.group, self.original_specs, self.resources, changed_options)
+        return _build_edit_request(self.group, self.original_specs, self.resources, changed_options)
 
 
-def _build_add_args(resources: Sequence[WizardResource], group_options: Mapping[str, str]) -> list[str]:
-    """Return the `hbctl group` arguments that add a group. `group_options` is keyed by option, such as "note"."""
-    all_options = {
-        **group_options,
-        **{option: value for resource in resources for option, value in resource.options.items()},
+def _split_names(text: str) -> list[str]:
+    return text.replace(",", " ").split()
+
+
+def _build_settings(options: Mapping[str, str]) -> GroupSettings:
+    """Convert the values of `GROUP_FIELDS`, by key."""
+    lists = {item.key for item in GROUP_FIELDS if item.choices == "groups"}
+    values: dict[str, Any] = {
+        key.replace("-", "_"): _split_names(value) if key in lists else value for key, value in options.items()
     }
-    option_args = [arg for option, value in all_options.items() if value for arg in (f"--{option}", value)]
-    return ["add", *(resource.spec for resource in resources), *option_args]
+    return GroupSettings(**values)
 
 
-def _build_edit_args(
+def _build_add_request(resources: Sequence[WizardResource], options: Mapping[str, str]) -> AddGroup:
+    return AddGroup(
+        resources=[resource.spec for resource in resources],
+        settings=_build_settings({key: value for key, value in options.items() if value}),
+        servers=[server for resource in resources for server in _split_names(resource.options.get("servers", ""))],
+    )
+
+
+def _build_edit_request(
     group: str, original_specs: Sequence[str], resources: Sequence[WizardResource], changed_options: Mapping[str, str]
-) -> list[str]:
-    """Return the `hbctl group` arguments that turn `original_specs` into `resources` and set the changed options.
+) -> EditGroup:
+    """Return the request that turns `original_specs` into `resources` and sets the changed options.
 
     A resource that was moved is dropped and added again at its new position.
     """
@@ -112,17 +125,14 @@ def _build_edit_args(
             moved.add(resource.original_spec)
         elif resource.original_spec:
             last_index = original_specs.index(resource.original_spec)
-    args = ["edit", group, *(arg for option, value in changed_options.items() for arg in (f"--{option}", value))]
     in_place = {resource.original_spec for resource in resources} - moved
-    for spec in original_specs:
-        if spec not in in_place:
-            args += ["--drop", spec]
-    previous_spec = ""
+    added, replaced, previous_spec = [], [], None
     for resource in resources:
         if not resource.original_spec or resource.original_spec in moved:
-            args += ["--add", resource.spec, *(["--after", previous_spec] if previous_spec else [])]
+            added.append(ResourceAddition(resource=resource.spec, after=previous_spec))
         else:
             previous_spec = resource.original_spec
             if resource.spec != resource.original_spec:
-                args += ["--set", resource.original_spec, resource.spec]
-    return args
+                replaced.append((resource.original_spec, resource.spec))
+    dropped = [spec for spec in original_specs if spec not in in_place]
+    return EditGroup(group=group, settings=_build_settings(changed_options), drop=dropped, add=added, set=replaced)

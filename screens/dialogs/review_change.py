@@ -54,7 +54,7 @@ class ReviewDialog(ModalScreen[bool]):
     ]
 
     def __init__(
-        self, model: AppModel, title: str, request: ChangeRequest | Sequence[str], confirm_name: str = ""
+        self, model: AppModel, title: str, request: ChangeRequest, confirm_name: str = ""
     ) -> None:
         super().__init__()
         self.model = model
@@ -68,7 +68,6 @@ class ReviewDialog(ModalScreen[bool]):
         self.confirmed_early = False  # `y` was pressed before the draft arrived
         self.sent_at: float | None = None
         self.elapsed_s: float | None = None
-        self.config_digest = ""
         self.applied = False
         self.widgets_ready = False
 
@@ -145,27 +144,7 @@ class ReviewDialog(ModalScreen[bool]):
 
     def tick(self) -> None:
         if self.sent_at is not None and self.elapsed_s is None:
-            if self.applied and not self.config_digest and not isinstance(self.request, ChangeRequest):
-                elapsed = formatting.format_age(self.model.clock() - self.sent_at)
-                self.note = ((format_message("tui-plan-running", elapsed=elapsed), "busy"),)
-            self.check_loaded()
             self.paint()
-
-    def check_loaded(self) -> None:
-        """Show the result once all online nodes use the new configuration, or after a timeout."""
-        status, now = self.model.status, self.model.clock()
-        assert self.sent_at is not None
-        if status is None or not self.config_digest:
-            return
-        online_nodes = [node for node in status.nodes if node.state != "offline"]
-        if not self.model.stale and all(node.config_digest == self.config_digest for node in online_nodes):
-            self.elapsed_s = now - self.sent_at
-            self.note = (
-                (format_message("tui-change-done", elapsed=formatting.format_latency(self.elapsed_s * 1000)), "ok"),
-            )
-        elif now - self.sent_at > RELOAD_TIMEOUT_S:
-            self.elapsed_s = now - self.sent_at
-            self.note = ((format_message("tui-change-timeout", elapsed=formatting.format_age(self.elapsed_s)), "warn"),)
 
     def paint(self) -> None:
         if not self.widgets_ready:
@@ -273,24 +252,6 @@ class ReviewDialog(ModalScreen[bool]):
     def action_leave(self) -> None:
         self.dismiss(self.applied)
 
-    async def wait_until_settled(self, ticket: int) -> None:
-        """Wait for the backend to report that the cluster has finished applying the change, and show the result."""
-        assert self.sent_at is not None, "the change has been sent"
-        try:
-            result = await self.model.get_client(self.target).wait_settled(ticket, RELOAD_TIMEOUT_S)
-        except ControlError as error:
-            self.note = ((format_message("tui-plan-unknown", reason=str(error)), "warn"),)
-            self.elapsed_s = self.model.clock() - self.sent_at
-            return
-        self.elapsed_s = self.model.clock() - self.sent_at
-        if result.ok and not result.messages:
-            self.note = (
-                (format_message("tui-plan-done", elapsed=formatting.format_latency(self.elapsed_s * 1000)), "ok"),
-            )
-        else:
-            text = " ".join(message.text for message in result.messages)
-            self.note = ((text, "bad" if result.done and not result.ok else "warn"),)
-
     def show_progress(self, message: Message) -> None:
         self.applied = True  # closing the dialog from now on does not return to the form
         self.note = ((message.text, "busy"),)
@@ -316,15 +277,8 @@ class ReviewDialog(ModalScreen[bool]):
             refusal = result.refusal
         except ControlError as error:
             result, refusal = ApplyResult(), error.message
-        if isinstance(self.request, ChangeRequest) and (result.changed or refusal is None):
+        if result.changed or refusal is None:
             self.show_result(result)
-        elif refusal is None:
-            self.applied = True
-            self.config_digest = result.config_digest
-            self.note = ((format_message("tui-change-loading"), "busy"),)
-            self.cancel_button.focus()
-            if result.command_id:
-                await self.wait_until_settled(result.command_id)
         else:
             self.sent_at = self.draft = None
             self.applied = False

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from hbcore.api.requests.group import EditGroup
 from hbcore.api.schema import ApiStruct, DraftResult, PlannedEffect
 from screens.dialogs.review_change import ReviewDialog
 from tests.support.tui.memory_cluster import NODE1, NODE2
@@ -17,7 +18,7 @@ async def test_move_is_shown_above_the_diff_and_is_not_confirmed_in_advance(monk
 
     async with running_tui() as tui:
         monkeypatch.setattr(tui.cluster, "handle_config_request", answer)
-        dialog = ReviewDialog(tui.app.model, "Review", ["edit", "web"])
+        dialog = ReviewDialog(tui.app.model, "Review", EditGroup(group="web"))
         dialog.confirmed_early = True
         await tui.app.push_screen(dialog)
         await tui.shows("moving-group", "+new-line")

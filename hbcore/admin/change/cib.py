@@ -1,13 +1,12 @@
-"""Preview and apply `hbctl group add | edit | delete` on a Pacemaker cluster.
+"""Preview and apply a change of the groups of a Pacemaker cluster.
 
-A command is turned into one CIB patch, which is applied only if it still matches the preview. Concurrent changes by
+An edit is turned into one CIB patch, which is applied only if it still matches the preview. Concurrent changes by
 others are preserved. Resources are stopped before they are removed, because Pacemaker forgets their stop order along
 with their definition.
 """
 
 from __future__ import annotations
 
-import argparse
 import asyncio
 import contextlib
 import copy
@@ -25,33 +24,43 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.admin import name_matching
 from hbcore.admin.check import preflight
 from hbcore.admin.diff import format_diff
+from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
 from hbcore.agents import metadata
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent
-from hbcore.api.errors import ControlError
-from hbcore.api.schema import ApplyParams, ApplyResult, ConfigFinding, DraftResult, GroupConfigInfo, PlannedEffect
-from hbcore.cli.configure.group import format_command, parse_command
+from hbcore.api.errors import ControlError, make_message
+from hbcore.api.schema import ApplyResult, ConfigFinding, DraftResult, PlannedEffect
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import Problem, Resource
 from hbcore.pacemaker import fence_agents, history, planner, snapshot, tools
-from hbcore.pacemaker.cib import constraint_edit, groups, primitives
-from hbcore.pacemaker.cib.groups import CibGroupSettings, CibMemberEdits
+from hbcore.pacemaker.backend import PacemakerBackend
+from hbcore.pacemaker.cib import groups, primitives
 from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
 from hbcore.pacemaker.planner import MAX_PATCH_ATTEMPTS, POLL_INTERVAL_S
 from hbcore.pacemaker.status import build_status
 from hbcore.pacemaker.stop_reasons import find_cluster_blocker, strip_clone_suffix
-from hbcore.redact import MASK, mask_secrets
+from hbcore.redact import mask_secrets
 
 STOP_TIMEOUT_S = 300.0
+SETTLE_TIMEOUT_S = 300.0  # longer than the start timeout that most agents recommend
 AGENT_PATHS = AgentPaths(Path("/nonexistent"))  # Pacemaker does not use resource.d
 _VERIFY_MESSAGE_PATTERN = re.compile(r"\b(?:error|warning) ?: (.+)")
-EXCLUSIVITY_OPTIONS = {True: "--exclusive", False: "--no-exclusive", "auto": "--auto-exclusive"}
+
+
+class CibDraft(Struct, frozen=True):
+    """A copy of the CIB to edit in place, with the names of the nodes and any remarks for the preview."""
+
+    cib: Element
+    nodes: Sequence[str]
+    notes: list[ConfigFinding]
+
+
+CibEdit = Callable[[CibDraft], str]  # returns the name that the affected group then has, or "" if there is none
 
 
 class CibChange(Struct, frozen=True):
@@ -78,74 +87,61 @@ class CibChange(Struct, frozen=True):
     node: str
 
 
-async def read_group_definition(name: str) -> GroupConfigInfo:
-    """Return a group's definition from the CIB.
+def plan_cib_change(context: AdminContext, edit: CibEdit) -> ChangePlan:
+    """Validate and simulate an edit of the CIB, and return its plan.
+
+    `edit` is called again on a new copy of the CIB when the plan is applied.
 
     Raises:
-        ControlError: The CIB cannot be read, or the name is unknown or ambiguous.
+        ControlError: The CIB cannot be read, or `edit` refused the change.
     """
-    cib = (await snapshot.capture()).cib
-    group = name_matching.resolve_name("group", name, groups.list_names(cib))
-    relations = constraint_edit.read_relations(cib, group)
-    specs = [primitives.format_spec(member) for member in groups.get_members(cib, group).values()]
-    return GroupConfigInfo(
-        preferred_node=" ".join(relations.pop(constraint_edit.PREFERRED_NODE)),
-        resources=specs,
-        note=groups.find_element(cib, group).get("description", ""),
-        title=group,
-        relations={kind: " ".join(others) for kind, others in relations.items()},
-    )
-
-
-async def preview_change(argv: Sequence[str]) -> DraftResult:
-    """Return the diff, findings and effects of a group command, for review before it is applied."""
-    command = format_command(argv)
-    try:
-        change = await _build_change(argv)
-    except ControlError as error:
-        return DraftResult(command=command, refusal=error.message)
-    return DraftResult(
-        command=command,
+    change = asyncio.run(_build_change(edit))
+    preview = DraftResult(
+        command=context.command,
         files=dict(change.diffs),
         findings={change.node: list(change.findings)},
         stops=list(change.to_stop),
         base=change.digest,
         effects=list(change.effects),
     )
+    return ChangePlan(preview, lambda on_progress: asyncio.run(_apply_change(edit, change, context, on_progress)))
 
 
-async def apply_change(params: ApplyParams) -> ApplyResult:
-    """Apply a previewed change. Return once the CIB is updated, without waiting for the resulting transition.
-
-    Errors are returned in `ApplyResult.refusal`.
-    """
+async def _apply_change(
+    edit: CibEdit, change: CibChange, context: AdminContext, on_progress: ProgressCallback
+) -> ApplyResult:
     try:
-        change = await _build_change(params.argv)
-        if change.digest != params.base:
-            raise ControlError("state-changed")
-        if any(finding.severity == "error" for finding in change.findings):
-            raise ControlError("pcmk-config-invalid")
-        try:
-            await _stop_resources(change.to_stop)
-            return ApplyResult(group=await _commit_change(params))
-        except BaseException:
-            if change.to_stop:
-                with contextlib.suppress(ControlError):  # if this fails, the holds expire by themselves
-                    await _patch_cib(partial(groups.release_holds, names=list(change.to_stop)))
-            raise
+        if change.to_stop:
+            on_progress(make_message("pcmk-stopping", names=", ".join(change.to_stop)))
+        await _stop_resources(change.to_stop)
+        group = await _commit_change(edit, change.digest)
+    except BaseException:
+        if change.to_stop:
+            with contextlib.suppress(ControlError):  # if this fails, the holds expire by themselves
+                await _patch_cib(partial(groups.release_holds, names=list(change.to_stop)))
+        raise
+    result = ApplyResult(changed=True, group=group, messages=[make_message("pcmk-cib-updated")])
+    if not context.wait:
+        return result
+    on_progress(make_message("pcmk-awaiting-transition"))
+    try:
+        settled = await (await PacemakerBackend.create()).wait_for_group_change(group, SETTLE_TIMEOUT_S)
     except ControlError as error:
-        return ApplyResult(refusal=error.message)
+        return replace(result, refusal=error.message)
+    if not settled.ok:
+        return replace(result, refusal=settled.messages[0], messages=[*result.messages, *settled.messages[1:]])
+    return replace(result, messages=[*result.messages, *settled.messages])
 
 
-async def _commit_change(params: ApplyParams) -> str:
+async def _commit_change(edit: CibEdit, digest: str) -> str:
     """Apply the patch, rebuilding it if the CIB changes concurrently, and return the group's new name.
 
     Raises:
         ControlError: The change no longer matches its preview, or Pacemaker refused it.
     """
     for _ in range(MAX_PATCH_ATTEMPTS):
-        change = await _build_change(params.argv)
-        if change.digest != params.base:
+        change = await _build_change(edit)
+        if change.digest != digest:
             break
         refusal = await planner.apply_patch(change.patch)
         if refusal is None:
@@ -155,16 +151,16 @@ async def _commit_change(params: ApplyParams) -> str:
     raise ControlError("state-changed")
 
 
-async def _build_change(argv: Sequence[str]) -> CibChange:
-    """Apply a group command to a copy of the CIB, then validate and simulate the result. Raises ControlError."""
-    args = parse_command(argv)
-    if any(f"={MASK}" in arg for arg in argv):  # copied from output in which passwords are masked
-        raise ControlError("group-masked", mask=MASK)
+async def _build_change(edit: CibEdit) -> CibChange:
+    """Apply an edit to a copy of the CIB, then validate and simulate the result. Raises ControlError."""
     state = await snapshot.capture()
     operations = history.parse_operations(state.cib)
     status = build_status(state, operations, time.time())
     before, after = state.cib, copy.deepcopy(state.cib)
-    group = _edit_cib(args, after, [node.name for node in status.nodes])
+    draft = CibDraft(after, [node.name for node in status.nodes], [])
+    group = edit(draft)
+    if not (diffs := dict(_diff_groups(before, after))):
+        return CibChange(group, "", {}, "", (), draft.notes, {}, status.node)
     to_stop = _find_resources_to_stop(
         before, after, {item.name.partition("@")[0] for g in status.groups for item in g.resources if item.node}
     )
@@ -177,7 +173,7 @@ async def _build_change(argv: Sequence[str]) -> CibChange:
         )
         interrupted = await _simulate_interruptions(before, to_stop, temp_dir)
         rejected = not await planner.try_patch(patch, old_path)
-    findings = list(_check_changed_resources(before, after, group))
+    findings = [*draft.notes, *_check_changed_resources(before, after, group)]
     for text in [item for item in new_problems if item not in old_problems] or ["-"] * rejected:
         text = coded("pcmk-schema-violation", reason=text) if rejected else text
         findings.append(
@@ -192,70 +188,16 @@ async def _build_change(argv: Sequence[str]) -> CibChange:
     effects += [
         item for item in planner.actions_to_effects(interrupted, group_by_resource, operations) if item not in effects
     ]
-    diffs = dict(_diff_groups(before, after))
     digest = hashlib.sha256(msgspec.json.encode(diffs)).hexdigest()
     redacted = {name: [mask_secrets(text) for text in diff_lines] for name, diff_lines in diffs.items()}
     return CibChange(group, patch, redacted, digest, effects, findings, to_stop, status.node)
 
 
-# -- Editing the CIB ---------------------------------------------------------------------------------------------------
+# -- Agents ------------------------------------------------------------------------------------------------------------
 
 
-def _edit_cib(args: argparse.Namespace, cib: Element, nodes: Sequence[str]) -> str:
-    """Apply a parsed group command to `cib` in place. Return the group's new name, or "" if it was deleted."""
-    if args.act == "undo":
-        raise ControlError("pcmk-no-undo")
-    group_names = groups.list_names(cib)
-    name = (
-        ""
-        if args.act == "add"
-        else name_matching.resolve_name("group", args.group, group_names, allow_prefix=args.act != "delete")
-    )
-    if args.act == "delete":
-        groups.delete(cib, name)
-        return ""
-    if args.exclusive is not None:
-        raise ControlError("pcmk-option", option=EXCLUSIVITY_OPTIONS[args.exclusive])
-    if args.policy:
-        raise ControlError("pcmk-option", option="--policy")
-    given = {kind: getattr(args, kind.replace("-", "_")) for kind in constraint_edit.RELATION_FORMS}
-    others = [other for other in (*group_names, *groups.map_resources_to_groups(cib)) if other != name]
-    relations = {
-        kind: [name_matching.resolve_name("group", other, others) for other in text.replace(",", " ").split()]
-        for kind, text in given.items()
-        if text is not None
-    }
-    if args.prefer is not None:
-        relations[constraint_edit.PREFERRED_NODE] = (
-            [name_matching.resolve_name("node", args.prefer, nodes)] if args.prefer else []
-        )
-    settings = CibGroupSettings(name=args.name, note=args.note, relations=relations)
-    if args.act == "add":
-        return groups.add(cib, args.resources, settings, _get_advised_timeouts)
-    members = groups.get_members(cib, name)
-    member_edits = CibMemberEdits(
-        changed={_resolve_member(old, members): new for old, new in args.changed},
-        dropped=[_resolve_member(other, members) for other in args.drop],
-        added=[
-            (groups.choose_predecessor(cib, name, spec) if after is None else _resolve_member(after, members), spec)
-            for spec, after in args.add
-        ],
-    )
-    return groups.edit(cib, name, member_edits, settings, _get_advised_timeouts)
-
-
-def _resolve_member(given: str, members: Mapping[str, PrimitiveSpec]) -> str:
-    """Return the CIB ID of the resource in `members` that the user's input `given` refers to.
-
-    The input is either the resource's name in `hbctl status`, possibly abbreviated, or its haresources notation.
-    """
-    for name, member in members.items():
-        if given == primitives.format_spec(member):
-            return name
-    return name_matching.resolve_name("resource", given.partition("@")[0], list(members))
-
-
-def _get_advised_timeouts(spec: PrimitiveSpec) -> Mapping[str, int]:
+def read_advised_timeouts(spec: PrimitiveSpec) -> Mapping[str, int]:
+    """Return the timeouts that a resource's agent recommends, in seconds by action."""
     agent = _find_agent(spec)
     return (
         metadata.read_advised_timeouts(agent.path)

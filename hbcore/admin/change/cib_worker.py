@@ -17,6 +17,7 @@ import msgspec
 from hbcore.admin import inventory, offline_agents
 from hbcore.admin.change import cib
 from hbcore.admin.change.worker import write_reply
+from hbcore.admin.groups import cib_editor
 from hbcore.api.errors import ControlError
 from hbcore.api.methods import decode_params
 from hbcore.api.schema import (
@@ -36,11 +37,7 @@ async def handle_request(params: msgspec.Struct) -> Any:
     """Dispatch a request by the type of its parameters, and return the reply. Raises ControlError on failure."""
     match params:
         case GroupConfigParams(group=name):
-            return await cib.read_group_definition(name)
-        case DraftParams(argv=argv):
-            return await cib.preview_change(argv)
-        case ApplyParams():
-            return await cib.apply_change(params)
+            return await cib_editor.read_group_definition(name)
         case InventoryParams():  # this node only: there is no tunnel to the other nodes
             return [inventory.survey_node(os.uname().nodename, cib.AGENT_PATHS.config_dir)]
         case AgentsParams(kind=kind, fencing=fencing):
@@ -54,7 +51,7 @@ async def handle_request(params: msgspec.Struct) -> Any:
     raise ControlError("pcmk-unsupported-command")
 
 
-async def _run_with_timeout(job: Coroutine[Any, Any, Any], timeout_s: float | None) -> Any:
+async def _run_with_timeout(job: Coroutine[Any, Any, Any], timeout_s: float) -> Any:
     """Run a job with a timeout that expires before the parent kills this process, so temporary files are removed."""
     try:
         async with asyncio.timeout(timeout_s):
@@ -69,7 +66,7 @@ def main() -> int:
         write_reply(
             asyncio.run(
                 _run_with_timeout(
-                    handle_request(params), None if isinstance(params, ApplyParams) else REQUEST_TIMEOUT_S
+                    handle_request(params), REQUEST_TIMEOUT_S
                 )
             )
         )

@@ -21,6 +21,8 @@ from hbcore.admin.change import changeset, shared_secrets
 from hbcore.admin.change.changeset import Changeset
 from hbcore.admin.change.rollout import Rollout
 from hbcore.admin.change.staging import validate_files
+from hbcore.admin.dispatch import AdminContext
+from hbcore.admin.groups.file_editor import read_group_definition
 from hbcore.api.client.public import ConnectionTarget, ControlError, connect
 from hbcore.api.methods import decode_params
 from hbcore.api.schema import (
@@ -39,7 +41,6 @@ from hbcore.api.schema import (
     NodeInventory,
     ValidateConfigParams,
 )
-from hbcore.cli.configure import group, lvs
 from hbcore.config.edit import node_edit
 from hbcore.daemon.api.config_worker import CatchUpResult
 from hbcore.host.storage import config_versions
@@ -66,8 +67,6 @@ def main() -> int:
         write_reply(result)
         return 0
     params = decode_params(method, request)
-    if isinstance(params, ApplyParams):
-        return apply_change(config_dir, params)
     try:
         write_reply(_handle_request(VersionStore(config_dir), config_dir, params))
     except ControlError as error:
@@ -92,11 +91,9 @@ def _handle_request(store: VersionStore, config_dir: Path, params: Any) -> Any:
     store.complete_pending()
     match params:
         case GroupConfigParams(group=name):
-            return group.read_group_definition(config_dir, store, name)
+            return read_group_definition(AdminContext(config_dir=config_dir), name)
         case InventoryParams(local_only=local_only):
             return survey_nodes(config_dir, local_only=local_only)
-        case DraftParams(argv=argv):
-            return preview_change(config_dir, store, argv)
         case ConfigVersionParams(id=id):
             stored = next((candidate for candidate in store.list_versions() if candidate.id == id), None)
             if stored is None:
@@ -116,69 +113,10 @@ def _handle_request(store: VersionStore, config_dir: Path, params: Any) -> Any:
             return list_versions(store)
 
 
-def preview_change(config_dir: Path, store: VersionStore, argv: Sequence[str]) -> DraftResult:
-    """Return the diff, findings and effects of a group or LVS command, for review before it is applied."""
-    command = _select_command_module(argv).format_command(argv)
-    try:
-        draft = _build_draft(config_dir, store, argv).add_forecast()
-    except ControlError as error:
-        return DraftResult(command=command, refusal=error.message)
-    findings = {node: result.findings for node, result in draft.validations.items()}
-    return DraftResult(
-        command=command,
-        files=draft.diff_files(),
-        findings=findings,
-        stops=draft.removed_groups,
-        deferred=draft.deferred_groups,
-        down=draft.down_nodes,
-        effects=list(draft.effects),
-        base=config_versions.compute_shared_digest(draft.before),
-    )
-
-
 def survey_nodes(config_dir: Path, *, local_only: bool) -> list[NodeInventory]:
     rollout = None if local_only else Rollout.from_config_dir(config_dir)
     node = rollout.local_node if rollout else os.environ.get("HBCORE_NODE", "")
     return [inventory.survey_node(node, config_dir), *(rollout.survey_peers() if rollout else [])]
-
-
-def apply_change(config_dir: Path, params: ApplyParams) -> int:
-    """Apply a previewed change, and return the exit code.
-
-    The reply is written as soon as all nodes that are up have the new files. They are reloaded afterward, this node
-    last.
-    """
-    store = VersionStore(config_dir)
-    store.complete_pending()
-    try:
-        draft = _build_draft(config_dir, store, params.argv)
-        if config_versions.compute_shared_digest(draft.before) != params.base:
-            raise ControlError("review-changed", name=config_dir)  # the digest does not identify the file
-        if draft.has_errors:
-            raise ControlError("review-refused")
-        number = draft.write(_select_command_module(params.argv).format_command(params.argv), params.reason, params.by)
-    except ControlError as error:
-        write_reply(ApplyResult(refusal=error.message))
-        return 0
-    local_result = draft.validations[draft.rollout.local_node if draft.rollout else ""]
-    write_reply(ApplyResult(version=number, config_digest=local_result.config_digest))
-    try:
-        draft.reload()
-    except ControlError as error:
-        print(f"<3>hbcored: {error}", file=sys.stderr)
-        return 1
-    return 0
-
-
-def _build_draft(config_dir: Path, store: VersionStore, argv: Sequence[str]) -> Changeset:
-    """Parse a command and return its validated changeset. Raises ControlError on failure."""
-    command = _select_command_module(argv)
-    return changeset.prepare(config_dir, store, *command.prepare_change(command.parse_command(argv), config_dir, store))
-
-
-def _select_command_module(argv: Sequence[str]) -> Any:
-    """Return the CLI module for `argv`. LVS commands start with "lvs"; group commands omit the word "group"."""
-    return lvs if argv[:1] == ["lvs"] else group
 
 
 def list_versions(store: VersionStore) -> list[ConfigVersionInfo]:

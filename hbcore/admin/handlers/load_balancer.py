@@ -6,8 +6,9 @@ from collections.abc import Callable
 
 from hbcore.admin.change.file_change import plan_file_change
 from hbcore.admin.dispatch import AdminContext, ChangePlan, plan_change
+from hbcore.admin.groups.settings import make_absence_note
 from hbcore.api.errors import ControlError
-from hbcore.api.requests.load_balancer import DrainServer
+from hbcore.api.requests.load_balancer import AddServer, DrainServer, RemoveServer, RestoreServer
 from hbcore.config.edit import ldirectord_edit
 from hbcore.host.storage.config_versions import LDIRECTORD_CF
 
@@ -15,6 +16,29 @@ from hbcore.host.storage.config_versions import LDIRECTORD_CF
 @plan_change.register
 def plan_drain(request: DrainServer, context: AdminContext) -> ChangePlan:
     return _plan_edit(context, lambda text: ldirectord_edit.drain_server(text, request.server, request.service))
+
+
+@plan_change.register
+def plan_restore(request: RestoreServer, context: AdminContext) -> ChangePlan:
+    return _plan_edit(context, lambda text: ldirectord_edit.restore_server(text, request.server, request.service))
+
+
+@plan_change.register
+def plan_add(request: AddServer, context: AdminContext) -> ChangePlan:
+    return _plan_edit(
+        context,
+        lambda text: ldirectord_edit.add_server(text, request.server, request.service, request.forward, request.weight),
+    )
+
+
+@plan_change.register
+def plan_remove(request: RemoveServer, context: AdminContext) -> ChangePlan:
+    try:
+        return _plan_edit(context, lambda text: ldirectord_edit.remove_server(text, request.server, request.service))
+    except ControlError as error:
+        if error.code != "lvs-no-server":
+            raise
+        return _plan_edit(context, lambda text: text).add_findings([make_absence_note(error, LDIRECTORD_CF)])
 
 
 def _plan_edit(context: AdminContext, edit: Callable[[str], str]) -> ChangePlan:

@@ -92,7 +92,6 @@ HISTORY_TIMEOUT_S = 15.0  # the request may be forwarded to a node with a busy d
 CONFIG_TIMEOUT_S = 30.0  # the node starts a worker process, possibly under load
 REQUEST_TIMEOUT_S = 180.0  # an administrative request may consult every node, or test a fence device
 SUDO_TIMEOUT_S = 300.0  # the user may have to type a password; this is sudo's own limit
-APPLY_TIMEOUT_S = 360.0  # includes stopping the groups that the change removes
 MAX_EVENTS = 1000
 _MAX_BANNER_LINES = 50  # lines a login script may print before the bridge's hello
 
@@ -209,11 +208,9 @@ class ApiClient:
         return await self._call("query", params, result_type, REQUEST_TIMEOUT_S)
 
     async def draft_change(
-        self, request: ChangeRequest | Sequence[str], config_dir: str = "", *, local_only: bool = False
+        self, request: ChangeRequest, config_dir: str = "", *, local_only: bool = False
     ) -> DraftResult:
         """Validate and preview a change."""
-        if not isinstance(request, ChangeRequest):  # TEMPORARY
-            return await self._call("draft", DraftParams(argv=list(request)), DraftResult, CONFIG_TIMEOUT_S)
         params = DraftParams(request=_encode_request(request), config_dir=config_dir, local_only=local_only)
         return await self._call("draft", params, DraftResult, REQUEST_TIMEOUT_S)
 
@@ -224,11 +221,6 @@ class ApiClient:
     async def get_job(self, job_id: str, offset: int = 0) -> JobStatus:
         """Return the status of a job, without its first `offset` progress messages."""
         return await self._call("job", JobParams(job_id=job_id, offset=offset), JobStatus)
-
-    async def apply_change(self, argv: Sequence[str], base: str, reason: str = "") -> ApplyResult:
-        """Apply a previewed configuration change. `base` comes from its `DraftResult`."""
-        params = ApplyParams(argv=list(argv), base=base, reason=reason)
-        return await self._call("apply", params, ApplyResult, APPLY_TIMEOUT_S)
 
     async def list_config_versions(self) -> list[ConfigVersionInfo]:
         """Return the node's configuration versions, newest first, without file contents."""

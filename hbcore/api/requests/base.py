@@ -26,6 +26,10 @@ class AdminRequest(ApiStruct, frozen=True, kw_only=True, tag_field="type", tag=_
     """
 
 
+class OptionSet(ApiStruct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """Base of a structure within a request. On the command line, each of its fields is an option of its own."""
+
+
 class QueryRequest(AdminRequest, Generic[ResultT], frozen=True, kw_only=True):
     """A request that changes nothing. Its type argument is the type of its result."""
 
@@ -51,9 +55,12 @@ class ChangeRequest(AdminRequest, frozen=True, kw_only=True):
 
     def list_arguments(self) -> Iterator[str]:
         """Yield the words that follow `COMMAND`, leaving out the fields that have their default value."""
-        fields = {field.name: field for field in msgspec.structs.fields(self)}
-        for name in (*self.ARGUMENTS, *(name for name in fields if name not in self.ARGUMENTS)):
-            field, value = fields[name], getattr(self, name)
+        return self._format_struct(self, self.ARGUMENTS)
+
+    def _format_struct(self, struct: msgspec.Struct, first: tuple[str, ...] = ()) -> Iterator[str]:
+        fields = {field.name: field for field in msgspec.structs.fields(struct)}
+        for name in (*first, *(name for name in fields if name not in first)):
+            field, value = fields[name], getattr(struct, name)
             if value != (field.default if field.default_factory is msgspec.NODEFAULT else field.default_factory()):
                 yield from self.format_field(name, value)
 
@@ -66,8 +73,10 @@ class ChangeRequest(AdminRequest, frozen=True, kw_only=True):
         option = name.replace("_", "-")
         if isinstance(value, bool):
             yield f"--{option}" if value else f"--no-{option}"
+        elif isinstance(value, OptionSet):
+            yield from self._format_struct(value)
         elif isinstance(value, list):
-            for item in value:
+            for item in value or [""]:  # an empty list that is not the default clears a setting
                 yield from self.format_field(name, item)
         elif not isinstance(value, bytes):
             if name not in self.ARGUMENTS:

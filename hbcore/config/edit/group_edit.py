@@ -22,7 +22,7 @@ from hbcore.config.parsers.params import Parameter
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.model.config import RELATIONS, Resource, Severity
 
-PolicyOptions = Mapping[int, Mapping[str, str]]  # resource index -> hbcore.yaml option -> value
+PolicyOptions = Mapping[int, Mapping[str, str]]  # resource index -> hbcore.yaml option -> value, or "" to remove it
 ExclusiveOption = bool | Literal["auto"] | None  # "auto": the resources decide; None: not given
 
 
@@ -46,7 +46,7 @@ class GroupEdit(Struct, frozen=True):
         comment: The comment line above the group; "" removes it.
         exclusive: Whether the group is exclusive; "auto" removes the setting, so that its resources decide.
         title: The display name; "" removes it.
-        failback: "auto" or "manual"; "" removes the setting.
+        failback: The value of that key in hbcore.yaml; "" removes the setting.
         replaced: The new text of resources, by index.
         removed: The indexes of the resources to remove.
         added: (index of the preceding resource, new resource) pairs.
@@ -124,6 +124,9 @@ def edit(files: GroupFiles, group: int, change: GroupEdit) -> GroupFiles:
         # the policy may not suit another agent
         if word.partition("::")[0] != draft.words[index + 1].partition("::")[0]:
             yaml, draft.names[index + 1] = _remove_policy(yaml, draft, index + 1), ""
+        elif word != draft.words[index + 1] != draft.names[index + 1]:  # an entry under the old text would be orphaned
+            path = ("groups", draft.name, "resources", draft.words[index + 1])
+            yaml = yaml_edit.rename_key(yaml, path, draft.names[index + 1])
         draft.words[index + 1] = word
     # A resource that is removed and added again is being moved, and keeps its policy.
     moved = {draft.words[index + 1]: draft.names[index + 1] for index in change.removed}
@@ -161,10 +164,7 @@ def set_params(files: GroupFiles, group: int, resource: int, params: tuple[Param
     old = list_resources(files, group)[resource].params
     if old == params:
         return files
-    line = haresources.parse(files.haresources)[0][group]
-    resources_path, word = ("groups", line.name, "resources"), haresources.format_resource(line.resources[resource])
-    key = word if yaml_edit.has_key(files.yaml, (*resources_path, word)) else line.resources[resource].name
-    path, yaml = (*resources_path, key, "params"), files.yaml
+    path, yaml = (*find_policy_path(files, group, resource), "params"), files.yaml
     if [p.key for p in old] == [p.key for p in params]:  # keep the layout and the comments if possible
         for parameter in (p for p in params if p not in old):
             yaml = yaml_edit.set_value(yaml, (*path, parameter.key), yaml_edit.format_scalar(parameter.value))
@@ -175,6 +175,34 @@ def set_params(files: GroupFiles, group: int, resource: int, params: tuple[Param
         entries = ", ".join(f"{p.key}: {yaml_edit.format_scalar(p.value)}" for p in params)
         yaml = yaml_edit.set_value(yaml, path, f"{{{entries}}}")
     return replace(files, yaml=yaml)
+
+
+def find_policy_path(files: GroupFiles, group: int, resource: int) -> tuple[str, ...]:
+    """Return the path of a resource's entry in hbcore.yaml, which need not exist yet."""
+    return _find_policy_path(files.yaml, haresources.parse(files.haresources)[0][group], resource)
+
+
+def remove_unused_checks(old: GroupFiles, new: GroupFiles) -> GroupFiles:
+    """Return `new` without the definitions of the checks that were in use in `old`, and are no longer."""
+    yaml = new.yaml
+    for name in _list_used_checks(old.yaml) - _list_used_checks(new.yaml) if "checks" in old.yaml else ():
+        yaml = yaml_edit.remove_key(yaml, ("checks", name))
+    return replace(new, yaml=yaml)
+
+
+def _list_used_checks(yaml: str) -> set[str]:
+    references = []
+    for group in (yaml_edit.get_data(yaml, ("groups",)) or {}).values():
+        checks = group.get("checks", [])
+        references += checks if isinstance(checks, list) else [checks]
+        references += [policy.get("check") for policy in group.get("resources", {}).values()]
+    return {name for name in references if isinstance(name, str)}
+
+
+def _find_policy_path(yaml: str, group: GroupLine, resource: int) -> tuple[str, ...]:
+    """The key is the resource's name, unless the file already uses its text in haresources."""
+    parent, word = ("groups", group.name, "resources"), haresources.format_resource(group.resources[resource])
+    return *parent, word if yaml_edit.has_key(yaml, (*parent, word)) else group.resources[resource].name
 
 
 def _merge_params(files: GroupFiles) -> cluster.ParsedFiles:
@@ -199,7 +227,9 @@ def _collect_nodes(drafts: Sequence[_GroupDraft], *extra: _GroupDraft) -> set[st
 
 def _remove_policy(yaml: str, draft: _GroupDraft, index: int) -> str:
     """Return `yaml` without the policy of the resource at `draft.words[index]`."""
-    return yaml_edit.remove_key(yaml, ("groups", draft.name, "resources", draft.names[index])) if yaml else ""
+    for key in (draft.names[index], draft.words[index]):
+        yaml = yaml_edit.remove_key(yaml, ("groups", draft.name, "resources", key))
+    return yaml
 
 
 def _finish_edit(
@@ -245,21 +275,20 @@ def _finish_edit(
 def _apply_yaml_options(yaml: str, group: GroupLine, change: GroupEdit) -> str:
     group_path = ("groups", group.name)
     exclusive = {None: None, "auto": "", True: "true", False: "false"}[change.exclusive]
-    values = {"exclusive": exclusive, "name": change.title, "failback": change.failback}
-    for key, value in values.items():
+    for key, value in {"exclusive": exclusive, "name": change.title, "failback": change.failback}.items():
         if value:
-            yaml = yaml_edit.set_value(yaml, (*group_path, key), value)
+            yaml = yaml_edit.set_data(yaml, (*group_path, key), value)
         elif value == "" and yaml:
             yaml = yaml_edit.remove_key(yaml, (*group_path, key))
     for index, policy in change.policies.items():
-        path = (*group_path, "resources", group.resources[index].name)
+        path, values = _find_policy_path(yaml, group, index), {key: value for key, value in policy.items() if value}
         if yaml_edit.has_key(yaml, path):
-            for key, value in policy.items():
-                yaml = yaml_edit.set_value(yaml, (*path, key), value)
-        elif policy:
-            yaml = yaml_edit.set_value(
-                yaml, path, f"{{{', '.join(f'{key}: {value}' for key, value in policy.items())}}}"
-            )
+            for key, value in values.items():
+                yaml = yaml_edit.set_data(yaml, (*path, key), value)
+        elif values:
+            yaml = yaml_edit.set_data(yaml, path, values)
+        for key in policy.keys() - values.keys():
+            yaml = yaml_edit.remove_key(yaml, (*path, key))
     return yaml
 
 

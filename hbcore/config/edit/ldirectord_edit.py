@@ -63,6 +63,7 @@ def add_server(text: str, server: str, service: str = "", forward: str = "", wei
     """Add a server after the last one of a service.
 
     `forward` and `weight` default to those of the preceding servers. `service` may be omitted if there is only one.
+    The text is unchanged if the service has this server, and `forward` and `weight` do not contradict it.
     """
     services = _parse_services(text)
     matches = [item for item in services if service in ("", format_service(item))]
@@ -70,7 +71,9 @@ def add_server(text: str, server: str, service: str = "", forward: str = "", wei
         code = "lvs-service-ambiguous" if matches else "lvs-no-service"
         raise LvsEditError(code, service=service, known=", ".join(map(format_service, services)))
     (virtual,), endpoint = matches, _parse_server(server)
-    if any(_matches_server(item, virtual, endpoint) for item in virtual.real_servers):
+    if existing := [item for item in virtual.real_servers if _matches_server(item, virtual, endpoint)]:
+        if any(forward in ("", item.forward) and weight in (0, item.weight) for item in existing):
+            return text
         raise LvsEditError("lvs-server-exists", server=server, service=format_service(virtual))
     lines = text.split("\n")
     last_line = max((item.line for item in virtual.real_servers), default=virtual.line)
@@ -116,12 +119,12 @@ def _edit_server_lines(text: str, server: str, service: str, edit_line: Callable
     candidates = [
         (entry, real) for entry in virtuals if service in ("", format_service(entry)) for real in entry.real_servers
     ]
-    if not candidates and service:
+    if service and service not in map(format_service, virtuals):
         raise LvsEditError("lvs-no-service", service=service, known=", ".join(map(format_service, virtuals)))
     line_numbers = {real.line for virtual, real in candidates if _matches_server(real, virtual, endpoint)}
     if not line_numbers:
         known = dict.fromkeys(real.endpoint.host for entry in virtuals for real in entry.real_servers)
-        raise LvsEditError("lvs-no-server", server=server, known=", ".join(known))
+        raise LvsEditError("lvs-no-server", server=server, known=", ".join(known) or "-")
     if range_line := next(
         (line for line in line_numbers if sum(real.line == line for _, real in candidates) > 1), None
     ):

@@ -11,14 +11,14 @@ back like any other edit.
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from msgspec import Struct
 
 from hbcore.config.parsers import haresources, params
 from hbcore.config.parsers.params import PARAMETER_NAME, Parameter
 from hbcore.model.config import SECRETS_DIR, Resource, is_shared_secret
-from hbcore.redact import MASK, is_secret_name, split_parameters
+from hbcore.redact import MASK, is_secret_name, mask_secrets, split_parameters
 
 MAX_SHOWN_CHARS = 500  # a longer value would not survive a form field or an API string
 
@@ -29,6 +29,14 @@ class MaskedValueError(Exception):
 
 class ArgumentOrderError(Exception):
     """A script's argument belongs in hbcore.yaml, but it or a later one has no name."""
+
+
+class ParameterError(Exception):
+    """The resource cannot take a parameter. `code` and `message_args` identify the message."""
+
+    def __init__(self, code: str, **args: object) -> None:
+        super().__init__(code)
+        self.code, self.message_args = code, args
 
 
 class StoredResource(Struct, frozen=True):
@@ -43,6 +51,11 @@ class StoredResource(Struct, frozen=True):
     word: str
     params: tuple[Parameter, ...] = ()
     new_secrets: tuple[tuple[str, str], ...] = ()
+
+    @property
+    def agent(self) -> str:
+        """The word without its arguments."""
+        return self.word.partition("::")[0]
 
 
 class _Argument(Struct, frozen=True):
@@ -78,18 +91,53 @@ def format_spec(stored: StoredResource) -> str:
     return "::".join((agent, *texts))
 
 
-def store_spec(spec: str, previous: StoredResource | None = None) -> StoredResource:
+def store_spec(spec: str, previous: StoredResource | None = None, values: Mapping[str, str] | None = None) -> StoredResource:
     """Decide where each argument of `spec` is stored. Whether the remaining word is valid is left to the caller.
 
     Args:
         spec: The resource with all its parameters.
         previous: The resource that it replaces. It supplies the masked values, and its `params` stay in hbcore.yaml.
+        values: Further parameters by name, as for `update_params`.
 
     Raises:
+        ParameterError: The resource cannot take one of `values`.
         MaskedValueError: A masked value cannot be supplied.
         ArgumentOrderError: The arguments cannot be stored in their order.
     """
-    agent, arguments = _split_spec(spec)
+    return _store_arguments(*_split_spec(spec), previous, values or {})
+
+
+def update_params(stored: StoredResource, values: Mapping[str, str]) -> StoredResource:
+    """Set some parameters of a resource to any text, or remove those whose value is "". Raises as `store_spec` does."""
+    return _store_arguments(*_list_arguments(stored), stored, values)
+
+
+def _merge_values(agent: str, arguments: Sequence[_Argument], values: Mapping[str, str]) -> list[_Argument]:
+    resource = _parse_word(agent)
+    if resource is None or not params.takes_params(resource):
+        raise ParameterError("resource-no-params", resource=mask_secrets(agent))
+    if positions := params.get_positional_names(resource):
+        if unknown := next((name for name in values if name not in positions), None):
+            raise ParameterError("param-not-in-wrapper", name=unknown, kind=resource.kind, known=", ".join(positions))
+        merged = [
+            _Argument(name, values.get(name, arguments[n].value if n < len(arguments) else ""), positional=True)
+            for n, name in enumerate(positions)
+        ] + list(arguments[len(positions) :])
+        while merged and not merged[-1].value:
+            merged.pop()
+        if gap := next((argument.name for argument in merged if not argument.value), None):
+            raise ParameterError("param-gap", name=merged[-1].name, kind=resource.kind, missing=gap)
+        return merged
+    given = {(new := _parse_argument(f"{name}={value}")).name: new for name, value in values.items()}
+    merged = [given.get(argument.name, argument) for argument in arguments]
+    merged += [argument for argument in given.values() if argument not in merged]
+    return [argument for argument in merged if argument.value or argument.name not in given]
+
+
+def _store_arguments(
+    agent: str, arguments: list[_Argument], previous: StoredResource | None, values: Mapping[str, str]
+) -> StoredResource:
+    arguments = _merge_values(agent, arguments, values) if values else arguments
     old_agent, old_arguments = _list_arguments(previous) if previous else ("", [])
     old = {argument.name: argument for argument in old_arguments if argument.name and old_agent == agent}
     for index, argument in enumerate(arguments):

@@ -153,7 +153,7 @@ class ConfigWorkerClient:
         A helper that writes is not killed on timeout or cancellation, because that would leave a partial change.
         """
         timeout_s = _get_timeout_s(method)
-        if method in REQUEST_METHODS and b'"argv":["' not in request:  # TEMPORARY: the second condition
+        if method in REQUEST_METHODS:
             argv = low_priority_argv("hbcore.admin.serve", "hbcore", method)
         else:
             argv = low_priority_argv("hbcore.admin.change.worker", method)

@@ -49,20 +49,12 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "stop-group-maintenance": "{group} is in maintenance and was left as it is",
     "help-maintenance-node": "apply only to the named node (default: the whole cluster)",
     "help-group-clear": "clear a group's overrides and failures",
-    "help-group-add": "add a group to haresources, and its agents' recommended timeouts to hbcore.yaml",
-    "help-group-edit": "edit a group; the rest of the configuration is left unchanged",
-    "help-group-delete": "remove a group and its comments from the configuration",
     "help-group-undo": "undo the last configuration change (run it again to redo)",
     "help-group-resource": "as in haresources: 192.168.100.100/24/eth0, Filesystem::/dev/sdb1::/srv::ext4, "
     "systemd:apache2, ocf:heartbeat:mysql::datadir=/srv/mysql",
     "help-group-prefer": "preferred node (default for a new group: the node with the fewest groups)",
     "help-group-set-name": "name of the group, as in `hbctl group move web node2`",
     "help-group-note": "comment to write above the group in haresources",
-    "help-group-starts-after": "groups that must be running before this one starts (Pacemaker)",
-    "help-group-runs-with": "groups that must run on the same node (Pacemaker)",
-    "help-group-never-with": "groups that must never run on the same node (Pacemaker)",
-    "help-group-exclusive": "never run the group on two nodes at once: no failover while the old node may still write",
-    "help-group-no-exclusive": "allow the group to run on two nodes briefly",
     "help-group-auto-exclusive": "let the group's resources determine whether it is exclusive (default for a new one)",
     "help-group-policy": "resource policy in hbcore.yaml, as RESOURCE:KEY=VALUE, such as mysql:stop=120",
     "help-group-add-resource": "add a resource at the end of the group (a virtual IP goes after the existing virtual "
@@ -201,14 +193,15 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "path-denied": "{path}: {error}. Add --sudo, or run the command as root.",
     "agents-local": "hbcored is not running on this node. Listing the locally installed agents.",
     "not-a-config-file": "{path} is not a configuration file. Specify the configuration directory, or {names} in it.",
-    "only-pacemaker": "{option} is a constraint between groups, which requires Pacemaker.",
+    "only-pacemaker": "{option} requires Pacemaker.",
     "only-local": "{command} works only on the local host, so it does not accept --host or --socket.",
     "output-failed": "Cannot write the output: {error}.",
     "check-good": "{path}: no problems found.",
     # Configuration changes
     "group-config-invalid": "{location}: {error}. Fix this error before editing the configuration.",
     "group-no-preferred-node": "{path} lists no nodes. Specify the preferred node with --prefer.",
-    "group-bad-policy": "{value} is not a valid policy. Use RESOURCE:KEY=VALUE, such as mysql:stop=120.",
+    "group-bad-policy": "{value} is not a valid policy. Use RESOURCE:KEY=VALUE, such as mysql:stop=120. "
+    "The keys are: {keys}.",
     "ask-password": "{name}:",
     "group-masked": "{mask} is a placeholder, not the real password. Replace it with -, and hbctl will prompt for the "
     "password.",
@@ -220,11 +213,11 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "password-in-arguments": "Other users can see the value of {name} in this command line. Write {name}=- instead, "
     "and hbctl will prompt for it or read it from standard input.",
     "password-unusable": "The value of {name} is empty, or contains ::, which would start another parameter. To "
-    "use such a value, put it in a file and set {name}_file under `params` in hbcore.yaml.",
-    "group-unsafe": "Nothing was written: this `{action}` would also have changed other parts of the configuration. "
+    "use such a value, run `hbctl resource set RESOURCE {name}=-`.",
+    "group-unsafe": "Nothing was written: this edit would also have changed other parts of the configuration. "
     "This is a bug in hbctl; please report it and include the configuration.",
     "group-last-resource": "{group} would have no resources left. To delete it, run `hbctl group delete {group}`.",
-    "review-refused": "Nothing was written: hbcored would reject the new configuration.",
+    "review-refused": "Nothing was written: the new configuration has errors.",
     "review-ask": "Write these changes to {path}? [y/N]",
     "change-no-quorum": "configuration changes need quorum, and this node cannot reach {nodes}. Make the change on a "
     "node that has quorum. If the other nodes are down for good, see `hbctl cluster force-quorum`",

@@ -7,13 +7,14 @@ MESSAGES: dict[str, str] = {
     "help-lvs-real-server": "set up this machine as a real server for direct routing: add the virtual IP to lo and "
     "suppress ARP replies for it, now and at every boot. Does not require hbcored",
     "help-lvs-status": "show real server health and connection counts for each node",
-    "help-lvs-drain": "send no new connections to a real server; existing ones continue (weight 0 in ldirectord.cf)",
     "help-lb-drain": "Send no new connections to a real server. Existing ones continue.",
     "example-lb-drain": "hbctl lb drain 192.168.100.3",
-    "help-lvs-restore": "restore the weight of a drained real server",
-    "help-lvs-add": "add a real server to a service in ldirectord.cf, on all nodes",
-    "help-lvs-remove": "remove a real server from ldirectord.cf, on all nodes; this drops its connections, so drain "
-    "it first",
+    "help-lb-restore": "Give a drained real server its weight back.",
+    "example-lb-restore": "hbctl lb restore 192.168.100.3",
+    "help-lb-add": "Add a real server to a virtual service.",
+    "example-lb-add": "hbctl lb add 192.168.100.4\nhbctl lb add 192.168.100.4 --service 192.168.100.100:443 --weight 2",
+    "help-lb-remove": "Remove a real server. This drops its connections, so drain it first.",
+    "example-lb-remove": "hbctl lb remove 192.168.100.3",
     "help-lvs-server": "address or name as in ldirectord.cf, with the port if it has several",
     "help-lvs-new": "address or name, with the port if it differs from the service's",
     "help-lvs-service": "only in this virtual service (default: all)",
@@ -27,6 +28,7 @@ MESSAGES: dict[str, str] = {
     "tui-lvs-standby": "not active on any node; health checks from {node}",
     "tui-lvs-up-from-peer": "{node} sees it as healthy: only one of the two nodes can reach it",
     "tui-lvs-down-from-peer": "{node} sees it as down: {reason}",
+    "tui-lvs-no-servers": "no real servers",
     "tui-lvs-drain": "Drain {server} in {service}",
     "tui-lvs-restore": "Restore {server} in {service}",
     "tui-lvs-remove": "Remove {server} from {service}",
@@ -47,7 +49,8 @@ MESSAGES: dict[str, str] = {
     "lvs-no-server": "{path} has no real server {server} (available: {known}).",
     "lvs-server-in-range": "Line {line} of {path} defines {server} as part of a range: split it into one line per "
     "server first.",
-    "lvs-server-exists": "{service} already has real server {server}.",
+    "lvs-server-exists": "{service} already has real server {server}, with another weight or forwarding method. "
+    "Run `hbctl lb restore {server}` if it is drained, or remove it and add it again.",
     "lvs-file-invalid": "Line {line} of {path} is invalid, so nothing was changed. Run `hbctl check` for details.",
     "lvs-service-ambiguous": "{path} has several services: select one of {known} with --service.",
     "lvs-no-service": "{path} has no service {service} (available: {known}).",

@@ -134,7 +134,6 @@ MESSAGES: dict[str, str] = {
     "pcmk-primitive-rename": "{group} is a single resource and cannot be renamed.",
     "pcmk-option": "{option} is not supported with Pacemaker.",
     "pcmk-schema-violation": "Rejected by Pacemaker's schema: {reason}",
-    "pcmk-config-invalid": "Nothing was changed: Pacemaker cannot run this configuration.",
     "pcmk-address-used": "{ip} is already used by {group}.",
     "pcmk-no-script": "Script {kind} not found in /etc/init.d.",
     "pcmk-no-script-near": "Script {kind} not found in /etc/init.d. Did you mean {closest}?",
@@ -144,6 +143,9 @@ MESSAGES: dict[str, str] = {
     "pcmk-host_map": "Maps node names to the device's port names: node1:plug1;node2:plug2",
     "pcmk-not-stopped": "Nothing was changed. Resources must stop before they are removed, and these did not: "
     "{names}. {reason}",
+    "pcmk-stopping": "Stopping {names}...",
+    "pcmk-awaiting-transition": "Waiting for Pacemaker to act on the change...",
+    "pcmk-cib-updated": "Pacemaker's configuration was updated.",
     "pcmk-interrupted": "it is ordered after a resource that is being removed",
     "pcmk-timeouts": "timeouts: {times}",
     "pcmk-constraint-starts-after": "{group} starts after {other}.",

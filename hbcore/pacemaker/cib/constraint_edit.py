@@ -98,6 +98,25 @@ def write_relations(cib: Element, group: str, relation: str, others: Sequence[st
         SubElement(section, form.tag, {"id": f"{group}-{relation}-{other}", **attrs})
 
 
+def list_relations(cib: Element) -> Iterator[tuple[str, str, list[str]]]:
+    """Yield the ID, the kind and the resources of each order and colocation constraint.
+
+    The kind is a key of `RELATION_FORMS`, or "" for a complex constraint. The constrained resource comes first.
+    """
+    for constraint in cib.iterfind(f"{CONSTRAINTS_PATH}/*"):
+        if relation := _classify_constraint(constraint):
+            form = RELATION_FORMS[relation]
+            yield constraint.get("id", ""), relation, [constraint.get(a, "") for a in (form.subject_attr, form.other_attr)]
+        elif constraint.tag in ("rsc_order", "rsc_colocation") and (names := list(_list_references(constraint))):
+            yield constraint.get("id", ""), "", names
+
+
+def remove_constraint(cib: Element, constraint_id: str) -> None:
+    section = cib.find(CONSTRAINTS_PATH)
+    assert section is not None, "every CIB has a constraints section"
+    section.remove(next(constraint for constraint in section if constraint.get("id") == constraint_id))
+
+
 def describe_constraints(cib: Element) -> dict[str, list[str]]:
     """Return a sentence that describes each constraint, keyed by the resource or group that it constrains.
 

@@ -14,7 +14,7 @@ from msgspec import Struct, field
 
 from hbcore.api.errors import ControlError
 from hbcore.messages import format_message
-from hbcore.pacemaker.cib import constraint_edit, primitives
+from hbcore.pacemaker.cib import constraint_edit, policies, primitives
 from hbcore.pacemaker.cib.constraints import RESOURCE_TAGS
 from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
 
@@ -139,6 +139,26 @@ def edit(
     return name
 
 
+def update_member(cib: Element, member: str, parameters: Mapping[str, str], policy: Mapping[str, str]) -> None:
+    """Change some parameters of a primitive, and apply a policy as in `policies.set_policy`.
+
+    Raises:
+        ControlError: The primitive uses a template or shared attributes.
+    """
+    existing = set(cib.iter())
+    primitive = next(item for item in cib.iterfind(f"{RESOURCES_PATH}//primitive") if item.get("id") == member)
+    _update_parameters(primitive, primitives.from_element(primitive).with_parameters(parameters))
+    policies.set_policy(primitive, policy)
+    _deduplicate_ids(cib, existing)
+
+
+def add_constraint(cib: Element, name: str, relation: str, other: str) -> None:
+    """Add a constraint of a kind in `constraint_edit.RELATION_FORMS` to a group or resource."""
+    existing = set(cib.iter())
+    constraint_edit.write_relations(cib, name, relation, [*constraint_edit.read_relations(cib, name)[relation], other])
+    _deduplicate_ids(cib, existing)
+
+
 def delete(cib: Element, name: str) -> None:
     """Delete a group, and all references to it and its members."""
     item, section = find_element(cib, name), cib.find(RESOURCES_PATH)
@@ -184,7 +204,7 @@ def choose_predecessor(cib: Element, name: str, spec_text: str) -> str:
 
 
 def describe_all(cib: Element) -> dict[str, list[str]]:
-    """Return readable lines for each group: its note, resources, non-default timeouts and constraints."""
+    """Return readable lines for each group: its note, resources, non-default policies and constraints."""
     constraints = constraint_edit.describe_constraints(cib)
     return {name: [*_describe_group(find_element(cib, name), constraints)] for name in list_names(cib)}
 
@@ -205,6 +225,8 @@ def _describe_group(item: Element, constraints: Mapping[str, Sequence[str]]) -> 
         timeouts = [f"{op.get('name')} {op.get('timeout')}" for op in operations]
         if timeouts:
             yield "    " + format_message("pcmk-timeouts", times=", ".join(timeouts))
+        if policy := policies.describe_policy(element):
+            yield "    " + ", ".join(policy)
     for element in item.iter():
         if element.tag in RESOURCE_TAGS:
             yield from constraints.get(element.get("id", ""), ())
@@ -294,6 +316,8 @@ def _apply_settings(cib: Element, name: str, settings: CibGroupSettings) -> None
     elif settings.note == "":
         item.attrib.pop("description", None)
     for kind, others in settings.relations.items():
+        if name in others and kind != constraint_edit.PREFERRED_NODE:
+            raise ControlError("constraint-self-reference", kind=kind, group=name)
         constraint_edit.write_relations(cib, name, kind, others)
 
 

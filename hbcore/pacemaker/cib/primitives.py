@@ -55,6 +55,10 @@ class PrimitiveSpec(Struct, frozen=True):
         kind = self.agent[2].removesuffix(".service").lower()
         return _SHORT_NAMES.get(self.agent) or _INVALID_ID_CHARS.sub("-", kind).strip("-.")
 
+    def with_parameters(self, changes: Mapping[str, str]) -> PrimitiveSpec:
+        """Return this resource with some parameters changed. An empty value removes a parameter."""
+        return PrimitiveSpec(self.agent, {name: value for name, value in {**self.parameters, **changes}.items() if value})
+
 
 def parse(text: str) -> PrimitiveSpec:
     """Parse a resource in haresources syntax.

@@ -1,0 +1,156 @@
+"""Edit the groups in a copy of Pacemaker's CIB.
+
+This module resolves names and refuses what only hbcored supports. `hbcore.pacemaker.cib` changes the XML, and
+`hbcore.admin.change.cib` applies the result. The functions modify a `CibDraft`, and raise `ControlError` to refuse.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from xml.etree import ElementTree
+
+from hbcore.admin import name_matching
+from hbcore.admin.change.cib import CibDraft, read_advised_timeouts
+from hbcore.admin.groups import settings
+from hbcore.admin.groups.settings import Member, Policy
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings
+from hbcore.api.schema import GroupConfigInfo
+from hbcore.pacemaker import snapshot
+from hbcore.pacemaker.cib import constraint_edit, groups, primitives
+from hbcore.pacemaker.cib.groups import CibGroupSettings, CibMemberEdits
+from hbcore.redact import MASK
+
+
+async def read_group_definition(name: str) -> GroupConfigInfo:
+    """Return a group's definition from the live CIB.
+
+    Raises:
+        ControlError: The CIB cannot be read, or the name is unknown or ambiguous.
+    """
+    cib = (await snapshot.capture()).cib
+    group = name_matching.resolve_name("group", name, groups.list_names(cib))
+    relations = constraint_edit.read_relations(cib, group)
+    specs = [primitives.format_spec(member) for member in groups.get_members(cib, group).values()]
+    return GroupConfigInfo(
+        preferred_node=" ".join(relations.pop(constraint_edit.PREFERRED_NODE)),
+        resources=specs,
+        note=groups.find_element(cib, group).get("description", ""),
+        title=group,
+        relations={kind: " ".join(others) for kind, others in relations.items()},
+    )
+
+
+def find_group(draft: CibDraft, query: str) -> str:
+    return name_matching.resolve_full_name("group", query, groups.list_names(draft.cib))
+
+
+def find_constraint_subject(draft: CibDraft, query: str) -> str:
+    """Return the ID of a group or of a resource in one, as a constraint may name either."""
+    known = [*groups.list_names(draft.cib), *groups.map_resources_to_groups(draft.cib)]
+    return name_matching.resolve_full_name("group", query, known)
+
+
+def find_resource(draft: CibDraft, query: str, group: str | None) -> tuple[str, str]:
+    """Return the IDs of a resource's group and of the resource. If `group` is None, all groups are searched."""
+    names = groups.list_names(draft.cib) if group is None else [find_group(draft, group)]
+    members = {name: list_members(draft, name) for name in names}
+    name, index = settings.find_resource(query, members)
+    return name, members[name][index].name
+
+
+def list_members(draft: CibDraft, group: str) -> list[Member]:
+    """Return a group's resources. Those of a clone are also known as ID@NODE, as in the status."""
+    return [
+        Member(name, (primitives.format_spec(spec), *(f"{name}@{node}" for node in draft.nodes)))
+        for name, spec in groups.get_members(draft.cib, group).items()
+    ]
+
+
+def add_group(draft: CibDraft, request: AddGroup) -> str:
+    """Add a group, unless it exists exactly as requested, and return its name."""
+    if request.servers:
+        raise ControlError("pcmk-option", option="--servers")
+    refuse_masked(request.resources)
+    specs, given = [primitives.parse(text) for text in request.resources], request.settings
+    for name in groups.list_names(draft.cib):
+        has_resources = list(groups.get_members(draft.cib, name).values()) == specs
+        if name == given.name or (has_resources and not given.name):
+            before = ElementTree.tostring(draft.cib)
+            edit_group(draft, name, EditGroup(group=name, settings=given))
+            if not has_resources or ElementTree.tostring(draft.cib) != before:
+                raise ControlError("group-exists", group=name)
+            return name
+    name = groups.add(draft.cib, request.resources, _resolve_settings(draft, given), read_advised_timeouts)
+    _apply_policy_options(draft, name, given.policy)
+    return name
+
+
+def edit_group(draft: CibDraft, name: str, request: EditGroup) -> str:
+    """Edit a group and return its name after the change."""
+    specs = groups.get_members(draft.cib, name)
+    ids, changes = list(specs), settings.resolve_changes(request, list_members(draft, name), draft.notes)
+    refuse_masked([*changes.replaced.values(), *(text for _, text in changes.added)])
+    kept = [specs[member] for n, member in enumerate(ids) if n not in (*changes.dropped, *changes.replaced)]
+    edits = CibMemberEdits(
+        changed={ids[n]: text for n, text in changes.replaced.items()},
+        dropped=[ids[n] for n in changes.dropped],
+        added=[
+            (groups.choose_predecessor(draft.cib, name, text) if after is None else ids[after], text)
+            for after, text in changes.added
+            if primitives.parse(text) not in kept
+        ],
+    )
+    name = groups.edit(draft.cib, name, edits, _resolve_settings(draft, request.settings), read_advised_timeouts)
+    _apply_policy_options(draft, name, request.settings.policy)
+    return name
+
+
+def add_resource(draft: CibDraft, group: str, text: str, after: str | None) -> tuple[str, str]:
+    """Add a resource to a group. Return the group's name after the change, and the resource's ID."""
+    members = list_members(draft, group)
+    predecessor = (
+        groups.choose_predecessor(draft.cib, group, text)
+        if after is None
+        else members[settings.find_member(after, members)].name
+    )
+    edits = CibMemberEdits(added=[(predecessor, text)])
+    group = groups.edit(draft.cib, group, edits, CibGroupSettings(), read_advised_timeouts)
+    (added,) = groups.get_members(draft.cib, group).keys() - {member.name for member in members}
+    return group, added
+
+
+def set_resource(draft: CibDraft, resource: str, params: Mapping[str, str], policy: Policy) -> None:
+    """Change some parameters and the policy of a resource. An empty value removes a parameter."""
+    refuse_masked(f"={value}" for value in params.values())
+    groups.update_member(draft.cib, resource, params, policy)
+
+
+def refuse_masked(texts: Iterable[str]) -> None:
+    """Refuse values that were copied from output in which passwords are masked."""
+    if any(f"={MASK}" in text for text in texts):
+        raise ControlError("group-masked", mask=MASK)
+
+
+def _apply_policy_options(draft: CibDraft, group: str, texts: Sequence[str]) -> None:
+    members = list_members(draft, group)
+    for index, policy in settings.parse_policy_options(texts, members).items():
+        set_resource(draft, members[index].name, {}, policy)
+
+
+def _resolve_settings(draft: CibDraft, given: GroupSettings) -> CibGroupSettings:
+    unsupported = {
+        "--exclusive" if given.exclusive else "--no-exclusive": given.exclusive is not None,
+        "--auto-exclusive": given.auto_exclusive,
+        "--failback": given.failback is not None,
+    }
+    if option := next((option for option, is_given in unsupported.items() if is_given), None):
+        raise ControlError("pcmk-option", option=option)
+    relations = {
+        kind: list(dict.fromkeys(find_constraint_subject(draft, other) for other in others))
+        for kind, others in given.constraints.items()
+    }
+    if given.prefer is not None:
+        nodes = [name_matching.resolve_name("node", given.prefer, draft.nodes)] if given.prefer else []
+        relations[constraint_edit.PREFERRED_NODE] = nodes
+    return CibGroupSettings(name=given.name, note=given.note, relations=relations)

@@ -1,0 +1,478 @@
+"""Edit the groups in hbcored's configuration files.
+
+This module resolves names, positions new resources and adopts the timeouts that agents recommend. It refuses to edit
+files that have errors. `hbcore.config.edit.group_edit` changes the text.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from hbcore.admin import name_matching
+from hbcore.admin.change.file_change import plan_file_change
+from hbcore.admin.dispatch import AdminContext, ChangePlan
+from hbcore.admin.groups import settings
+from hbcore.admin.groups.settings import Member, Policy
+from hbcore.agents import metadata
+from hbcore.agents.exit_status import AgentClass
+from hbcore.agents.lookup import LDIRECTORD, UNIT_DIRS, AgentPaths, ResolvedAgent, find_agent
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.constraint import ConstraintInfo
+from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings
+from hbcore.api.schema import ConfigFinding, GroupConfigInfo
+from hbcore.config.edit import group_edit, haresources_edit, ldirectord_edit, resource_spec, yaml_edit
+from hbcore.config.edit.group_edit import GroupEdit, GroupFiles
+from hbcore.config.edit.resource_spec import StoredResource
+from hbcore.config.parsers import ha_cf, haresources, hbcore_yaml
+from hbcore.config.parsers.haresources import GroupLine
+from hbcore.config.parsers.hbcore_yaml import GroupOptions
+from hbcore.config.syntax import address
+from hbcore.host.storage.config_versions import LDIRECTORD_CF
+from hbcore.host.storage.secret_files import MAX_SECRET_BYTES, encode_secret, read_secret
+from hbcore.messages.coded_text import coded
+from hbcore.model.config import DEFAULT_RESOURCE_POLICY, SECOND, Problem, Resource, Severity
+from hbcore.redact import MASK, mask_secrets
+
+CONSTRAINT_KEYS = {"runs-with": "together", "never-with": "apart", "starts-after": "after"}  # in hbcore.yaml
+# (key in hbcore.yaml, agent action, default timeout in ns)
+_TIMEOUT_DEFAULTS = (
+    ("start", "start", DEFAULT_RESOURCE_POLICY.start_ns),
+    ("stop", "stop", DEFAULT_RESOURCE_POLICY.stop_ns),
+    ("status", "monitor", DEFAULT_RESOURCE_POLICY.status_ns),
+)
+
+
+class GroupFileEditor:
+    """A draft of the configuration files, which `plan` turns into a change. Nothing is written.
+
+    A group is identified by its index in haresources, and a resource by its index in the group. The methods raise
+    `ControlError` to refuse an edit.
+
+    Attributes:
+        files: The current texts of the draft.
+        notes: Remarks for the preview.
+    """
+
+    def __init__(self, context: AdminContext) -> None:
+        self._context = context
+        self._before = context.read_files()
+        self._original = GroupFiles(_decode(self._before["haresources"]), _decode(self._before["hbcore.yaml"]))
+        self._other_files: dict[str, bytes] = {}
+        self.files = self._original
+        self.notes: list[ConfigFinding] = []
+        self._require_valid_files()
+
+    def plan(self) -> ChangePlan:
+        """Validate the draft on all nodes and return the change. Checks that it left unused are removed."""
+        files = group_edit.remove_unused_checks(self._original, self.files)
+        after = {**self._before, **self._other_files}
+        if files.haresources != self._original.haresources:
+            after["haresources"] = _encode(files.haresources)
+        if files.yaml != self._original.yaml:
+            after["hbcore.yaml"] = _encode(files.yaml)
+        return plan_file_change(self._context, self._before, after).add_findings(self.notes)
+
+    def _require_valid_files(self) -> None:
+        problems: list[Problem] = [*haresources.parse(self.files.haresources)[1]]
+        if self.files.yaml:
+            problems += hbcore_yaml.parse(self.files.yaml)[1]
+        for problem in problems:
+            if problem.severity is Severity.ERROR:
+                location = f"{self._context.config_dir / problem.location.file}:{problem.location.line}"
+                raise ControlError(
+                    "group-config-invalid", location=location, error=coded(problem.code, **dict(problem.args))
+                )
+
+    # -- Reading -------------------------------------------------------------------------------------------------------
+
+    @property
+    def yaml(self) -> str:
+        """The text of hbcore.yaml in the draft."""
+        return self.files.yaml
+
+    @yaml.setter
+    def yaml(self, text: str) -> None:
+        self.files = replace(self.files, yaml=text)
+
+    def list_groups(self) -> Sequence[GroupLine]:
+        return haresources.parse(self.files.haresources)[0]
+
+    def list_display_names(self) -> list[str]:
+        return [title or name for name, title in self._map_titles().items()]
+
+    def find_group(self, query: str) -> int:
+        """Return the index of the group with this full name or address."""
+        titles = self._map_titles()
+        return list(titles).index(name_matching.resolve_group(query, titles, allow_prefix=False))
+
+    def find_resource(self, query: str, group: str | None) -> tuple[int, int]:
+        """Return the indexes of a resource's group and of the resource. If `group` is None, all groups are searched."""
+        names = self.list_display_names()
+        indexes = range(len(names)) if group is None else [self.find_group(group)]
+        name, resource = settings.find_resource(query, {names[n]: self.list_members(n) for n in indexes})
+        return names.index(name), resource
+
+    def list_members(self, group: int) -> list[Member]:
+        stored = group_edit.list_resources(self.files, group)
+        return [
+            Member(resource.name, (item.word, resource_spec.format_spec(item)))
+            for resource, item in zip(self.list_groups()[group].resources, stored, strict=True)
+        ]
+
+    def describe_group(self, group: int) -> GroupConfigInfo:
+        lines = self.list_groups()
+        options = self._map_options().get(lines[group].name)
+        note = haresources_edit.get_comment(self.files.haresources, group, {line.node for line in lines})
+        return msgspec.convert(
+            {
+                "preferred_node": lines[group].node,
+                "resources": [resource_spec.format_spec(item) for item in group_edit.list_resources(self.files, group)],
+                "note": _encode(note).decode("utf-8", "replace"),
+                "exclusive": options.exclusive if options else None,
+                "title": options.title if options else "",
+            },
+            GroupConfigInfo,
+        )
+
+    def list_constraints(self) -> list[ConstraintInfo]:
+        """Return the constraints, with the display names of their groups."""
+        names = dict(zip(self._map_titles(), self.list_display_names(), strict=True))
+        kinds = {key: kind for kind, key in CONSTRAINT_KEYS.items()}
+        return [
+            ConstraintInfo(group=names.get(name, name), kind=kinds[key], other=names.get(other.word, other.word))
+            for name, options in self._map_options().items()
+            for key, other in options.constraint_entries
+        ]
+
+    def _map_options(self) -> dict[str, GroupOptions]:
+        return {options.group: options for options in hbcore_yaml.parse(self.yaml)[0].groups}
+
+    def _map_titles(self) -> dict[str, str]:
+        options = self._map_options()
+        return {line.name: options[line.name].title if line.name in options else "" for line in self.list_groups()}
+
+    # -- Groups --------------------------------------------------------------------------------------------------------
+
+    def add_group(self, request: AddGroup) -> None:
+        """Add a group, unless it exists exactly as requested."""
+        if request.servers:
+            self._add_virtual_service(request.resources, request.servers)
+        if (existing := self._find_equivalent_group(request)) is not None:
+            self._require_unchanged(existing, request)
+            return
+        groups, nodes, given = self.list_groups(), self._list_nodes(), request.settings
+        if given.prefer:
+            node = self._resolve_node(given.prefer)
+        elif nodes:
+            node = min(nodes, key=lambda node: sum(group.node == node for group in groups))
+        else:
+            raise ControlError("group-no-preferred-node", path=self._context.config_dir / "ha.cf")
+        resources = [self.store_spec(spec) for spec in request.resources]
+        with _refuse_unsafe_edit():
+            self.files = group_edit.add(self.files, [node, *(item.word for item in resources)], _flatten(given.note))
+        self._finish_edit(len(groups), resources, resources, given)
+        if given.failback is None:
+            self.files = group_edit.apply_default_failback(self.files, len(groups), given.exclusive)
+
+    def _find_equivalent_group(self, request: AddGroup) -> int | None:
+        """Return the group that has the name, the first address or the resources of a new one, or None."""
+        first = haresources.parse(f"node {request.resources[0]}\n")[0]
+        ip = first[0].name if first and first[0].resources[0].address is not None else None
+        for index, (name, title) in enumerate(self._map_titles().items()):
+            if name == ip or (title and title == request.settings.name) or self._has_resources(index, request):
+                return index
+        return None
+
+    def _has_resources(self, group: int, request: AddGroup) -> bool:
+        if len(self.list_groups()[group].resources) != len(request.resources):
+            return False
+        current = group_edit.list_resources(self.files, group)
+        return all(self.is_equivalent(item, spec) for item, spec in zip(current, request.resources, strict=True))
+
+    def _require_unchanged(self, group: int, request: AddGroup) -> None:
+        before, name = self.files, self.list_display_names()[group]
+        if self._has_resources(group, request):
+            self.edit_group(group, EditGroup(group=name, settings=request.settings))
+            if self.files == before:
+                return
+        raise ControlError("group-exists", group=name)
+
+    def edit_group(self, group: int, request: EditGroup) -> None:
+        current = group_edit.list_resources(self.files, group)
+        changes = settings.resolve_changes(request, self.list_members(group), self.notes)
+        dropped = [current[n] for n in changes.dropped]
+        kept = [item for n, item in enumerate(current) if n not in (*changes.dropped, *changes.replaced)]
+        self.change_resources(
+            group,
+            replaced={n: self.store_spec(spec, current[n]) for n, spec in changes.replaced.items()},
+            dropped=changes.dropped,
+            added=[
+                (after, self._store_added_spec(spec, dropped))
+                for after, spec in changes.added
+                if not any(self.is_equivalent(item, spec) for item in kept)
+            ],
+            given=request.settings,
+        )
+
+    def delete_group(self, group: int, *, keep_comments: bool) -> None:
+        name = self.list_display_names()[group]
+        for constraint in self.list_constraints():
+            if constraint.other == name:
+                self.remove_constraint(constraint)
+        with _refuse_unsafe_edit():
+            self.files = group_edit.delete(self.files, group, keep_comments=keep_comments)
+
+    def _list_nodes(self) -> list[str]:
+        return [node.word for node in ha_cf.parse((self._before["ha.cf"] or b"").decode("utf-8", "replace"))[0].nodes]
+
+    def _resolve_node(self, query: str) -> str:
+        return name_matching.resolve_name("node", query, nodes) if (nodes := self._list_nodes()) else query
+
+    def _add_virtual_service(self, specs: Sequence[str], servers: Sequence[str]) -> None:
+        """Add a virtual service to ldirectord.cf, on the group's first address, preferring IPv4."""
+        addresses = [spec.partition("/")[0] for spec in specs if address.looks_like_ipv4(spec)]
+        addresses += [spec.partition("/")[0] for spec in specs if address.looks_like_ipv6(spec)]
+        if not addresses or not any(spec.partition("::")[0] == LDIRECTORD for spec in specs):
+            raise ControlError("group-servers")
+        try:
+            text = ldirectord_edit.add_service(_decode(self._before[LDIRECTORD_CF]), addresses[0], servers)
+        except ldirectord_edit.LvsEditError as error:
+            raise ControlError(error.code, path=LDIRECTORD_CF, **error.message_args) from None
+        self._other_files[LDIRECTORD_CF] = _encode(text)
+
+    # -- Resources -----------------------------------------------------------------------------------------------------
+
+    def change_resources(
+        self,
+        group: int,
+        *,
+        replaced: Mapping[int, StoredResource] | None = None,
+        dropped: Sequence[int] = (),
+        added: Sequence[tuple[int | None, StoredResource]] = (),
+        given: GroupSettings | None = None,
+        policy: Policy | None = None,
+    ) -> None:
+        """Change the resources of a group, and then its settings.
+
+        Args:
+            group: The group.
+            replaced: The replacement of each resource.
+            dropped: The resources to remove.
+            added: (predecessor or None for the default position, resource) for each new resource.
+            given: The settings of the group.
+            policy: The policy to set for the added and replaced resources.
+        """
+        replaced, given = replaced or {}, given or GroupSettings()
+        line, current = self.list_groups()[group], group_edit.list_resources(self.files, group)
+        if len(dropped) == len(current) and not added:
+            raise ControlError("group-last-resource", group=self.list_display_names()[group])
+        note = None if given.note is None else _flatten(given.note)
+        edit = GroupEdit(
+            preferred_node=self._resolve_node(given.prefer) if given.prefer else "",
+            comment=None if note is None or note == self.describe_group(group).note else note,
+            replaced={n: item.word for n, item in replaced.items()},
+            removed=dropped,
+            added=[(_choose_predecessor(item.word, line) if n is None else n, item.word) for n, item in added],
+        )
+        with _refuse_unsafe_edit():
+            self.files = group_edit.edit(self.files, group, edit)
+        moved = {current[n].word for n in dropped}
+        new = [item for _, item in added if item.word not in moved]
+        new += [item for n, item in replaced.items() if item.agent != current[n].agent]
+        self._finish_edit(group, [*(item for _, item in added), *replaced.values()], new, given, policy)
+
+    def _finish_edit(
+        self,
+        group: int,
+        changed: Sequence[StoredResource],
+        new: Sequence[StoredResource],
+        given: GroupSettings,
+        policy: Policy | None = None,
+    ) -> None:
+        """Write to hbcore.yaml what belongs to a group whose line in haresources has just been edited.
+
+        The `changed` resources get their `params` and `policy`. The `new` ones among them also get the timeouts that
+        their agents recommend, if those exceed the defaults.
+        """
+        lines, problems = haresources.parse(self.files.haresources)
+        if any(problem.severity is Severity.ERROR for problem in problems):
+            return  # the preview reports the errors
+        words = haresources_edit.list_words(self.files.haresources)[group][1:]
+        indexes = {word: n for n, word in enumerate(words)}
+        changed = [item for item in changed if item.word in indexes]  # the others were both replaced and dropped
+        policies: dict[int, Policy] = {}
+        for item in changed:
+            resource = lines[group].resources[indexes[item.word]]
+            advised = _read_advised_timeouts(resource, self._context.config_dir) if item in new else {}
+            policies[indexes[item.word]] = advised | (policy or {})
+        for index, values in settings.parse_policy_options(given.policy, self.list_members(group)).items():
+            policies[index] = policies.get(index, {}) | values
+        if given.name and hbcore_yaml.TITLE_PATTERN.fullmatch(given.name) is None:
+            raise ControlError("yaml-group-name", title=given.name)
+        if given.auto_exclusive and given.exclusive is not None:
+            raise ControlError("options-conflict", options="--exclusive, --no-exclusive, --auto-exclusive")
+        edit = GroupEdit(
+            exclusive="auto" if given.auto_exclusive else given.exclusive,
+            title=given.name,
+            failback=_parse_failback(given.failback),
+            policies=policies,
+        )
+        with _refuse_unsafe_edit():
+            self.files = group_edit.edit(self.files, group, edit)
+        for item in changed:
+            self.files = group_edit.set_params(self.files, group, indexes[item.word], item.params)
+            self._other_files |= {path: encode_secret(value) for path, value in item.new_secrets}
+        for kind, others in given.constraints.items():
+            self._set_constraints(group, kind, others)
+
+    def store_spec(
+        self, spec: str, previous: StoredResource | None = None, params: Mapping[str, str] | None = None
+    ) -> StoredResource:
+        """Return how a resource is stored. The arguments are those of `resource_spec.store_spec`."""
+        with _refuse_bad_spec(spec):
+            return self._check_stored(resource_spec.store_spec(spec, previous, params), previous, spec)
+
+    def update_params(self, resource: StoredResource, params: Mapping[str, str]) -> StoredResource:
+        """Return how a resource is stored after some of its parameters have changed."""
+        with _refuse_bad_spec(resource.word):
+            return self._check_stored(resource_spec.update_params(resource, params), resource, resource.word)
+
+    def is_equivalent(self, resource: StoredResource, spec: str, params: Mapping[str, str] | None = None) -> bool:
+        """True if `spec` and `params` describe exactly this resource, including its secrets."""
+        with contextlib.suppress(ControlError):
+            return resource.agent == spec.partition("::")[0] and self.store_spec(spec, resource, params) == resource
+        return False
+
+    def _check_stored(self, stored: StoredResource, previous: StoredResource | None, spec: str) -> StoredResource:
+        """Validate a resource. A secret that is the same as in `previous` keeps its file, so that nothing changes."""
+        if haresources_edit.list_words(f"node {stored.word}\n") != [["node", stored.word]]:
+            raise ControlError("group-bad-resource", value=mask_secrets(spec))
+        secrets = dict(stored.new_secrets)
+        if any(not value.isprintable() or len(value.encode()) > MAX_SECRET_BYTES for value in secrets.values()):
+            raise ControlError("group-bad-secret", limit=MAX_SECRET_BYTES)
+        old = {item.name: item for item in (previous.params if previous else ()) if item.from_file}
+        params = list(stored.params)
+        for index, item in enumerate(params):
+            if item.from_file and item.value in secrets and item.name in old:
+                with contextlib.suppress(OSError):
+                    if read_secret(self._context.config_dir / old[item.name].value) == secrets[item.value]:
+                        params[index] = old[item.name]
+                        del secrets[item.value]
+        return StoredResource(stored.word, tuple(params), tuple(secrets.items()))
+
+    def _store_added_spec(self, spec: str, dropped: Sequence[StoredResource]) -> StoredResource:
+        """Like `store_spec`. A resource that is dropped and added again is being moved, and keeps its `params`."""
+        for item in dropped:
+            if spec in (item.word, resource_spec.format_spec(item)):
+                return item
+        same_agent = [item for item in dropped if item.agent == spec.partition("::")[0]]
+        return self.store_spec(spec, same_agent[0] if len(same_agent) == 1 else None)
+
+    # -- Constraints ---------------------------------------------------------------------------------------------------
+
+    def add_constraint(self, constraint: ConstraintInfo) -> None:
+        """Add a constraint between groups that are given by their display names."""
+        self.yaml = yaml_edit.add_item(self.yaml, self._get_constraint_path(constraint), constraint.other)
+
+    def remove_constraint(self, constraint: ConstraintInfo) -> None:
+        """Remove a constraint that is in `list_constraints`."""
+        path = self._get_constraint_path(constraint)
+        spellings = {constraint.other, *(name for name, title in self._map_titles().items() if title == constraint.other)}
+        for index, word in reversed(list(enumerate(yaml_edit.list_items(self.yaml, path)))):
+            if word in spellings:
+                self.yaml = yaml_edit.remove_item(self.yaml, path, index)
+
+    def _get_constraint_path(self, constraint: ConstraintInfo) -> tuple[str, ...]:
+        names = dict(zip(self.list_display_names(), self._map_titles(), strict=True))
+        return "groups", names.get(constraint.group, constraint.group), CONSTRAINT_KEYS[constraint.kind]
+
+    def _set_constraints(self, group: int, kind: str, others: Sequence[str]) -> None:
+        names = self.list_display_names()
+        wanted = [ConstraintInfo(group=names[group], kind=kind, other=names[self.find_group(name)]) for name in others]
+        existing = [item for item in self.list_constraints() if (item.group, item.kind) == (names[group], kind)]
+        for constraint in (item for item in wanted if item not in existing):
+            self.add_constraint(constraint)
+        for constraint in (item for item in existing if item not in wanted):
+            self.remove_constraint(constraint)
+
+
+def read_group_definition(context: AdminContext, name: str) -> GroupConfigInfo:
+    """Return a group's definition from the configuration. Raise ControlError if `name` identifies no group."""
+    editor = GroupFileEditor(context)
+    return editor.describe_group(editor.find_group(name))
+
+
+@contextlib.contextmanager
+def _refuse_unsafe_edit() -> Iterator[None]:
+    try:
+        yield
+    except group_edit.UnsafeEditError:
+        raise ControlError("group-unsafe") from None
+
+
+@contextlib.contextmanager
+def _refuse_bad_spec(spec: str) -> Iterator[None]:
+    try:
+        yield
+    except resource_spec.MaskedValueError:
+        raise ControlError("group-masked", mask=MASK) from None
+    except resource_spec.ArgumentOrderError:
+        raise ControlError("group-argument-order", value=mask_secrets(spec)) from None
+    except resource_spec.ParameterError as error:
+        raise ControlError(error.code, **error.message_args) from None
+
+
+def _parse_failback(value: str | None) -> str | None:
+    """Return the value for hbcore.yaml. A duration alone stands for "after" that duration."""
+    if not value or value in ("auto", "manual"):
+        return value
+    delay = value.removeprefix("after").strip()
+    if not delay[:1].isdigit():
+        raise ControlError("option-choice", option="--failback", allowed=", ".join(hbcore_yaml.FAILBACK_CHOICES))
+    settings.parse_duration(delay, "--failback")
+    return f"after {delay}"
+
+
+def _read_advised_timeouts(resource: Resource, config_dir: Path) -> Policy:
+    """Return the timeouts of an OCF agent or systemd unit that exceed the defaults."""
+    agent = find_agent(resource, AgentPaths(config_dir)) if resource.address is None else None
+    if not isinstance(agent, ResolvedAgent) or agent.kind not in (AgentClass.OCF, AgentClass.SYSTEMD):
+        return {}
+    timeouts_s: Mapping[str, int] = (
+        metadata.read_advised_timeouts(agent.path)
+        if agent.kind is AgentClass.OCF
+        else metadata.read_unit_timeouts(agent.path, UNIT_DIRS)
+    )
+    return {
+        key: str(timeouts_s[action])
+        for key, action, default_ns in _TIMEOUT_DEFAULTS
+        if timeouts_s.get(action, 0) * SECOND > default_ns
+    }
+
+
+def _choose_predecessor(word: str, group: GroupLine) -> int:
+    """Return the index of the resource after which to insert `word`, or -1 for the front.
+
+    An address goes after the last address, and any other resource at the end.
+    """
+    if address.looks_like_ipv4(word) or address.looks_like_ipv6(word):
+        indexes = [index for index, resource in enumerate(group.resources) if resource.address is not None]
+        return max(indexes, default=-1)  # the first address must precede the resources that need it
+    return len(group.resources) - 1
+
+
+def _flatten(note: str | None) -> str:
+    return " ".join((note or "").split())
+
+
+def _decode(data: bytes | None) -> str:
+    return (data or b"").decode("utf-8", "surrogateescape")
+
+
+def _encode(text: str) -> bytes:
+    return text.encode("utf-8", "surrogateescape")

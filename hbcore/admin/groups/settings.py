@@ -1,0 +1,183 @@
+"""Interpret the parts of a request that mean the same to hbcored and to Pacemaker."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+
+from msgspec import Struct
+
+from hbcore.admin import name_matching
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.group import EditGroup
+from hbcore.api.requests.resource import PolicySettings
+from hbcore.api.schema import ConfigFinding
+from hbcore.config.parsers import hbcore_yaml, params
+from hbcore.config.syntax.values import ParseFailure, format_config_time, parse_int, parse_long_time_ns
+from hbcore.messages.coded_text import coded
+from hbcore.redact import mask_secrets
+
+Policy = dict[str, str]  # values by key in hbcore.yaml; "" restores the default
+
+_POLICY_OPTION = re.compile(r"(.+):([a-z_]+)=(.*)")
+_POLICY_KEYS = {  # by field of `PolicySettings`
+    "monitor_interval": "monitor",
+    "start_timeout": "start",
+    "stop_timeout": "stop",
+    "monitor_timeout": "status",
+    "failure_timeout": "failure_timeout",
+    "restarts": "restarts",
+    "on_fail": "on_fail",
+}
+
+
+class Member(Struct, frozen=True):
+    """An existing resource: its name, and the texts in haresources syntax that also identify it."""
+
+    name: str
+    texts: tuple[str, ...]
+
+
+class MemberChanges(Struct, frozen=True):
+    """The changes to the resources of a group. Existing resources are identified by their index.
+
+    Attributes:
+        replaced: The new text of each replaced resource.
+        dropped: The resources to remove.
+        added: (predecessor or None for the default position, text) for each new resource.
+    """
+
+    replaced: dict[int, str]
+    dropped: list[int]
+    added: list[tuple[int | None, str]]
+
+
+def find_member(query: str, members: Sequence[Member], *, allow_prefix: bool = True) -> int:
+    """Return the index of a resource in its group. Raises ControlError if it is unknown or ambiguous."""
+    for index, member in enumerate(members):
+        if query in member.texts:
+            return index
+    names, given = [member.name for member in members], mask_secrets(query)
+    resolve = name_matching.resolve_name if allow_prefix else name_matching.resolve_full_name
+    return names.index(resolve("resource", given, names))
+
+
+def find_resource(query: str, groups: Mapping[str, Sequence[Member]]) -> tuple[str, int]:
+    """Return the key in `groups` of the only group that has a resource, and the resource's index in it.
+
+    Raises:
+        ControlError: The resource is unknown, or several groups have it.
+    """
+    members = [member for group in groups.values() for member in group]
+    found = members[find_member(query, members, allow_prefix=False)]
+    matches = [
+        (name, index)
+        for name, group in groups.items()
+        for index, member in enumerate(group)
+        if query in member.texts or (member.name == found.name and query not in found.texts) or member.name == query
+    ]
+    if len(owners := list(dict.fromkeys(name for name, _ in matches))) > 1:
+        raise ControlError("resource-in-groups", resource=found.name, groups=", ".join(owners))
+    return matches[0]
+
+
+def resolve_changes(request: EditGroup, members: Sequence[Member], notes: list[ConfigFinding]) -> MemberChanges:
+    """Resolve the resources that a request names, and leave out the changes that have already been made.
+
+    Raises:
+        ControlError: A resource to replace, or a predecessor, is unknown.
+    """
+    indexes = {text: index for index, member in enumerate(members) for text in member.texts}
+    changes = MemberChanges({}, [], [])
+    for name in request.drop:
+        with ignore_unknown(notes, request.group):
+            changes.dropped.append(find_member(name, members, allow_prefix=False))
+    for old, new in request.set:
+        try:
+            changes.replaced[find_member(old, members, allow_prefix=new not in indexes)] = new
+        except ControlError:
+            if new not in indexes:
+                raise
+    for item in request.add:
+        after = None if item.after is None else find_member(item.after, members)
+        index = indexes.get(item.resource)
+        if index is not None and index not in (*changes.dropped, *changes.replaced):
+            if after is None or after <= index:
+                continue
+            changes.dropped.append(index)  # it is moved
+        changes.added.append((after, item.resource))
+    return MemberChanges(changes.replaced, list(dict.fromkeys(changes.dropped)), changes.added)
+
+
+@contextmanager
+def ignore_unknown(notes: list[ConfigFinding], location: str) -> Iterator[None]:
+    """Turn an unknown group or resource into a note, for a removal: what does not exist is already removed."""
+    try:
+        yield
+    except ControlError as error:
+        if error.code not in ("unknown-group", "unknown-resource"):
+            raise
+        notes.append(make_absence_note(error, location))
+
+
+def make_absence_note(error: ControlError, location: str) -> ConfigFinding:
+    """Return the note for a removal that has nothing to do. `error` says what exists instead."""
+    text = coded("nothing-to-remove", reason=error.coded)
+    return ConfigFinding(severity="note", code="nothing-to-remove", text=text, location=location)
+
+
+def parse_policy(settings: PolicySettings) -> Policy:
+    """Return the given settings in the notation of hbcore.yaml. Raises ControlError if one is invalid."""
+    return {
+        key: _parse_policy_value(key, value, f"--{field.replace('_', '-')}")
+        for field, key in _POLICY_KEYS.items()
+        if (value := getattr(settings, field)) is not None
+    }
+
+
+def parse_policy_options(texts: Sequence[str], members: Sequence[Member]) -> dict[int, Policy]:
+    """Parse RESOURCE:KEY=VALUE texts into the policy of each resource, by index. Raises ControlError."""
+    policies: dict[int, Policy] = {}
+    for text in texts:
+        if (match := _POLICY_OPTION.fullmatch(text)) is None or match[2] not in _POLICY_KEYS.values():
+            raise ControlError("group-bad-policy", value=text, keys=", ".join(_POLICY_KEYS.values()))
+        resource, key, value = match.groups()
+        policies.setdefault(find_member(resource, members), {})[key] = _parse_policy_value(key, value, key)
+    return policies
+
+
+def _parse_policy_value(key: str, value: str, option: str) -> str:
+    if not value or (key, value) == ("monitor", hbcore_yaml.MONITOR_NEVER):
+        return value
+    if key == "on_fail":
+        if value not in hbcore_yaml.ON_FAIL_CHOICES:
+            raise ControlError("option-choice", option=option, allowed=", ".join(hbcore_yaml.ON_FAIL_CHOICES))
+        return value
+    if key == "restarts":
+        return str(_require_valid(parse_int(value, 0, hbcore_yaml.MAX_RESTARTS), option))
+    return parse_duration(value, option)
+
+
+def parse_duration(value: str, option: str) -> str:
+    """Convert a duration such as "2m" to the notation of hbcore.yaml. Raises ControlError if it is invalid or 0."""
+    if not (ns := _require_valid(parse_long_time_ns(value), option)):
+        raise ControlError("time-zero", option=option, example="30s")
+    return format_config_time(ns)
+
+
+def _require_valid(parsed: int | ParseFailure, option: str) -> int:
+    if isinstance(parsed, ParseFailure):
+        raise ControlError(parsed.code, **{**dict(parsed.args), "option": option})
+    return parsed
+
+
+def decode_params(values: Mapping[str, bytes]) -> dict[str, str]:
+    """Return the parameters of a request as text. Raises ControlError if a name or a value is invalid."""
+    decoded = {name: value.decode("utf-8", "replace") for name, value in values.items()}
+    for name, value in decoded.items():
+        if params.PARAMETER_NAME.fullmatch(name) is None:
+            raise ControlError("param-name", name=name)
+        if "\0" in value or value.encode() != values[name]:
+            raise ControlError("param-value", name=name, limit=params.MAX_VALUE_BYTES)
+    return decoded

@@ -1,0 +1,55 @@
+"""Add, edit and delete groups, with hbcored or Pacemaker."""
+
+from __future__ import annotations
+
+from hbcore.admin.change.cib import CibDraft, plan_cib_change
+from hbcore.admin.dispatch import AdminContext, ChangePlan, plan_change, plan_pacemaker_change
+from hbcore.admin.groups import cib_editor
+from hbcore.admin.groups.file_editor import GroupFileEditor
+from hbcore.admin.groups.settings import ignore_unknown
+from hbcore.api.requests.group import AddGroup, DeleteGroup, EditGroup
+from hbcore.pacemaker.cib import groups
+
+
+@plan_change.register
+def plan_add(request: AddGroup, context: AdminContext) -> ChangePlan:
+    editor = GroupFileEditor(context)
+    editor.add_group(request)
+    return editor.plan()
+
+
+@plan_change.register
+def plan_edit(request: EditGroup, context: AdminContext) -> ChangePlan:
+    editor = GroupFileEditor(context)
+    editor.edit_group(editor.find_group(request.group), request)
+    return editor.plan()
+
+
+@plan_change.register
+def plan_delete(request: DeleteGroup, context: AdminContext) -> ChangePlan:
+    editor = GroupFileEditor(context)
+    with ignore_unknown(editor.notes, "haresources"):
+        editor.delete_group(editor.find_group(request.group), keep_comments=request.keep_comments)
+    return editor.plan()
+
+
+@plan_pacemaker_change.register
+def plan_pacemaker_add(request: AddGroup, context: AdminContext) -> ChangePlan:
+    return plan_cib_change(context, lambda draft: cib_editor.add_group(draft, request))
+
+
+@plan_pacemaker_change.register
+def plan_pacemaker_edit(request: EditGroup, context: AdminContext) -> ChangePlan:
+    return plan_cib_change(
+        context, lambda draft: cib_editor.edit_group(draft, cib_editor.find_group(draft, request.group), request)
+    )
+
+
+@plan_pacemaker_change.register
+def plan_pacemaker_delete(request: DeleteGroup, context: AdminContext) -> ChangePlan:
+    def delete(draft: CibDraft) -> str:
+        with ignore_unknown(draft.notes, "CIB"):
+            groups.delete(draft.cib, cib_editor.find_group(draft, request.group))
+        return ""
+
+    return plan_cib_change(context, delete)

@@ -1,0 +1,92 @@
+"""Add, change and remove single resources, with hbcored or Pacemaker."""
+
+from __future__ import annotations
+
+from xml.etree import ElementTree
+
+from hbcore.admin.change.cib import CibDraft, plan_cib_change
+from hbcore.admin.dispatch import AdminContext, ChangePlan, plan_change, plan_pacemaker_change
+from hbcore.admin.groups import cib_editor
+from hbcore.admin.groups.file_editor import GroupFileEditor
+from hbcore.admin.groups.settings import decode_params, find_member, ignore_unknown, parse_policy
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.group import EditGroup
+from hbcore.api.requests.resource import AddResource, RemoveResource, SetResource
+from hbcore.config.edit import group_edit
+from hbcore.pacemaker.cib import groups, primitives
+
+
+@plan_change.register
+def plan_add(request: AddResource, context: AdminContext) -> ChangePlan:
+    editor, params, policy = GroupFileEditor(context), decode_params(request.params), parse_policy(request.policy)
+    group = editor.find_group(request.group)
+    members, before = editor.list_members(group), editor.files
+    after = None if request.after is None else find_member(request.after, members)
+    for index, existing in enumerate(group_edit.list_resources(before, group)):
+        if editor.is_equivalent(existing, request.resource, params):
+            editor.change_resources(group, replaced={index: existing}, policy=policy)
+            if editor.files != before or (after or 0) > index:
+                raise ControlError("resource-exists", resource=members[index].name, group=request.group)
+            return editor.plan()
+    editor.change_resources(group, added=[(after, editor.store_spec(request.resource, None, params))], policy=policy)
+    return editor.plan()
+
+
+@plan_change.register
+def plan_set(request: SetResource, context: AdminContext) -> ChangePlan:
+    editor = GroupFileEditor(context)
+    group, index = editor.find_resource(request.resource, request.group)
+    resource = group_edit.list_resources(editor.files, group)[index]
+    if request.params:
+        resource = editor.update_params(resource, decode_params(request.params))
+    editor.change_resources(group, replaced={index: resource}, policy=parse_policy(request.policy))
+    return editor.plan()
+
+
+@plan_change.register
+def plan_remove(request: RemoveResource, context: AdminContext) -> ChangePlan:
+    editor = GroupFileEditor(context)
+    with ignore_unknown(editor.notes, "haresources"):
+        group, index = editor.find_resource(request.resource, request.group)
+        editor.change_resources(group, dropped=[index])
+    return editor.plan()
+
+
+@plan_pacemaker_change.register
+def plan_pacemaker_add(request: AddResource, context: AdminContext) -> ChangePlan:
+    params, policy = decode_params(request.params), parse_policy(request.policy)
+    cib_editor.refuse_masked([request.resource])
+    wanted = primitives.parse(request.resource).with_parameters(params)
+
+    def add(draft: CibDraft) -> str:
+        group, before = cib_editor.find_group(draft, request.group), ElementTree.tostring(draft.cib)
+        existing = next((name for name, spec in groups.get_members(draft.cib, group).items() if spec == wanted), None)
+        if (resource := existing) is None:
+            group, resource = cib_editor.add_resource(draft, group, request.resource, request.after)
+        cib_editor.set_resource(draft, resource, params, policy)
+        if existing and ElementTree.tostring(draft.cib) != before:
+            raise ControlError("resource-exists", resource=existing, group=group)
+        return group
+
+    return plan_cib_change(context, add)
+
+
+@plan_pacemaker_change.register
+def plan_pacemaker_set(request: SetResource, context: AdminContext) -> ChangePlan:
+    def update(draft: CibDraft) -> str:
+        group, resource = cib_editor.find_resource(draft, request.resource, request.group)
+        cib_editor.set_resource(draft, resource, decode_params(request.params), parse_policy(request.policy))
+        return group
+
+    return plan_cib_change(context, update)
+
+
+@plan_pacemaker_change.register
+def plan_pacemaker_remove(request: RemoveResource, context: AdminContext) -> ChangePlan:
+    def remove(draft: CibDraft) -> str:
+        with ignore_unknown(draft.notes, "CIB"):
+            group, resource = cib_editor.find_resource(draft, request.resource, request.group)
+            return cib_editor.edit_group(draft, group, EditGroup(group=group, drop=[resource]))
+        return ""
+
+    return plan_cib_change(context, remove)

@@ -1,0 +1,119 @@
+"""Requests that add, edit and delete resource groups.
+
+A resource is written in haresources syntax, with all its parameters. A group is identified by its full name or address.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Annotated, Any
+
+from msgspec import Meta
+
+from hbcore.api.requests.base import ChangeRequest, OptionSet
+
+MAX_ITEMS = 4096  # above the number of resources that a configuration can have
+WordList = Annotated[list[str], Meta(max_length=MAX_ITEMS)]
+
+
+class GroupSettings(OptionSet, frozen=True, kw_only=True):
+    """The settings of a group. Null leaves a setting unchanged, and an empty value removes it.
+
+    Attributes:
+        prefer: The preferred node. A new group of hbcored defaults to the node with the fewest groups.
+        name: The group's name.
+        note: A comment on the group.
+        exclusive: Whether the group must never run on two nodes at once (hbcored only).
+        auto_exclusive: Remove the setting `exclusive`, so that the resources decide.
+        failback: "auto", "manual", or "after" and a duration, as in hbcore.yaml (hbcored only).
+        starts_after: The groups that must be running before it starts.
+        runs_with: The groups with which it shares a node.
+        never_with: The groups with which it does not share a node.
+        policy: Settings of its resources, as RESOURCE:KEY=VALUE with the keys of hbcore.yaml.
+    """
+
+    prefer: str | None = None
+    name: str | None = None
+    note: str | None = None
+    exclusive: bool | None = None
+    auto_exclusive: bool = False
+    failback: str | None = None
+    starts_after: WordList | None = None
+    runs_with: WordList | None = None
+    never_with: WordList | None = None
+    policy: WordList = []
+
+    @property
+    def constraints(self) -> dict[str, list[str]]:
+        """The constraints that are given, by `hbcore.api.requests.constraint.ConstraintKind`."""
+        given = {"starts-after": self.starts_after, "runs-with": self.runs_with, "never-with": self.never_with}
+        return {kind: others for kind, others in given.items() if others is not None}
+
+
+class AddGroup(ChangeRequest, frozen=True, kw_only=True):
+    """Add a group and start it.
+
+    Attributes:
+        resources: Its resources, in start order.
+        settings: Its settings.
+        servers: The real servers of a new virtual service on the group's address (hbcored only).
+    """
+
+    COMMAND = "group add"
+    ARGUMENTS = ("resources",)
+
+    resources: Annotated[list[str], Meta(min_length=1, max_length=MAX_ITEMS)]
+    settings: GroupSettings = GroupSettings()
+    servers: WordList = []
+
+
+class ResourceAddition(OptionSet, frozen=True, kw_only=True):
+    """A resource to add to a group.
+
+    Attributes:
+        resource: The new resource.
+        after: The existing resource that it follows. By default, an address follows the last address, and any other
+            resource goes at the end.
+    """
+
+    resource: str
+    after: str | None = None
+
+
+class EditGroup(ChangeRequest, frozen=True, kw_only=True):
+    """Change the resources and settings of a group. An existing resource is identified by its name or its text.
+
+    Attributes:
+        group: The group.
+        settings: The settings to change.
+        drop: The resources to remove. One that is also in `add` is moved.
+        add: The resources to add.
+        set: The resources to replace, each with its replacement.
+    """
+
+    COMMAND = "group edit"
+    ARGUMENTS = ("group",)
+
+    group: str
+    settings: GroupSettings = GroupSettings()
+    drop: WordList = []
+    add: Annotated[list[ResourceAddition], Meta(max_length=MAX_ITEMS)] = []
+    set: Annotated[list[tuple[str, str]], Meta(max_length=MAX_ITEMS)] = []
+
+    def format_field(self, name: str, value: Any) -> Iterator[str]:
+        return super().format_field("add" if name == "resource" else name, value)
+
+
+class DeleteGroup(ChangeRequest, frozen=True, kw_only=True):
+    """Stop a group and delete it, along with the constraints that refer to it.
+
+    Attributes:
+        group: The group.
+        keep_comments: Keep its comments in haresources.
+    """
+
+    COMMAND = "group delete"
+    ARGUMENTS = ("group",)
+
+    group: str
+    keep_comments: bool = False

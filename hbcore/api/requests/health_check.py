@@ -1,0 +1,80 @@
+"""Requests that set and remove the health checks of resources and groups. Only hbcored has health checks."""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal
+
+from msgspec import Meta
+
+from hbcore.api.requests.base import ChangeRequest, OptionSet
+
+Threshold = Annotated[int, Meta(ge=1, le=1000)]
+
+
+class CheckSettings(OptionSet, frozen=True, kw_only=True):
+    """The definition of a health check. Null leaves a setting unchanged. At most one of the first five may be given.
+
+    Attributes:
+        http: A URL that must answer with a success status.
+        tcp: [HOST:]PORT that must accept a connection. The default host is 127.0.0.1.
+        exec: A command line that must exit with 0. It is run without a shell.
+        systemd: A unit that must be active.
+        link: An interface that must have a carrier.
+        interval: The duration between two runs, in seconds or with a unit; "" for the default.
+        timeout: The duration after which a run fails; "" for the default.
+        rise: The number of consecutive successes after which the check passes.
+        fall: The number of consecutive failures after which the check fails.
+        user: The user that runs `exec`; "" for the default.
+    """
+
+    http: str | None = None
+    tcp: str | None = None
+    exec: str | None = None
+    systemd: str | None = None
+    link: str | None = None
+    interval: str | None = None
+    timeout: str | None = None
+    rise: Threshold | None = None
+    fall: Threshold | None = None
+    user: str | None = None
+
+
+class SetResourceCheck(ChangeRequest, frozen=True, kw_only=True):
+    """Set or remove the check that runs where a resource runs, and whose failure counts as a failure of the resource.
+
+    Attributes:
+        resource: As in `SetResource.resource`.
+        group: As in `SetResource.group`.
+        check: The settings to change.
+        remove: Remove the check.
+    """
+
+    COMMAND = "resource check"
+    ARGUMENTS = ("resource",)
+
+    resource: str
+    group: str | None = None
+    check: CheckSettings = CheckSettings()
+    remove: bool = False
+
+
+class SetGroupCheck(ChangeRequest, frozen=True, kw_only=True):
+    """Set or remove a check that a node must pass in order to run a group.
+
+    Attributes:
+        group: The group's full name or address.
+        name: The check's name in hbcore.yaml. By default, it is the group's check with the given target, or else
+            GROUP-KIND. Without a target, it is the group's only check.
+        check: The settings to change.
+        all_fail: Whether the group keeps running or stops if no node passes its checks.
+        remove: Remove the check from the group.
+    """
+
+    COMMAND = "group check"
+    ARGUMENTS = ("group",)
+
+    group: str
+    name: str | None = None
+    check: CheckSettings = CheckSettings()
+    all_fail: Literal["keep", "stop"] | None = None
+    remove: bool = False

@@ -1,0 +1,78 @@
+"""`hbctl resource add | set | remove`."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+
+import click
+
+from hbcore.api.requests.resource import AddResource, PolicySettings, RemoveResource, SetResource
+from hbcore.cli.changes import run_change
+from hbcore.cli.command import Invocation, argument, combine_decorators, command, edit_options, option
+from hbcore.cli.passwords import fill_parameter, fill_passwords
+from hbcore.messages import format_message
+
+_policy_options = combine_decorators(
+    option("--monitor-interval", metavar="DURATION", help="help-resource-monitor-interval"),
+    option("--monitor-timeout", metavar="DURATION", help="help-resource-monitor-timeout"),
+    option("--start-timeout", metavar="DURATION", help="help-resource-start-timeout"),
+    option("--stop-timeout", metavar="DURATION", help="help-resource-stop-timeout"),
+    option("--on-fail", metavar="restart|move|ignore", help="help-resource-on-fail"),
+    option("--restarts", metavar="N", help="help-resource-restarts"),
+    option("--failure-timeout", metavar="DURATION", help="help-resource-failure-timeout"),
+)
+
+
+def _parse_params(words: Sequence[str]) -> dict[str, bytes]:
+    """Parse NAME=VALUE words, and ask for the passwords among them."""
+    params = {}
+    for position, word in enumerate(words, 1):
+        name, equals, value = word.partition("=")
+        if not equals:  # the word is not shown, as it may be a password
+            raise click.UsageError(format_message("usage-parameter", position=position), click.get_current_context())
+        params[name] = os.fsencode(fill_parameter(name, value))
+    return params
+
+
+@command
+@argument("group", help="help-group-full-name")
+@argument("resource", help="help-group-resource")
+@argument("params", metavar="[NAME=VALUE]...", nargs=-1, help="help-resource-params")
+@option("--after", metavar="RESOURCE", help="help-resource-after")
+@_policy_options
+@edit_options
+def add(
+    invocation: Invocation, group: str, resource: str, params: Sequence[str], after: str | None, **policy: str | None
+) -> int:
+    request = AddResource(
+        group=group,
+        resource=fill_passwords([resource])[0],
+        params=_parse_params(params),
+        after=after,
+        policy=PolicySettings(**policy),
+    )
+    return run_change(invocation, request)
+
+
+@command
+@argument("resource", help="help-resource-full-name")
+@argument("params", metavar="[NAME=VALUE]...", nargs=-1, help="help-resource-params")
+@option("--group", metavar="GROUP", help="help-resource-of-group")
+@_policy_options
+@edit_options
+def set_resource(
+    invocation: Invocation, resource: str, params: Sequence[str], group: str | None, **policy: str | None
+) -> int:
+    if not params and all(value is None for value in policy.values()):
+        raise click.UsageError(format_message("usage-resource-set"), click.get_current_context())
+    request = SetResource(resource=resource, params=_parse_params(params), group=group, policy=PolicySettings(**policy))
+    return run_change(invocation, request)
+
+
+@command
+@argument("resource", help="help-resource-full-name")
+@option("--group", metavar="GROUP", help="help-resource-of-group")
+@edit_options
+def remove(invocation: Invocation, resource: str, group: str | None) -> int:
+    return run_change(invocation, RemoveResource(resource=resource, group=group))

@@ -1,0 +1,108 @@
+"""Messages of the hbctl commands that edit groups, resources, health checks and constraints."""
+
+from __future__ import annotations
+
+MESSAGES: dict[str, str] = {
+    # Groups
+    "help-group-add": "Add a resource group and start it. Its resources run on one node, start in the given order and "
+    "fail over together.",
+    "example-group-add": "hbctl group add 192.168.100.100/24 systemd:apache2 --name web\n"
+    "hbctl group add 192.168.100.101/24 Filesystem::/dev/sdb1::/srv::ext4 systemd:mariadb --name db --prefer node2",
+    "help-group-edit": "Change the settings or resources of a group. Everything else in the configuration is kept. An "
+    "empty value, as in --runs-with '', removes a setting.",
+    "example-group-edit": "hbctl group edit web --prefer node2 --failback manual\n"
+    "hbctl group edit web --set 192.168.100.100 192.168.100.110/24",
+    "help-group-delete": "Stop a group and delete it. Its comments, and the constraints that refer to it, are deleted "
+    "too.",
+    "example-group-delete": "hbctl group delete web",
+    "help-group-full-name": "the group's full name or address, as in `hbctl group list`",
+    "help-group-failback": "whether the group returns when its preferred node recovers: auto, manual, or after a delay "
+    "such as 5m (hbcored only)",
+    "help-group-exclusive": "whether the group must never run on two nodes at once, not even briefly (hbcored only)",
+    "help-group-starts-after": "groups that must be running before this one starts, separated by commas",
+    "help-group-runs-with": "groups whose node this one follows",
+    "help-group-never-with": "groups that must not share its node (hbcored makes an exception if only one node is left)",
+    "group-exists": "Group {group} already exists with different resources or settings. To change it, run `hbctl group "
+    "edit {group}`.",
+    "nothing-to-remove": "Nothing to remove. {reason}",
+    "option-choice": "{option} must be one of: {allowed}.",
+    "options-conflict": "Use only one of these options: {options}.",
+    "resource-control-character": "A resource cannot contain control characters or exceed {limit} bytes here. Set such "
+    "a parameter with `hbctl resource set RESOURCE NAME=VALUE`.",
+    # Resources
+    "help-resource-add": "Add a resource to a group. A virtual IP goes after the group's other addresses, and any "
+    "other resource at the end. `hbctl agent list` shows the available agents.",
+    "example-resource-add": "hbctl resource add web systemd:nginx\n"
+    "hbctl resource add db ocf:heartbeat:pgsql pgdata=/srv/pg 'start_opt=-p 5433' --start-timeout 5m",
+    "help-resource-set": "Change a resource's parameters, monitoring or timeouts. Whatever you do not name is kept. A "
+    "duration is in seconds or has a unit, as in 500ms or 2m. An empty value restores the default.",
+    "example-resource-set": "hbctl resource set apache2 --monitor-interval 30s --stop-timeout 2m\n"
+    "hbctl resource set pgsql 'start_opt=-p 5433' monitor_password=-\n"
+    "hbctl resource set pgsql --on-fail move",
+    "help-resource-remove": "Remove a resource from its group. With hbcored, it keeps running until the group next "
+    "stops or moves.",
+    "example-resource-remove": "hbctl resource remove nginx\nhbctl resource remove Filesystem --group db",
+    "help-resource-full-name": "the resource's full name, as in `hbctl resource list`",
+    "help-resource-of-group": "the resource's group; required only if several groups have a resource of this name",
+    "help-resource-params": "parameters of its agent, with any value; NAME= removes one, and NAME=- prompts for a "
+    "password",
+    "help-resource-after": "start it directly after this resource",
+    "help-resource-monitor-interval": "time between status checks, or never (default: 10s)",
+    "help-resource-monitor-timeout": "timeout of a status check",
+    "help-resource-start-timeout": "timeout of the start operation",
+    "help-resource-stop-timeout": "timeout of the stop operation",
+    "help-resource-on-fail": "after a failure, restart it in place (default), move its group, or only report it",
+    "help-resource-restarts": "number of restarts on one node before the next failure moves the group",
+    "help-resource-failure-timeout": "how long a failure counts toward --restarts",
+    "usage-parameter": "parameter {position} is not written as NAME=VALUE",
+    "usage-resource-set": "specify a parameter as NAME=VALUE, or an option such as --monitor-interval",
+    "resource-exists": "{group} already has resource {resource}, with other settings or in another position. Use "
+    "`hbctl resource set {resource}`, or reorder it with `hbctl group edit`.",
+    "resource-no-params": "{resource} takes no parameters. To replace it, run `hbctl group edit GROUP --set OLD NEW`.",
+    # Health checks
+    "help-resource-check": "Set or remove a resource's health check. It runs where the resource runs. If it fails, the "
+    "resource is restarted or its group moves. Settings that you do not name are kept. Requires hbcored.",
+    "example-resource-check": "hbctl resource check apache2 --http http://127.0.0.1/ --interval 5s --fall 3\n"
+    "hbctl resource check redis-server --tcp 6379\n"
+    "hbctl resource check apache2 --remove",
+    "help-group-check": "Set or remove a check that a group's node must pass. It runs on every node, and the group "
+    "moves to one that passes. For a service that the cluster starts, use `hbctl resource check` instead. Requires "
+    "hbcored.",
+    "example-group-check": "hbctl group check web --http http://127.0.0.1:8404/health\n"
+    "hbctl group check web --name uplink --link eth1 --all-fail stop\n"
+    "hbctl group check web --name uplink --remove",
+    "help-health-check-http": "pass if this URL answers with a success status",
+    "help-health-check-tcp": "pass if this port accepts a connection (default host: 127.0.0.1)",
+    "help-health-check-exec": "pass if this command exits with 0; it runs without a shell",
+    "help-health-check-systemd": "pass if this systemd unit is active",
+    "help-health-check-link": "pass if this network interface has a carrier",
+    "help-health-check-interval": "time between two runs (default: 2s)",
+    "help-health-check-timeout": "time after which a run fails (default: the interval)",
+    "help-health-check-fall": "consecutive failures before the check fails (default: 2)",
+    "help-health-check-rise": "consecutive successes before it passes again (default: 2)",
+    "help-health-check-user": "run the command of --exec as this user",
+    "help-health-check-remove": "remove the check",
+    "help-health-check-name": "name of the check (default: GROUP-KIND); needed for several checks of one kind, or to "
+    "use another group's check",
+    "help-health-check-all-fail": "if no node passes, keep the group running (default) or stop it",
+    "check-no-target": "Specify what to check, with one of: {options}.",
+    "check-ambiguous": "{group} has several checks: select one of {known} with --name.",
+    "check-not-in-group": "The checks of {group} are: {known}.",
+    "check-name-used": "A different check is already named {name}. Choose another --name, or give only --name to use "
+    "that check.",
+    # Constraints
+    "help-constraint-list": "List the constraints between groups.",
+    "example-constraint-list": "hbctl constraint list",
+    "help-constraint-add": "Add a colocation or ordering constraint. It relates two groups. Resources within one group "
+    "need none: they already run together and start in order.",
+    "example-constraint-add": "hbctl constraint add web runs-with db\n"
+    "hbctl constraint add web starts-after db\n"
+    "hbctl constraint add dns2 never-with dns1",
+    "help-constraint-remove": "Remove a constraint between two groups.",
+    "example-constraint-remove": "hbctl constraint remove web runs-with db",
+    "help-constraint-kind": "runs-with: GROUP follows OTHER to its node. never-with: they use different nodes (hbcored "
+    "makes an exception if only one node is left). starts-after: GROUP starts once OTHER is running",
+    "help-constraint-other": "the other group",
+    "constraint-columns": "GROUP|CONSTRAINT|OTHER GROUP|ID",
+    "constraint-none": "No constraints. To add one, see `hbctl constraint add --help`.",
+}
