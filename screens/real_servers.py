@@ -22,7 +22,12 @@ from hbtui.views.sparkline import SampleSeries
 from screens.base import InputPage, TablePage
 from screens.dialogs.review_change import ReviewDialog
 
-_REQUESTS: dict[str, type[AddServer | DrainServer | RemoveServer | RestoreServer]] = {"add": AddServer, "drain": DrainServer, "remove": RemoveServer, "restore": RestoreServer}
+_REQUESTS: dict[str, type[AddServer | DrainServer | RemoveServer | RestoreServer]] = {
+    "add": AddServer,
+    "drain": DrainServer,
+    "remove": RemoveServer,
+    "restore": RestoreServer,
+}
 
 
 class RealServersPage(InputPage, TablePage):

@@ -1321,7 +1321,7 @@ class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
 class RequestParams(ApiStruct, frozen=True, kw_only=True):
     """Base of the parameters that carry an administrative request."""
 
-    request: msgspec.Raw = msgspec.field(default_factory=lambda: msgspec.Raw(b"null"))
+    request: msgspec.Raw
     config_dir: str = ""
     local_only: bool = False
 

@@ -66,9 +66,7 @@ class CommandLog(Struct):
         if changed:
             for entry in self.entries:
                 entry.undo_steps = [step for step in entry.undo_steps if isinstance(step, Action)]
-        self._add(
-            CommandLogEntry(at, target, command, refusal=refusal, undo_steps=[UndoChange()] if changed else [])
-        )
+        self._add(CommandLogEntry(at, target, command, refusal=refusal, undo_steps=[UndoChange()] if changed else []))
 
     def _add(self, entry: CommandLogEntry) -> None:
         self.entries.append(entry)

@@ -6,8 +6,6 @@ arrived takes effect only if the preview contains no refusal, error, warning or 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from textual import work
 from textual.app import ComposeResult
 from textual.binding import Binding
@@ -16,7 +14,7 @@ from textual.content import Content
 from textual.screen import ModalScreen
 from textual.widgets import Button, Input
 
-from hbcore.api.client.public import RELOAD_TIMEOUT_S, ControlError
+from hbcore.api.client.public import ControlError
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.schema import ApplyResult, DraftResult, Message
 from hbcore.messages import format_message
@@ -53,9 +51,7 @@ class ReviewDialog(ModalScreen[bool]):
         Binding("right", "app.focus_next", show=False, id="change.right"),
     ]
 
-    def __init__(
-        self, model: AppModel, title: str, request: ChangeRequest, confirm_name: str = ""
-    ) -> None:
+    def __init__(self, model: AppModel, title: str, request: ChangeRequest, confirm_name: str = "") -> None:
         super().__init__()
         self.model = model
         self.title_text = title

@@ -6,7 +6,9 @@ A configuration example is a code block whose first line is a comment with the f
 
 from __future__ import annotations
 
+import contextlib
 import functools
+import io
 import json
 import os
 import re
@@ -16,12 +18,12 @@ from itertools import takewhile
 from pathlib import Path
 from typing import NamedTuple
 
+import click
 import pytest
 from markdown_it import MarkdownIt
 
 from hbcore.admin.check import lvs
-from hbcore.api.errors import ControlError
-from hbcore.cli import hbctl, parser, remote_argv
+from hbcore.cli import hbctl, parser, tree
 from hbcore.config.parsers.hbcore_yaml import GROUP_KEYS, TOP_LEVEL_KEYS
 from tests.support.config.invalid_configs import write_config
 from tests.support.paths import ROOT
@@ -123,15 +125,34 @@ def iter_commands(markdown: str) -> Iterator[tuple[Snippet, list[str]]]:
             yield snippet, list(takewhile(lambda word: word[:1] not in tuple(";&|<>()"), lexer))
 
 
+def find_usage_error(argv: list[str]) -> str:
+    """Parse a command without running it. Return the error, or "" if it is valid."""
+    arguments, output = tree.expand_alias(argv), io.StringIO()
+    try:
+        with contextlib.redirect_stderr(output), contextlib.redirect_stdout(output):
+            if not hbctl._is_converted(arguments):  # TEMPORARY
+                parser.parse_args(argv)
+                return ""
+            command: click.Command | None = tree.CommandGroup()
+            while isinstance(command, click.Group):
+                ctx = click.Context(command)
+                _, command, arguments = command.resolve_command(ctx, command.make_parser(ctx).parse_args(arguments)[1])
+            assert command is not None
+            command.make_context("hbctl", arguments)
+    except click.UsageError as error:
+        return error.format_message()
+    except (SystemExit, click.exceptions.Exit):
+        return output.getvalue().strip().rpartition("\n")[2]
+    return ""
+
+
 def find_rejected_commands(markdown: str) -> list[str]:
     """Return an error for each command that the parser rejects. Prose may name a command without its arguments."""
     errors = []
     for snippet, argv in iter_commands(markdown):
-        try:
-            remote_argv.parse_args(argv)
-        except ControlError as error:
+        if error := find_usage_error(argv):
             is_name = not snippet.is_block and all(re.fullmatch(r"[a-z][a-z-]*", word) for word in argv)
-            if "--help" not in argv and not (is_name and "arguments are required" in str(error)):
+            if "--help" not in argv and not (is_name and re.search("arguments are required|^Missing", error)):
                 errors.append(f"line {snippet.line}: hbctl {shlex.join(argv)}: {error}")
     return errors
 

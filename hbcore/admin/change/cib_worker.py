@@ -23,8 +23,6 @@ from hbcore.api.methods import decode_params
 from hbcore.api.schema import (
     AgentParams,
     AgentsParams,
-    ApplyParams,
-    DraftParams,
     GroupConfigParams,
     InventoryParams,
 )
@@ -63,13 +61,7 @@ async def _run_with_timeout(job: Coroutine[Any, Any, Any], timeout_s: float) -> 
 def main() -> int:
     params = decode_params(sys.argv[1], sys.stdin.buffer.read())
     try:
-        write_reply(
-            asyncio.run(
-                _run_with_timeout(
-                    handle_request(params), REQUEST_TIMEOUT_S
-                )
-            )
-        )
+        write_reply(asyncio.run(_run_with_timeout(handle_request(params), REQUEST_TIMEOUT_S)))
     except ControlError as error:
         write_reply({"error": error.message})
     return 0

@@ -10,7 +10,6 @@ import asyncio
 import contextlib
 import os
 import sys
-from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -18,7 +17,6 @@ import msgspec
 
 from hbcore.admin import inventory
 from hbcore.admin.change import changeset, shared_secrets
-from hbcore.admin.change.changeset import Changeset
 from hbcore.admin.change.rollout import Rollout
 from hbcore.admin.change.staging import validate_files
 from hbcore.admin.dispatch import AdminContext
@@ -26,12 +24,8 @@ from hbcore.admin.groups.file_editor import read_group_definition
 from hbcore.api.client.public import ConnectionTarget, ControlError, connect
 from hbcore.api.methods import decode_params
 from hbcore.api.schema import (
-    ApplyParams,
-    ApplyResult,
     ConfigVersionInfo,
     ConfigVersionParams,
-    DraftParams,
-    DraftResult,
     GroupConfigParams,
     InstallConfigParams,
     InstallConfigResult,

@@ -382,7 +382,10 @@ class GroupFileEditor:
     def remove_constraint(self, constraint: ConstraintInfo) -> None:
         """Remove a constraint that is in `list_constraints`."""
         path = self._get_constraint_path(constraint)
-        spellings = {constraint.other, *(name for name, title in self._map_titles().items() if title == constraint.other)}
+        spellings = {
+            constraint.other,
+            *(name for name, title in self._map_titles().items() if title == constraint.other),
+        }
         for index, word in reversed(list(enumerate(yaml_edit.list_items(self.yaml, path)))):
             if word in spellings:
                 self.yaml = yaml_edit.remove_item(self.yaml, path, index)

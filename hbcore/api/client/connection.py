@@ -37,7 +37,6 @@ from hbcore.api.schema import (
     AgentsParams,
     ApiStruct,
     ApplyParams,
-    ApplyResult,
     ChecksParams,
     CheckStatus,
     ClusterEvent,

@@ -17,7 +17,7 @@ from hbcore.api.analysis.split_brain_advice import (
 )
 from hbcore.api.analysis.status_delta import replay_records
 from hbcore.api.client.changes import apply_and_follow, build_apply_params
-from hbcore.api.client.connection import ApiClient, EventUpdate, Notification, StatusUpdate, connect
+from hbcore.api.client.connection import RELOAD_TIMEOUT_S, ApiClient, EventUpdate, Notification, StatusUpdate, connect
 from hbcore.api.client.peer_sessions import PeerPollState, PeerStatusPoller, add_split_brain_alarms, resolve_node_target
 from hbcore.api.client.session import ClientSession, Connected, Disconnected, SessionUpdate
 from hbcore.api.client.ssh import build_remote_command, build_sudo_argv
@@ -29,6 +29,7 @@ from hbcore.redact import MASK, find_secrets, is_secret_name, mask_secrets, spli
 
 __all__ = [
     "MASK",
+    "RELOAD_TIMEOUT_S",
     "ApiClient",
     "ClientSession",
     "ClusterPartition",

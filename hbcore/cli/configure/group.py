@@ -23,16 +23,16 @@ def _split_names(ctx: click.Context, param: click.Parameter, values: Sequence[st
 
 _GROUP_LIST: dict[str, Any] = {"metavar": "GROUP", "multiple": True, "callback": _split_names}
 _settings_options = combine_decorators(
-        option("--name", metavar="NAME", help="help-group-set-name"),
-        option("--prefer", metavar="NODE", help="help-group-prefer"),
-        option("--note", metavar="TEXT", help="help-group-note"),
-        option("--failback", metavar="auto|manual|DELAY", help="help-group-failback"),
-        option("--exclusive/--no-exclusive", default=None, help="help-group-exclusive"),
-        option("--auto-exclusive", is_flag=True, help="help-group-auto-exclusive"),
-        option("--starts-after", help="help-group-starts-after", **_GROUP_LIST),
-        option("--runs-with", help="help-group-runs-with", **_GROUP_LIST),
-        option("--never-with", help="help-group-never-with", **_GROUP_LIST),
-        option("--policy", metavar="RESOURCE:KEY=VALUE", multiple=True, help="help-group-policy"),
+    option("--name", metavar="NAME", help="help-group-set-name"),
+    option("--prefer", metavar="NODE", help="help-group-prefer"),
+    option("--note", metavar="TEXT", help="help-group-note"),
+    option("--failback", metavar="auto|manual|DELAY", help="help-group-failback"),
+    option("--exclusive/--no-exclusive", default=None, help="help-group-exclusive"),
+    option("--auto-exclusive", is_flag=True, help="help-group-auto-exclusive"),
+    option("--starts-after", help="help-group-starts-after", **_GROUP_LIST),
+    option("--runs-with", help="help-group-runs-with", **_GROUP_LIST),
+    option("--never-with", help="help-group-never-with", **_GROUP_LIST),
+    option("--policy", metavar="RESOURCE:KEY=VALUE", multiple=True, help="help-group-policy"),
 )
 
 

@@ -91,7 +91,9 @@ def format_spec(stored: StoredResource) -> str:
     return "::".join((agent, *texts))
 
 
-def store_spec(spec: str, previous: StoredResource | None = None, values: Mapping[str, str] | None = None) -> StoredResource:
+def store_spec(
+    spec: str, previous: StoredResource | None = None, values: Mapping[str, str] | None = None
+) -> StoredResource:
     """Decide where each argument of `spec` is stored. Whether the remaining word is valid is left to the caller.
 
     Args:

@@ -21,7 +21,8 @@ MESSAGES: dict[str, str] = {
     "help-group-exclusive": "whether the group must never run on two nodes at once, not even briefly (hbcored only)",
     "help-group-starts-after": "groups that must be running before this one starts, separated by commas",
     "help-group-runs-with": "groups whose node this one follows",
-    "help-group-never-with": "groups that must not share its node (hbcored makes an exception if only one node is left)",
+    "help-group-never-with": "groups that must not share its node (hbcored makes an exception if only one node is "
+    "left)",
     "group-exists": "Group {group} already exists with different resources or settings. To change it, run `hbctl group "
     "edit {group}`.",
     "nothing-to-remove": "Nothing to remove. {reason}",

@@ -106,7 +106,11 @@ def list_relations(cib: Element) -> Iterator[tuple[str, str, list[str]]]:
     for constraint in cib.iterfind(f"{CONSTRAINTS_PATH}/*"):
         if relation := _classify_constraint(constraint):
             form = RELATION_FORMS[relation]
-            yield constraint.get("id", ""), relation, [constraint.get(a, "") for a in (form.subject_attr, form.other_attr)]
+            yield (
+                constraint.get("id", ""),
+                relation,
+                [constraint.get(a, "") for a in (form.subject_attr, form.other_attr)],
+            )
         elif constraint.tag in ("rsc_order", "rsc_colocation") and (names := list(_list_references(constraint))):
             yield constraint.get("id", ""), "", names
 

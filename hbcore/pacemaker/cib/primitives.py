@@ -57,7 +57,9 @@ class PrimitiveSpec(Struct, frozen=True):
 
     def with_parameters(self, changes: Mapping[str, str]) -> PrimitiveSpec:
         """Return this resource with some parameters changed. An empty value removes a parameter."""
-        return PrimitiveSpec(self.agent, {name: value for name, value in {**self.parameters, **changes}.items() if value})
+        return PrimitiveSpec(
+            self.agent, {name: value for name, value in {**self.parameters, **changes}.items() if value}
+        )
 
 
 def parse(text: str) -> PrimitiveSpec:

@@ -76,7 +76,8 @@ def test_preview_lists_the_switchover_and_the_other_group_is_adopted_silently(c:
     preview = c.hbctl("node3", "group", *edit, "--dry-run")
     assert preview.out.split()[1:5] == [SECOND, "node1", "->", "node2"], preview
     uptimes, events = read_uptimes(c), list_events(c, VIP)
-    draft = c.call_api("node3", "draft", timeout=60, argv=edit)  # as the TUI does
+    request = {"type": "edit-group", "group": SECOND, "settings": {"prefer": "node2"}}
+    draft = c.call_api("node3", "draft", timeout=60, request=request)  # as the TUI does
 
     result = c.hbctl("node3", "group", *edit, "--json")
     assert result.code == 0, result
@@ -111,7 +112,8 @@ def test_group_add_shows_progress_and_reports_the_first_failed_start(c: Cluster)
 
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/Stateful")
 def test_promotable_agent_is_refused_by_a_change_and_by_a_new_daemon(c: Cluster) -> None:
-    draft = c.call_api("node3", "draft", timeout=60, argv=["add", "ocf:heartbeat:Stateful"])  # as the wizard does
+    request = {"type": "add-group", "resources": ["ocf:heartbeat:Stateful"]}
+    draft = c.call_api("node3", "draft", timeout=60, request=request)  # as the wizard does
     assert ("error", "agent-promotable") in [(f["severity"], f["code"]) for f in draft["findings"]["node3"]]
     config = "/var/log/promotable"
     c.run("node3", "sh", "-c", f"cp -a /etc/ha.d {config}; echo node1 ocf:heartbeat:Stateful > {config}/haresources")

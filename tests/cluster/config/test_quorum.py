@@ -28,13 +28,14 @@ def power_off(c: Cluster, node: str) -> None:
     until(lambda: any(entry["name"] == node and entry["state"] == "offline" for entry in c.status("node1")["nodes"]))
 
 
-def assert_refused(c: Cluster, code: str, *args: str) -> None:
+def assert_refused(c: Cluster, code: str, verb: str, address: str) -> None:
     """Assert that hbctl and the TUI's API both refuse the change, and that nothing is written."""
     haresources = c.directory("node1", "config") / "haresources"
     before = haresources.read_text()
-    result = c.hbctl("node1", "group", *args, "--json")
+    result = c.hbctl("node1", "group", verb, address, "--json")
     assert (result.code, json.loads(result.out).get("error", {}).get("code")) == (1, code), result
-    assert c.call_api("node1", "draft", 20, argv=list(args))["refusal"]["code"] == code
+    request = {"type": f"{verb}-group", **({"resources": [address]} if verb == "add" else {"group": address})}
+    assert c.call_api("node1", "draft", 20, request=request)["refusal"]["code"] == code
     assert haresources.read_text() == before
 
 

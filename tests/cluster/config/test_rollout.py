@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
-from tests.support.cluster.harness import Cluster
+from tests.support.cluster.harness import Cluster, LabError
 from tests.support.cluster.queries import HOST, until, wait_events_shared
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
 from tests.support.paths import ROOT
@@ -119,7 +119,7 @@ def test_node_that_was_down_receives_the_change_when_it_rejoins(c: Cluster) -> N
 @pytest.mark.slow
 def test_change_committed_on_only_one_node_propagates_to_the_other(c: Cluster) -> None:
     (text,) = _haresources(c)
-    base = c.call_api("node1", "draft", 20, argv=["add", SECOND])["base"]
+    base = c.call_api("node1", "draft", 20, request={"type": "add-group", "resources": [SECOND]})["base"]
     files = {"haresources": b64encode(f"{text}{HOST['node1']} {SECOND}\n".encode()).decode()}
     version = {"id": "made by a test", "digest": "", "command": "hbctl", "by": "root", "files": files}
     assert c.call_api("node1", "install-config", 20, version=version, base=base)["refusal"] is None
@@ -144,20 +144,21 @@ def test_one_of_two_concurrent_changes_is_rejected_naming_the_other_author(c: Cl
 
 @pytest.mark.system
 def test_api_applies_the_reviewed_change_and_rejects_a_stale_base(c: Cluster) -> None:
-    args = ["add", SECOND, "--prefer", HOST["node2"]]
-    drafted = c.call_api("node1", "draft", 20, argv=args)
+    request = {"type": "add-group", "resources": [SECOND], "settings": {"prefer": HOST["node2"]}}
+    drafted = c.call_api("node1", "draft", 20, request=request)
     assert drafted["files"]["haresources"][-1] == f"+{HOST['node2']} {SECOND}"
     assert set(drafted["findings"]) == set(HOST.values())
-    applied = c.call_api("node1", "apply", 60, argv=args, base=drafted["base"], reason="ticket 7")
+    applied = c.apply_request("node1", request, drafted["base"], reason="ticket 7")
     assert applied["refusal"] is None and applied["version"] > 1
     until(lambda: {n["config_digest"] for n in c.status("node1")["nodes"]} == {applied["config_digest"]}, 20)
     until(lambda: _owner(c, "node1", SECOND) == HOST["node2"])
     assert c.call_api("node2", "group-config", 20, group=SECOND)["resources"] == [SECOND]
     versions: Any = c.call_api("node2", "versions", 20)
     assert versions[0]["reason"] == "ticket 7"
-    stale = c.call_api("node1", "apply", 60, argv=["delete", SECOND], base=drafted["base"])
+    stale = c.apply_request("node1", {"type": "delete-group", "group": SECOND}, drafted["base"])
     assert stale["refusal"]["code"] == "review-changed", "the draft is based on an older configuration"
-    assert c.call_api("node1", "draft", 20, argv=["add", "--nonsense"])["refusal"]["code"] == "draft-invalid"
+    with pytest.raises(LabError, match="nonsense"):
+        c.call_api("node1", "draft", 20, request={**request, "settings": {"nonsense": 1}})
 
 
 @pytest.mark.slow

@@ -10,6 +10,7 @@ import sys
 import time
 from collections.abc import Iterator
 from functools import partial
+from typing import Any
 
 import pytest
 
@@ -52,7 +53,7 @@ def groups(c: Cluster) -> dict[str, list[str]]:
 def test_group_is_added_edited_and_deleted(c: Cluster) -> None:
     new = "--name", "shop", "--prefer", "node2", "--starts-after", "website"
     result = c.hbctl("node1", "group", "add", IP, DUMMY, *new, "--yes")
-    assert result.code == 0 and "shop starts after website." in result.out and "done in" in result.out, result
+    assert result.code == 0 and "shop starts after website." in result.out, result
     assert groups(c)["shop"] == ["ocf:heartbeat:IPaddr2", DUMMY]
     shop = next(group for group in status(c)["groups"] if group["name"] == "shop")
     assert (shop["node"], shop["prefer"]) == ("node2", ["node2"])
@@ -68,6 +69,30 @@ def test_group_is_added_edited_and_deleted(c: Cluster) -> None:
     assert list(groups(c)) == ["website"] and "shop" not in crm_mon(c)
     addresses = c.run("node2", "ip", "address").out  # the website's own address may be there
     assert "inet 192.168.100.101" not in addresses and "inet 192.168.100.102" not in addresses
+
+
+def test_resources_and_constraints_are_edited_and_repeating_changes_nothing(c: Cluster) -> None:
+    def change(*args: str) -> None:
+        for expected in (True, False):
+            result = c.hbctl("node1", *args, "--json")
+            assert result.code == 0 and json.loads(result.out)["changed"] is expected, result
+
+    def query(xpath: str) -> bool:
+        return c.run("node1", "cibadmin", "--query", "--xpath", xpath).code == 0
+
+    change("group", "add", IP, DUMMY, "--name", "mail", "--no-wait")
+    change("resource", "add", "mail", "ocf:pacemaker:Dummy", "fake=a b::c=d", "--monitor-interval", "1m", "--no-wait")
+    assert query("//nvpair[@name='fake'][@value='a b::c=d']") and query("//group[@id='mail']//op[@interval='60s']")
+    change("resource", "set", "mail-dummy-2", "fake=", "--restarts", "2", "--no-wait")
+    assert query("//nvpair[@name='migration-threshold'][@value='3']") and not query("//nvpair[@name='fake']")
+    change("constraint", "add", "mail", "runs-with", "website")
+    assert next(group["node"] for group in status(c)["groups"] if group["name"] == "mail") == website_owner(c)
+    listed = json.loads(c.hbctl("node1", "constraint", "list", "--json").out)
+    assert ("mail", "runs-with", "website") in [(item["group"], item["kind"], item["other"]) for item in listed]
+    change("constraint", "remove", "mail", "runs-with", "website", "--no-wait")
+    change("resource", "remove", "mail-dummy-2", "--no-wait")
+    assert not query("//rsc_colocation[@rsc='mail']") and not query("//primitive[@id='mail-dummy-2']")
+    change("group", "delete", "mail")
 
 
 def test_dry_run_and_invalid_arguments_change_nothing(c: Cluster) -> None:
@@ -91,18 +116,18 @@ def test_dry_run_and_invalid_arguments_change_nothing(c: Cluster) -> None:
 
 def test_apply_keeps_unrelated_changes_and_rejects_conflicting_ones(c: Cluster) -> None:
     """ClusterLabs/crmsh#1201: a tool wrote back the whole configuration, reverting concurrent changes."""
-    args = ["add", IP, DUMMY, "--name", "shop"]
-    draft = c.call_api("node1", "draft", timeout=START_TIMEOUT_S, argv=args)
+    request: dict[str, Any] = {"type": "add-group", "resources": [IP, DUMMY], "settings": {"name": "shop"}}
+    draft = c.call_api("node1", "draft", timeout=START_TIMEOUT_S, request=request)
     assert c.run("node1", *NOTE, "1").code == 0
-    assert c.call_api("node1", "apply", timeout=START_TIMEOUT_S, argv=args, base=draft["base"])["refusal"] is None
+    assert c.apply_request("node1", request, draft["base"])["refusal"] is None
     assert c.run("node1", *NOTE[:-1], "--query", "--quiet").out.strip() == "1"
 
-    args = ["edit", "shop", "--set", "shop-ip", "192.168.100.103/24"]
-    draft = c.call_api("node1", "draft", timeout=START_TIMEOUT_S, argv=args)
+    request = {"type": "edit-group", "group": "shop", "set": [["shop-ip", "192.168.100.103/24"]]}
+    draft = c.call_api("node1", "draft", timeout=START_TIMEOUT_S, request=request)
     address = "crm_resource", "--resource", "shop-ip", "--set-parameter", "ip", "--parameter-value", "192.168.100.104"
     assert c.run("node1", *address).code == 0
-    refused = c.call_api("node1", "apply", timeout=START_TIMEOUT_S, argv=args, base=draft["base"])["refusal"]
-    assert refused["code"] == "state-changed"
+    refused = c.apply_request("node1", request, draft["base"])["refusal"]
+    assert refused["code"] == "review-changed"
     assert c.hbctl("node1", "group", "delete", "shop", "--yes").code == 0
 
 
@@ -173,7 +198,7 @@ def test_node_without_a_fence_device_is_reported_as_a_protection_gap(c: Cluster)
     gaps = until(lambda: status(c)["protection"]["gaps"], START_TIMEOUT_S, 0.3)
     assert "No fence device covers node3" in gaps[0]["text"]
     result = c.hbctl("node1", "group", "edit", "power", "--set", "power", f"{agent}::pcmk_host_lst=node1", "--dry-run")
-    assert "pcmk_host_lst is not a Pacemaker fence device parameter" in result.out, result
+    assert "pcmk_host_lst is not a Pacemaker fence device parameter" in result.err, result
     assert c.hbctl("node1", "group", "edit", "power", "--set", "power", agent, "--yes").code == 0
     until(lambda: status(c)["protection"]["gaps"] == [], START_TIMEOUT_S, 0.3)
 

@@ -98,7 +98,7 @@ def test_same_keys_move_stop_start_add_and_delete_groups_on_each_backend(engine:
         tmux.press(*ADD_GROUP_KEYS[1:-1])
         tmux.shows("y Apply")
         tmux.press_until("y", lambda screen: "y Apply" not in screen)
-        tmux.until(lambda screen: "applied on all nodes" in screen or "Done after" in screen, 60)
+        tmux.shows("applied on all nodes", seconds=60)
         assert groups(c)[new] == "started"
         tmux.close_dialog()
         open_last_group(tmux, "DC", f"Delete {new}")

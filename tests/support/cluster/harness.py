@@ -13,6 +13,7 @@ behind after the `with` block, even if it raises or the test process is killed w
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import queue
@@ -274,6 +275,17 @@ class Cluster:
                         result: dict[str, Any] = message["result"]
                         return result
         raise ConnectionError("no answer")
+
+    def apply_request(self, node: str, request: dict[str, Any], base: str, reason: str = "") -> dict[str, Any]:
+        """Apply a previewed change through the node's API, and return the result of its job."""
+        job_id, deadline = os.urandom(8).hex(), time.monotonic() + 120
+        result = self.call_api(node, "apply", 60, request=request, base=base, job_id=job_id, reason=reason)["result"]
+        while result is None:
+            assert time.monotonic() < deadline, "the job did not finish"
+            time.sleep(0.2)
+            with contextlib.suppress(OSError):  # the daemon reloads
+                result = self.call_api(node, "job", 20, job_id=job_id)["result"]
+        return dict(result)
 
     def pids(self, node: str, kind: str) -> list[int]:
         """Return the PIDs of the node's processes, as seen from the test process.

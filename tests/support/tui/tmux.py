@@ -161,7 +161,7 @@ class Tmux:
         self.shows("y Apply")
         pressed_at = time.monotonic()
         self.press_until("y", lambda screen: "y Apply" not in screen)
-        self.shows("Done after", seconds=seconds)
+        self.until(lambda screen: "Done after" in screen or "applied on all nodes" in screen, seconds)
         self.close_dialog()
         return pressed_at
 

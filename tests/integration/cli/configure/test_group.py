@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from hbcore.admin.check.preflight import has_errors, run_preflight
-from hbcore.cli.configure.group import read_group_definition
+from hbcore.admin.dispatch import AdminContext
+from hbcore.admin.groups.file_editor import read_group_definition
 from hbcore.config.load import load_config
 from hbcore.host.storage.config_versions import MAX_VERSIONS, VERSIONED_FILES, VersionStore
 from hbcore.host.storage.secret_files import write_secret
@@ -93,7 +94,7 @@ def test_password_is_stored_in_a_private_file_and_survives_other_edits(place: Pa
     assert added.returncode == 0, added
     (secret,) = place.glob("secrets/[!.]*")
     assert (secret.read_text(), secret.stat().st_mode & 0o777) == ("hunter2\n", 0o600)
-    spec = read_group_definition(place, VersionStore(place), "192.168.100.110").resources[1]
+    spec = read_group_definition(AdminContext(config_dir=place), "192.168.100.110").resources[1]
     assert spec == f"{SHOP[2]}::test_passwd=****::additional_parameters=-a -b"
     hbctl_ok(place, "group", "edit", "192.168.100.110", "--set", spec, spec.replace("-b", "-c"))
     hbctl_ok(place, "group", "edit", "192.168.100.110", "--drop", "mysql", "--add", SHOP[2])
@@ -164,7 +165,7 @@ def test_undo_and_rollback_restore_earlier_versions(place: Path) -> None:
         (("edit", "192.168.100.100", "--drop", "192.168.100.100", "--drop", "httpd"), "hbctl group delete"),
         (("edit", "192.168.100.100", "--policy", "httpd"), "RESOURCE:KEY=VALUE"),
         (("edit", "192.168.100.100", "--policy", "httpd:stpo=3"), "stop"),
-        (("delete", "shop"), "Unknown group shop"),
+        (("edit", "192", "--note", "x"), "Unknown group 192"),
         (("undo",), "no hbctl change to undo"),
     ],
 )

@@ -80,7 +80,7 @@ def test_new_service_uses_the_port_of_its_servers() -> None:
         (lambda: drain_server(WEB, "10.0.0.9"), "lvs-no-server"),
         (lambda: add_server(WEB, "10.0.0.3"), "lvs-service-ambiguous"),
         (lambda: add_server(WEB, "10.0.0.3", "10.0.0.9:80"), "lvs-no-service"),
-        (lambda: add_server(WEB, "web2", "10.0.0.100:80"), "lvs-server-exists"),
+        (lambda: add_server(WEB, "web2", "10.0.0.100:80", weight=9), "lvs-server-exists"),
         (
             lambda: remove_server("virtual=10.0.0.1:80\n real=10.0.0.2->10.0.0.4:80 gate\n", "10.0.0.3"),
             "lvs-server-in-range",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings, ResourceAddition
 from hbcore.api.schema import AgentParameter, NodeInventory, ServiceInfo
 from hbtui.wizard import choices, templates
 from hbtui.wizard.form import GroupFormData
@@ -32,7 +33,7 @@ def test_resource_spec_round_trips_through_the_form(word: str, kind: str) -> Non
     assert (resource.kind.key, resource.spec) == (kind, word)
 
 
-def test_templates_produce_the_expected_add_arguments() -> None:
+def test_templates_produce_the_expected_add_request() -> None:
     values = {
         "address": "10.0.0.5",
         "device": "/dev/sdb1",
@@ -40,23 +41,18 @@ def test_templates_produce_the_expected_add_arguments() -> None:
         "word": "httpd",
         "servers": "10.0.0.11, 10.0.0.12",
     }
-    args_by_template = {}
+    requests = {}
     for template in TEMPLATES:
         resources = [templates.new_resource(kind) for kind in template.kinds]
         for resource in resources:
             resource.values.update({key: value for key, value in values.items() if key in resource.values})
-        args_by_template[template.key] = GroupFormData("", resources, {"prefer": "", "note": "the shop"}).args
-    assert args_by_template["web"] == ["add", "10.0.0.5", "systemd:apache2", "--note", "the shop"]
-    assert args_by_template["balancer"] == [
-        "add",
-        "10.0.0.5",
-        "ldirectord::ldirectord.cf",
-        "--note",
-        "the shop",
-        "--servers",
-        "10.0.0.11, 10.0.0.12",
-    ]
-    assert args_by_template["web-database"][1:5] == [
+        requests[template.key] = GroupFormData("", resources, {"prefer": "", "note": "the shop"}).request
+    settings = GroupSettings(note="the shop")
+    assert requests["web"] == AddGroup(resources=["10.0.0.5", "systemd:apache2"], settings=settings)
+    assert requests["balancer"] == AddGroup(
+        resources=["10.0.0.5", "ldirectord::ldirectord.cf"], settings=settings, servers=["10.0.0.11", "10.0.0.12"]
+    )
+    assert list(requests["web-database"].list_arguments())[:4] == [
         "10.0.0.5",
         "Filesystem::/dev/sdb1::/srv/data::ext4",
         "ocf:heartbeat:mysql::datadir=/srv/data/mysql::log=/var/log/mysql.log",
@@ -64,34 +60,29 @@ def test_templates_produce_the_expected_add_arguments() -> None:
     ]
 
 
-def test_edit_arguments_contain_only_the_changes() -> None:
+def test_edit_request_contains_only_the_changes() -> None:
     before = ["10.0.0.5", "Filesystem::/dev/sdb1::/srv::ext4", "httpd"]
     resources = [templates.parse_spec(spec) for spec in before]
-    assert GroupFormData("", resources, {}, "10.0.0.5", before).args == ["edit", "10.0.0.5"]
+    assert GroupFormData("", resources, {}, "10.0.0.5", before).request == EditGroup(group="10.0.0.5")
     resources[1].values["options"] = "noatime"
     del resources[2]
     resources.insert(1, templates.new_resource("address"))
     resources[1].values["address"] = "10.0.0.6"
     form = GroupFormData(
-        "", resources, {"prefer": "node2", "note": ""}, "10.0.0.5", before, {"prefer": "node1", "note": "old"}
-    )
-    assert form.args == [
-        "edit",
-        "10.0.0.5",
-        "--prefer",
-        "node2",
-        "--note",
         "",
-        "--drop",
-        "httpd",
-        "--add",
-        "10.0.0.6",
-        "--after",
+        resources,
+        {"prefer": "node2", "note": "", "runs-with": "a, b"},
         "10.0.0.5",
-        "--set",
-        before[1],
-        f"{before[1]}::noatime",
-    ]
+        before,
+        {"prefer": "node1", "note": "old"},
+    )
+    assert form.request == EditGroup(
+        group="10.0.0.5",
+        settings=GroupSettings(prefer="node2", note="", runs_with=["a", "b"]),
+        drop=["httpd"],
+        add=[ResourceAddition(resource="10.0.0.6", after="10.0.0.5")],
+        set=[(before[1], f"{before[1]}::noatime")],
+    )
     assert set(KINDS) >= {kind for template in TEMPLATES for kind in template.kinds}
 
 
@@ -114,16 +105,9 @@ def test_agent_parameters_become_fields_and_unknown_ones_are_kept() -> None:
 def test_reordering_drops_and_re_adds_the_moved_resource() -> None:
     before = ["10.0.0.5", "httpd", "named"]
     resources = [templates.parse_spec(spec) for spec in (before[0], before[2], before[1])]
-    assert GroupFormData("", resources, {}, "10.0.0.5", before).args == [
-        "edit",
-        "10.0.0.5",
-        "--drop",
-        "httpd",
-        "--add",
-        "httpd",
-        "--after",
-        "named",
-    ]
+    assert GroupFormData("", resources, {}, "10.0.0.5", before).request == EditGroup(
+        group="10.0.0.5", drop=["httpd"], add=[ResourceAddition(resource="httpd", after="named")]
+    )
 
 
 def test_changing_a_field_updates_dependent_defaults() -> None:

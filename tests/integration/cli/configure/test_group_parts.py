@@ -1,0 +1,158 @@
+"""Edit resources, health checks, constraints and real servers with hbctl, judged by the configuration that results."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from hbcore.config.load import load_config
+from hbcore.model.config import SECOND, AllFail, GroupDef, OnFail
+from tests.support.config.invalid_configs import BASE, write_config
+from tests.support.forking import run_module
+
+WEB, DNS = "192.168.100.100", "192.168.100.101"
+YAML = f"""\
+schema: 1
+groups:
+  # the shop
+  {WEB}:
+    name: web
+  {DNS}: {{name: dns}}  # internal
+"""
+
+
+@pytest.fixture
+def place(tmp_path: Path) -> Path:
+    return write_config(tmp_path / "ha.d", {**BASE, "hbcore.yaml": YAML})
+
+
+def hbctl(place: Path, line: str, stdin: str = "") -> tuple[int, Any]:
+    result = run_module("hbcore.cli.hbctl", [*shlex.split(line), "--config", str(place), "--json"], stdin=stdin)
+    assert result.stdout, result
+    return result.returncode, json.loads(result.stdout)
+
+
+def change(place: Path, line: str, stdin: str = "") -> None:
+    """Make a change. Repeating it, in the form of its equivalent command, must succeed and change nothing."""
+    code, first = hbctl(place, line, stdin)
+    assert (code, first.get("changed")) == (0, True), first
+    code, second = hbctl(place, line if stdin else first["command"].removeprefix("hbctl "), stdin)
+    assert (code, second.get("changed"), second.get("command")) == (0, False, first["command"]), second
+
+
+def load_group(place: Path, index: int) -> GroupDef:
+    config = load_config(place).config
+    assert config is not None
+    return config.groups[index]
+
+
+def read_files(place: Path) -> tuple[str, str]:
+    return (place / "haresources").read_text(), (place / "hbcore.yaml").read_text()
+
+
+def test_group_commands_can_be_repeated(place: Path) -> None:
+    change(place, "group add 192.168.100.110 Filesystem::/dev/a::/a::ext4 --name db --failback 5m --runs-with web")
+    group = load_group(place, 2)
+    assert (group.failback_delay_ns, group.together) == (300 * SECOND, (WEB,))
+    change(
+        place, "group edit db --add 192.168.100.111 --add named::x=1 --after Filesystem --runs-with '' --failback ''"
+    )
+    group = load_group(place, 2)
+    assert ([r.name for r in group.resources[1:]], group.together) == (["192.168.100.111", "Filesystem", "named"], ())
+    change(place, "group edit db --drop named --set 192.168.100.111 192.168.100.112")
+    change(place, "group edit web --starts-after db")
+    change(place, "group delete db")
+    assert read_files(place) == (BASE["haresources"], YAML)
+
+
+def test_resource_keeps_any_parameter_value_and_its_password(place: Path) -> None:
+    value = "-p 5433 # a::b=c\n'd'"
+    change(place, f"resource add web named {shlex.quote(f'options={value}')} password=- --stop-timeout 2m", "x::y=z\n")
+    change(place, "resource set named --group web port=53 --monitor-interval never --on-fail move")
+    resource = load_group(place, 0).resources[-1]
+    assert resource.args == (f"options={value}", "password=****", "port=53")
+    assert [path.read_text() for path in place.glob("secrets/[!.]*")] == ["x::y=z\n"]
+    policy = resource.policy
+    assert (policy.stop_ns, policy.monitor_ns, policy.on_fail) == (120 * SECOND, 0, OnFail.MOVE)
+    change(place, "resource set named --group web options= --on-fail ''")
+    resource = load_group(place, 0).resources[-1]
+    assert (resource.args, resource.policy.on_fail) == (("password=****", "port=53"), OnFail.RESTART)
+    change(place, "resource remove named --group web")
+    assert read_files(place) == (BASE["haresources"], YAML)
+
+
+def test_positional_argument_is_set_by_name(place: Path) -> None:
+    change(place, "resource add web Filesystem device=/dev/a directory=/a fstype=ext4 --after 192.168.100.100")
+    change(place, "resource set Filesystem directory=/b options=noatime")
+    assert " Filesystem::/dev/a::/b::ext4::noatime httpd\n" in read_files(place)[0]
+
+
+def test_checks_are_set_changed_and_removed(place: Path) -> None:
+    change(place, "resource check httpd --exec 'test -e /' --user root --fall 3")
+    change(place, "resource check httpd --tcp 80 --interval 5s")
+    change(place, "group check web --http http://127.0.0.1/health --all-fail stop")
+    change(place, "group check web --rise 4")
+    change(place, "group check web --name uplink --link lo")
+    change(place, "group check dns --name uplink")
+    group = load_group(place, 0)
+    check = group.resources[1].check
+    assert check and (check.target, check.interval_ns, check.fall, check.user) == ("127.0.0.1:80", 5 * SECOND, 3, "")
+    assert [(item.name, item.rise) for item in group.checks] == [("web-http", 4), ("uplink", 2)]
+    assert group.all_fail is AllFail.STOP
+    assert hbctl(place, "group check web --remove")[1]["error"]["code"] == "check-ambiguous"
+    for line in ("group check web --name uplink", "group check web", "group check dns", "resource check httpd"):
+        change(place, f"{line} --remove")
+    assert read_files(place)[1] == YAML
+
+
+def test_constraints_are_added_listed_and_removed(place: Path) -> None:
+    change(place, f"constraint add web starts-after {DNS}")
+    change(place, "constraint add web never-with dns")
+    assert hbctl(place, "constraint add dns never-with web")[1]["changed"] is False
+    listed = {(item["group"], item["kind"], item["other"]) for item in hbctl(place, "constraint list")[1]}
+    assert listed == {("web", "starts-after", "dns"), ("web", "never-with", "dns")}
+    assert (load_group(place, 0).after, load_group(place, 1).apart) == ((DNS,), (WEB,))
+    assert hbctl(place, "constraint add dns starts-after web")[0] == 1
+    change(place, "constraint remove dns never-with web")
+    change(place, "constraint remove web starts-after dns")
+    assert read_files(place)[1] == YAML
+
+
+def test_real_server_is_added_to_an_empty_service(place: Path) -> None:
+    text = f"virtual={WEB}:80\n    checktype=connect\n"
+    (place / "ldirectord.cf").write_text(text)
+    change(place, "lb add 10.0.0.1 --weight 3")
+    assert "real=10.0.0.1:80 gate 3\n" in (place / "ldirectord.cf").read_text()
+    for verb in ("drain", "restore", "remove"):
+        change(place, f"lb {verb} 10.0.0.1 --service {WEB}:80")
+    assert (place / "ldirectord.cf").read_text() == text
+
+
+def test_removing_a_misspelled_name_says_what_exists(place: Path) -> None:
+    code, result = hbctl(place, "resource remove http")
+    (note,) = (finding for finding in result["findings"][""] if finding["code"] == "nothing-to-remove")
+    assert (code, result["changed"]) == (0, False) and "httpd" in note["text"]
+
+
+@pytest.mark.parametrize(
+    ("line", "code"),
+    [
+        (f"group add {WEB} named", "group-exists"),
+        ("group add 192.168.100.101/24/eth0 named --prefer node1", "group-exists"),
+        ("resource add web httpd --restarts 1", "resource-exists"),
+        ("resource set httpd --stop-timeout soon", "time-bad"),
+        ("resource set httpd password=hunter2", "password-in-arguments"),
+        (f"resource set {WEB} nic=eth1", "resource-no-params"),
+        ("resource check httpd --interval 5", "check-no-target"),
+        ("resource check httpd --http 'a: ['", "review-refused"),
+        ("group check web --tcp 80 --link lo", "options-conflict"),
+    ],
+)
+def test_invalid_request_changes_nothing(place: Path, line: str, code: str) -> None:
+    status, result = hbctl(place, line)
+    assert status != 0 and result["error"]["code"] == code
+    assert read_files(place) == (BASE["haresources"], YAML)
