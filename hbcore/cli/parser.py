@@ -308,7 +308,7 @@ def _add_group_commands(parser: HbctlParser, global_options: HbctlParser, config
         exclusivity = command.add_mutually_exclusive_group()
         for option, value, help_text in (
             ("--exclusive", True, format_message("help-group-exclusive")),
-            ("--no-exclusive", False, format_message("help-group-no-exclusive")),
+            ("--no-exclusive", False, format_message("help-group-exclusive")),
             ("--auto-exclusive", "auto", format_message("help-group-auto-exclusive")),
         ):
             exclusivity.add_argument(option, action="store_const", const=value, dest="exclusive", help=help_text)
