@@ -110,6 +110,11 @@ class Quorum(ApiStruct, frozen=True, kw_only=True):
     mode: str
     forced: bool = False
 
+    @property
+    def has_majority(self) -> bool:
+        """True if more than half of the votes are present. Without that, another partition may be quorate too."""
+        return 2 * self.votes > self.expected
+
 
 class Protection(ApiStruct, frozen=True, kw_only=True):
     """How well a group, or the whole cluster, is protected against running on two nodes at once.
@@ -726,7 +731,10 @@ class ActionPlan(ApiStruct, frozen=True, kw_only=True):
         refusal: Why the action would be refused; null if it is allowed.
         level: The confirmation that a client should require: 1 for none, 2 to show the plan and ask, 3 to have the user
             type a name, 4 to add a countdown to that. 0 if there is nothing to confirm.
-        undo: The hbctl commands that revert the action, joined by " && "; "" if there are none.
+        undo: The command lines of `undo_actions`, joined by " && "; "" if there are none.
+        undo_actions: The actions that revert this one, in order.
+        unchanged: Why the action would change nothing; otherwise null. Such an action is accepted, and "wait" reports
+            whether its effect is really in place.
     """
 
     action: str
@@ -737,6 +745,13 @@ class ActionPlan(ApiStruct, frozen=True, kw_only=True):
     refusal: Message | None
     level: int
     undo: str = ""
+    undo_actions: list[Action] = []
+    unchanged: Message | None = None
+
+    @property
+    def changed(self) -> bool:
+        """True if executing the action changes anything."""
+        return self.refusal is None and self.unchanged is None
 
 
 class Action(ApiStruct, frozen=True, kw_only=True):
@@ -749,8 +764,9 @@ class Action(ApiStruct, frozen=True, kw_only=True):
             "group-start", "group-stop": Start or stop `group`.
             "group-restart": Restart the services of `group` on its current node.
             "group-move": Move `group` to `node` and pin it there.
-            "group-clear": Remove the pin of `group` and clear its failures.
-            "cleanup": Clear the failures of `group`, which contains `resource`.
+            "group-unpin": Remove the pin of `group`.
+            "cleanup": Clear the failures of `group`.
+            "group-clear": Do both "group-unpin" and "cleanup".
             "fence": Fence `node`.
             "force-quorum": Let the responding node run groups without a majority.
             "maintenance-on", "maintenance-off": Begin or end the maintenance of `node`, `group` or else the cluster.
@@ -766,8 +782,8 @@ class Action(ApiStruct, frozen=True, kw_only=True):
             refused with the code "state-changed". Null skips this check.
         confirm_off: For "fence": use no fence device, because the operator confirms that the node is already off.
         tool: The name of the client program. Defaults to the one given in "hello".
-        resource: For "cleanup", a resource of `group`. For "group-restart", the first resource to restart; null for
-            all. For "group-inherit", the group's former name.
+        resource: For "cleanup", a resource of `group`, and for "group-restart", the first resource to restart; null
+            for all. For "group-inherit", the group's former name.
         duration_s: For a command that pins or bans groups, the time after which that ends; 0 for until it is cleared.
         also: For "if-off", further nodes that fail at the same time.
         alarm: For "acknowledge", the `code` and `subject` of the alarm, separated by a space.

@@ -11,7 +11,7 @@ from unicodedata import combining, east_asian_width
 _WIDE_CHARS = "\u2e80-\u9fff\uf900-\ufaff\uff00-\uffef"
 _OPENING_MARKS, _CLOSING_MARKS = "（《“「", "，。；：、）》”」！？…"
 _NUMBER_WITH_UNIT = r"\d[\d.]* (?:us|ms|s|min|h|bit)\b"  # a number is never separated from its unit
-WRAP_TOKEN = re.compile(
+_WRAP_TOKEN = (  # compiled on first use, which takes several milliseconds
     rf"\s+|[{_OPENING_MARKS}]*(?:[{_WIDE_CHARS}]|{_NUMBER_WITH_UNIT}[^\s{_WIDE_CHARS}]*|[^\s{_WIDE_CHARS}{_OPENING_MARKS}]+)[{_CLOSING_MARKS}]*|\S"
 )
 
@@ -27,10 +27,15 @@ def pad(text: str, cells: int) -> str:
     return text + " " * (cells - display_width(text))
 
 
+def split_tokens(text: str) -> list[str]:
+    """Split text into the pieces between which a line may break."""
+    return re.findall(_WRAP_TOKEN, text)
+
+
 def wrap_text(text: str, cells: int, indent: str = "") -> list[str]:
     """Wrap text into lines of at most `cells`, and prefix all but the first with `indent`. Words are not split."""
     lines, line, used = [], "", 0
-    for token in WRAP_TOKEN.findall(text):
+    for token in split_tokens(text):
         size = display_width(token)
         if used + size > cells and line.strip():
             lines.append(line.rstrip())

@@ -5,6 +5,7 @@ Timestamps may come from other hosts, so one that is out of range is shown as "?
 
 from __future__ import annotations
 
+import math
 import re
 import time
 from datetime import datetime, timedelta
@@ -77,6 +78,16 @@ def format_duration(seconds: float) -> str:
     if hours < 48:
         return f"{hours} h {minutes:02} min"
     return f"{hours // 24} d {hours % 24} h"
+
+
+def format_estimate(seconds: float) -> str:
+    """Format an estimated duration, rounded up so that it claims no precision: "1 s", "4 s", "15 s" or "2 min"."""
+    if not seconds < 86400:  # also if it is not a number
+        return "?"
+    if seconds > 60:
+        return f"{math.ceil(seconds / 60)} min"
+    step = 5 if seconds > 5 else 1
+    return f"{max(1, math.ceil(seconds / step) * step)} s"
 
 
 def _format_local(pattern: str, timestamp: float) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 MessageArgs = tuple[tuple[str, str], ...]  # (name, value) pairs for the placeholders of a message
 
@@ -19,7 +19,8 @@ class CommandVerb(StrEnum):
     STOP = "group-stop"
     RESTART = "group-restart"
     MOVE = "group-move"
-    CLEAR = "group-clear"
+    UNPIN = "group-unpin"
+    CLEAR = "group-clear"  # UNPIN and CLEANUP together
     INHERIT = "group-inherit"
     CLEANUP = "cleanup"
     FENCE = "fence"
@@ -79,7 +80,7 @@ class CommandPlan(Struct, frozen=True):
         refused: Message code of the reason for refusal, or "" if the command is allowed.
         refused_args: The arguments of that message.
         level: The confirmation required; see `hbcore.api.schema.ActionPlan`.
-        undo: The hbctl commands that revert it, or "".
+        undo: The commands that revert it, in order.
         overrides: (kind, subject, value, expires_s) of each override that the command writes.
         expected: (group, node) placements that are expected once the command has completed.
     """
@@ -90,6 +91,6 @@ class CommandPlan(Struct, frozen=True):
     refused: str = ""
     refused_args: MessageArgs = ()
     level: int = 2
-    undo: str = ""
+    undo: tuple[Command, ...] = field(default=(), name="undo_commands")  # older recordings have a string as "undo"
     overrides: tuple[tuple[str, str, str, int], ...] = ()
     expected: tuple[tuple[str, str], ...] = ()

@@ -180,11 +180,11 @@ class PacemakerBackend:
         for _ in range(MAX_PATCH_ATTEMPTS):
             planned = await self._plan_action(action)
             plan = planned.plan
-            if plan.refusal is None and action.generation not in (None, plan.generation):
+            if plan.changed and action.generation not in (None, plan.generation):
                 plan = replace(plan, refusal=make_message("state-changed"))
             if plan.refusal is None and action.verb == planner.WHAT_IF_VERB:
                 plan = replace(plan, refusal=make_message("preview-only"))
-            if plan.refusal is not None:
+            if not plan.changed:
                 break
             if planned.command.long_running:
                 process = planner.spawn_command(planned.command)

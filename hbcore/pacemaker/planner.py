@@ -20,9 +20,10 @@ from xml.etree.ElementTree import Element
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.api.action_commands import add_commands, format_action
 from hbcore.api.errors import make_message
-from hbcore.api.schema import Action, ActionPlan, ClusterStatus, Message, PlannedEffect
-from hbcore.messages.time_format import format_duration, format_duration_option
+from hbcore.api.schema import Action, ActionPlan, ClusterStatus, GroupStatus, Message, PlannedEffect
+from hbcore.messages.time_format import format_duration
 from hbcore.pacemaker import tools
 from hbcore.pacemaker.history import OperationRecord
 from hbcore.pacemaker.stop_reasons import strip_clone_suffix
@@ -38,6 +39,7 @@ VERBS = (
     "group-move",
     "group-promote",
     "group-ban",
+    "group-unpin",
     "group-clear",
     "group-stop",
     "group-start",
@@ -51,6 +53,13 @@ VERBS = (
 WHAT_IF_VERB = "if-off"  # predicts the result of a node failure; never executed
 # Without a node, crm_resource would ban the resource from its current node.
 VERBS_REQUIRING_NODE = ("group-move", "group-promote", "group-ban")
+_OPPOSITES = {
+    "standby": "online",
+    "maintenance-on": "maintenance-off",
+    "group-stop": "group-start",
+    "group-unmanage": "group-manage",
+}
+UNDO_VERBS = _OPPOSITES | {second: first for first, second in _OPPOSITES.items()}
 
 
 class CrmCommand(Struct, frozen=True):
@@ -58,17 +67,15 @@ class CrmCommand(Struct, frozen=True):
 
     Attributes:
         argv: Its command line.
-        hbctl_line: The equivalent hbctl command.
-        undo_line: The hbctl command that reverts it, or "".
         direct: It is not a configuration change, so it is run on the live cluster instead of being applied as a patch.
         long_running: It blocks until the cluster has finished, so it is run in the background.
+        follow_up: A command line to run on the live cluster after the patch, if any.
     """
 
     argv: list[str]
-    hbctl_line: str
-    undo_line: str = ""
     direct: bool = False
     long_running: bool = False
+    follow_up: list[str] = []
 
 
 class CrmCommandPlan(Struct, frozen=True):
@@ -89,54 +96,41 @@ def build_command(action: Action) -> CrmCommand | None:
     """
     node, group = action.node or "", action.group or ""
     lifetime = ("--lifetime", f"PT{action.duration_s}S") if action.duration_s else ()  # an ISO 8601 duration
-    target = f"{group} {node}" + (f" --for {format_duration_option(action.duration_s)}" if lifetime else "")
     resource = ["crm_resource", "--resource", group]
-    set_stopped = ["--meta", "--parameter-value", "Stopped", "--set-parameter", "target-role"]
-    set_unmanaged = ["--meta", "--parameter-value", "false", "--set-parameter", "is-managed"]
-    standby, online, clear = f"hbctl standby {node}", f"hbctl online {node}", f"hbctl group clear {group}"
-    start, stop, manage, unmanage = (f"hbctl group {verb} {group}" for verb in ("start", "stop", "manage", "unmanage"))
     cluster_maintenance = ["crm_attribute", "--type", "crm_config", "--name", "maintenance-mode"]
     node_attribute = ["crm_attribute", "--type", "nodes", "--node", node, "--name"]  # crm_standby is a shell script
-    node_maintenance = [*node_attribute, "maintenance"]
+    maintenance = [*node_attribute, "maintenance"] if node else cluster_maintenance
     member = (action.resource or group).partition("@")[0]  # a clone instance is NAME@NODE
-    scope = f" --group {group}" if group else f" --node {node}" if node else ""
-    on, off = (f"hbctl maintenance {mode}{scope}" for mode in ("on", "off"))
+    cleanup = ["crm_resource", "--cleanup", "--resource", member]
+
+    def set_meta(name: str, value: str) -> CrmCommand:
+        return CrmCommand([*resource, "--meta", "--parameter-value", value, "--set-parameter", name])
+
+    def delete_meta(name: str) -> CrmCommand:
+        return CrmCommand([*resource, "--meta", "--delete-parameter", name])
+
     commands = {
-        "standby": CrmCommand([*node_attribute, "standby", "--update", "on"], standby, online),
-        "online": CrmCommand([*node_attribute, "standby", "--delete"], online, standby),
-        "maintenance-on": CrmCommand(
-            [*(node_maintenance if node else cluster_maintenance), "--update", "true"], on, off
-        ),
-        "maintenance-off": CrmCommand([*(node_maintenance if node else cluster_maintenance), "--delete"], off, on),
-        "group-move": CrmCommand([*resource, "--move", "--node", node, *lifetime], f"hbctl group move {target}", clear),
-        "group-promote": CrmCommand(
-            [*resource, "--move", "--promoted", "--node", node, *lifetime], f"hbctl group promote {target}", clear
-        ),
-        "group-ban": CrmCommand([*resource, "--ban", "--node", node, *lifetime], f"hbctl group ban {target}", clear),
-        "group-clear": CrmCommand([*resource, "--clear"], clear),
-        "group-stop": CrmCommand([*resource, *set_stopped], stop, start),
-        "group-start": CrmCommand([*resource, "--meta", "--delete-parameter", "target-role"], start, stop),
-        "group-unmanage": CrmCommand([*resource, *set_unmanaged], unmanage, manage),
-        "group-manage": CrmCommand([*resource, "--meta", "--delete-parameter", "is-managed"], manage, unmanage),
-        "group-restart": CrmCommand(
-            ["crm_resource", "--resource", member, "--restart"],
-            f"hbctl group restart {group} {action.resource or ''}".rstrip(),
+        "standby": CrmCommand([*node_attribute, "standby", "--update", "on"]),
+        "online": CrmCommand([*node_attribute, "standby", "--delete"]),
+        "maintenance-on": set_meta("maintenance", "true") if group else CrmCommand([*maintenance, "--update", "true"]),
+        "maintenance-off": delete_meta("maintenance") if group else CrmCommand([*maintenance, "--delete"]),
+        "group-move": CrmCommand([*resource, "--move", "--node", node, *lifetime]),
+        "group-promote": CrmCommand([*resource, "--move", "--promoted", "--node", node, *lifetime]),
+        "group-ban": CrmCommand([*resource, "--ban", "--node", node, *lifetime]),
+        "group-unpin": CrmCommand([*resource, "--clear"]),
+        "group-clear": CrmCommand([*resource, "--clear"], follow_up=cleanup),
+        "group-stop": set_meta("target-role", "Stopped"),
+        "group-start": delete_meta("target-role"),
+        "group-unmanage": set_meta("is-managed", "false"),
+        "group-manage": delete_meta("is-managed"),
+        "group-restart": CrmCommand(["crm_resource", "--resource", member, "--restart"], direct=True, long_running=True),
+        "cleanup": CrmCommand(cleanup, direct=True),
+        "fence": CrmCommand(
+            ["stonith_admin", "--confirm" if action.confirm_off else "--reboot", node],
             direct=True,
-            long_running=True,
+            long_running=not action.confirm_off,
         ),
-        "cleanup": CrmCommand(
-            ["crm_resource", "--cleanup", "--resource", member], f"hbctl cleanup {member}", direct=True
-        ),
-        "fence": CrmCommand(["stonith_admin", "--reboot", node], f"hbctl fence {node}", direct=True, long_running=True),
     }
-    if group:
-        set_maintenance = ["--meta", "--parameter-value", "true", "--set-parameter", "maintenance"]
-        commands["maintenance-on"] = CrmCommand([*resource, *set_maintenance], on, off)
-        commands["maintenance-off"] = CrmCommand([*resource, "--meta", "--delete-parameter", "maintenance"], off, on)
-    if action.confirm_off:
-        commands["fence"] = CrmCommand(
-            ["stonith_admin", "--confirm", node], f"hbctl fence {node} --confirm-off", direct=True
-        )
     return commands.get(action.verb)
 
 
@@ -151,13 +145,15 @@ async def plan_action(action: Action, status: ClusterStatus, operations: Sequenc
     """
     planned = await _build_plan(action, status, operations)
     fingerprint = repr([(effect.kind, effect.subject, effect.node, effect.to) for effect in planned.plan.effects])
-    return replace(planned, plan=replace(planned.plan, generation=zlib.crc32(fingerprint.encode(), status.generation)))
+    plan = replace(planned.plan, generation=zlib.crc32(fingerprint.encode(), status.generation))
+    undo = _build_undo(action) if plan.changed else []
+    return replace(planned, plan=add_commands(plan, action, undo, status.display_names))
 
 
 async def _build_plan(action: Action, status: ClusterStatus, operations: Sequence[OperationRecord]) -> CrmCommandPlan:
     if action.verb == WHAT_IF_VERB:
         return CrmCommandPlan(
-            await _plan_node_loss([action.node or "", *action.also], status, operations), CrmCommand([], "")
+            await _plan_node_loss([action.node or "", *action.also], status, operations), CrmCommand([])
         )
     command = build_command(action)
     if command is not None and any(
@@ -168,16 +164,18 @@ async def _build_plan(action: Action, status: ClusterStatus, operations: Sequenc
     plan = ActionPlan(
         action=action.verb, command="", generation=status.generation, effects=[], warnings=[], refusal=None, level=level
     )
-    if command is None:
-        return CrmCommandPlan(replace(plan, refusal=make_message("pcmk-unsupported-command")), CrmCommand([], ""))
+    if command is None or action.scope != "all":
+        return CrmCommandPlan(replace(plan, refusal=make_message("pcmk-unsupported-command")), CrmCommand([]))
     if (unknown := _check_names(action, status)) is not None:
         return CrmCommandPlan(replace(plan, refusal=unknown), command)
-    plan = replace(plan, command=command.hbctl_line, undo=command.undo_line)
     if action.verb in VERBS_REQUIRING_NODE and not action.node:
         return CrmCommandPlan(
-            replace(plan, refusal=make_message("pcmk-needs-node", command=command.hbctl_line)), command
+            replace(plan, refusal=make_message("pcmk-needs-node", command=format_action(action, status.display_names))), command
         )
     reason, warnings = _check_preconditions(action, status)
+    pins = {item.node for item in status.location_overrides if (item.group, item.kind) == (action.group, "pin")}
+    if reason is not None and reason.code == "pcmk-already-running" and pins <= {action.node}:
+        return CrmCommandPlan(_mark_unchanged(plan, reason), command)
     if reason is not None:
         return CrmCommandPlan(replace(plan, refusal=reason), command)
     if action.duration_s and action.verb in VERBS_REQUIRING_NODE:
@@ -190,6 +188,9 @@ async def _build_plan(action: Action, status: ClusterStatus, operations: Sequenc
         plan_fence = _plan_confirm_off if action.confirm_off else _plan_fence
         plan = replace(plan, effects=[_command_to_effect(action, command)])
         return CrmCommandPlan(await plan_fence(action, plan, status, operations), command)
+    has_failures = action.verb in ("cleanup", "group-clear") and _has_failures(action, status, operations)
+    if action.verb == "cleanup" and not has_failures:
+        return CrmCommandPlan(_mark_unchanged(plan, make_message("nothing-to-clean", group=action.group)), command)
     if command.direct:
         restarts = _build_restart_effects(action, status, operations) if action.verb == "group-restart" else []
         return CrmCommandPlan(replace(plan, effects=[_command_to_effect(action, command), *restarts]), command)
@@ -204,8 +205,20 @@ async def _build_plan(action: Action, status: ClusterStatus, operations: Sequenc
         if result.exit_code:
             return CrmCommandPlan(replace(plan, refusal=describe_refusal(result)), command)
         actions, patch = await simulate_change(before, after, status)
+    if not _changes_configuration(patch) and not has_failures:
+        return CrmCommandPlan(_mark_unchanged(plan, make_message("pcmk-already-configured")), command)
     effects = actions_to_effects(actions, map_resources_to_groups(status), operations)
     return CrmCommandPlan(replace(plan, effects=[_command_to_effect(action, command), *effects]), command, patch)
+
+
+def _mark_unchanged(plan: ActionPlan, explanation: Message) -> ActionPlan:
+    return replace(plan, effects=[], warnings=[], level=0, unchanged=explanation)
+
+
+def _build_undo(action: Action) -> list[Action]:
+    if action.verb in VERBS_REQUIRING_NODE:
+        return [Action(verb="group-unpin", group=action.group)]
+    return [Action(verb=UNDO_VERBS[action.verb], node=action.node, group=action.group)] if action.verb in UNDO_VERBS else []
 
 
 def _check_names(action: Action, status: ClusterStatus) -> Message | None:
@@ -233,11 +246,33 @@ def _check_preconditions(action: Action, status: ClusterStatus) -> tuple[Message
         if action.verb in ("group-move", "group-promote", "group-restart"):
             return notice, []
         return None, [notice] if action.verb in ("group-start", "group-stop") else []
-    if action.verb == "group-move" and group.nodes == [action.node]:
+    if _is_at_destination(action, group):
         return make_message("pcmk-already-running", group=group.name, node=action.node), []
     devices = [item.name for item in status.groups if item.kind == "fencing" and item.state == "started"]
     stops_last_device = action.verb == "group-stop" and devices == [group.name]
     return None, [make_message("pcmk-gap-stopped")] if stops_last_device else []
+
+
+def _is_at_destination(action: Action, group: GroupStatus) -> bool:
+    """True if a move or promotion names the node on which the group already has that role. crm_resource refuses it."""
+    if action.verb == "group-promote":
+        return any((instance.node, instance.role) == (action.node, "promoted") for instance in group.placements)
+    return action.verb == "group-move" and group.nodes == [action.node]
+
+
+def _has_failures(action: Action, status: ClusterStatus, operations: Sequence[OperationRecord]) -> bool:
+    """True if a resource of the action's group has a fail count, or a failed operation on any node."""
+    members = [member for group in status.groups if group.name == action.group for member in group.resources]
+    names = {strip_clone_suffix(member.name.partition("@")[0]) for member in members}
+    return any(member.failcount for member in members) or any(
+        operation.outcome == "failed" and strip_clone_suffix(operation.resource) in names for operation in operations
+    )
+
+
+def _changes_configuration(patch: str) -> bool:
+    """True if a patch does more than increase the configuration's version."""
+    diff = tools.parse_xml(patch) if patch else None
+    return diff is not None and diff.find("change") is not None
 
 
 async def simulate_change(before: Path, after: Path, status: ClusterStatus) -> tuple[list[Element], str]:
@@ -300,10 +335,12 @@ async def execute_plan(planned: CrmCommandPlan) -> Message | None:
     Raises:
         ControlError: The tool timed out.
     """
-    if not planned.command.direct:
-        return await apply_patch(planned.patch)
-    result = await tools.run(*planned.command.argv)
-    return describe_refusal(result) if result.exit_code else None
+    command = planned.command
+    if not command.direct and (refusal := await apply_patch(planned.patch)):
+        return refusal
+    argv = command.argv if command.direct else command.follow_up
+    result = await tools.run(*argv) if argv else None
+    return describe_refusal(result) if result is not None and result.exit_code else None
 
 
 async def apply_patch(patch: str) -> Message | None:
@@ -362,7 +399,7 @@ async def _plan_node_loss(
     votes_left, votes_needed = status.quorum.votes - len(lost), status.quorum.expected // 2 + 1
     plan = ActionPlan(
         action=WHAT_IF_VERB,
-        command=f"hbctl whatif {' '.join(lost)}",
+        command="",
         generation=status.generation,
         effects=[],
         refusal=None,
@@ -432,12 +469,14 @@ async def _plan_confirm_off(
 ) -> ActionPlan:
     """Complete the plan for confirming that a lost node is off, which lets its resources start elsewhere."""
     node = next((item for item in status.nodes if item.name == action.node), None)
-    if node is None or node.state not in ("unclean", "fencing"):
+    if node is None or node.state not in ("unclean", "fencing", "offline"):
         return replace(plan, refusal=make_message("pcmk-fence-not-pending", node=action.node or ""))
     if node.contact in ("self", "two-way") or any(
         item.peer == node.name and item.state == "up" for item in status.links
     ):
         return replace(plan, refusal=make_message("fence-node-alive", node=node.name, contact="corosync"))
+    if node.state == "offline":
+        return _mark_unchanged(plan, make_message("already-confirmed-off", node=node.name))
     _, actions = await run_scheduler("--live-check")
     effects = actions_to_effects(actions or (), map_resources_to_groups(status), operations)
     return replace(

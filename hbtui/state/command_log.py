@@ -1,13 +1,9 @@
 """The log of commands sent from this TUI, with their results and undo steps.
 
-The undo steps are parsed from the `hbctl` command lines in `ActionPlan.undo`. The log never executes them: an undo is a
-new command with its own plan.
+The log never executes an undo step: an undo is a new command with its own plan.
 """
 
 from __future__ import annotations
-
-import shlex
-from collections.abc import Sequence
 
 from msgspec import Struct, field
 
@@ -56,7 +52,7 @@ class CommandLog(Struct):
     def record_action(self, at: float, target: str, action: Action, outcome: ActionResponse) -> None:
         plan = outcome.plan
         refusal = plan.refusal.text if plan.refusal else ""
-        undo_steps = parse_undo(plan.undo) if outcome.accepted else []
+        undo_steps: list[UndoStep] = [*plan.undo_actions] if outcome.accepted else []
         self._add(
             CommandLogEntry(at, target, plan.command, action.reason, refusal, outcome.command_id, undo_steps=undo_steps)
         )
@@ -91,24 +87,6 @@ class CommandLog(Struct):
         entry.undo_steps = entry.undo_steps[1:]
         if sent:
             self.entries[-1].undo_steps = []
-
-
-def parse_undo(undo: str) -> list[UndoStep]:
-    """Parse the `hbctl` command lines of `ActionPlan.undo`. Return no steps if any of them is unrecognized."""
-    actions = [_parse_action(shlex.split(line)[1:]) for line in undo.split(" && ") if line]
-    return [] if None in actions else [action for action in actions if action is not None]
-
-
-def _parse_action(args: Sequence[str]) -> Action | None:
-    match args:
-        case ["standby" | "online" as verb, node]:
-            return Action(verb=verb, node=node)
-        case ["maintenance", "on" | "off" as mode, *scope]:
-            options = dict(zip(scope[::2], scope[1::2], strict=False))
-            return Action(verb=f"maintenance-{mode}", node=options.get("--node"), group=options.get("--group"))
-        case ["group", subcommand, group, *node]:
-            return Action(verb=f"group-{subcommand}", group=group, node=node[0] if node else None)
-    return None
 
 
 def describe_result(entry: CommandLogEntry) -> tuple[str, str]:

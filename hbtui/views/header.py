@@ -178,6 +178,8 @@ def render_status_line(status: ClusterStatus, glyphs: Glyphs, width: int) -> Cel
     ok, bad = glyphs.ok, glyphs.bad
     parts: list[list[TextRun]] = []
     glyph, tone = (ok, "ok") if quorum.quorate else (bad, "bad")
+    if quorum.quorate and not quorum.has_majority:
+        glyph, tone = glyphs.warn, "warn"
     parts.append([(f"{_('quorum')} ", "muted"), (glyph, tone), (f" {quorum.votes}/{quorum.expected}", tone)])
     protection_tone = PROTECTION_TONES.get(status.protection.level, "warn")
     parts.append([(f"{_('protection')} ", "muted"), (describe_protection(status), protection_tone)])

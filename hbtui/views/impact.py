@@ -6,8 +6,8 @@ from hbcore.api.schema import PlannedEffect
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
+from hbcore.messages.time_format import format_estimate
 from hbtui.state.model import AppModel
-from hbtui.views import formatting
 from hbtui.views.rows import Cell
 from hbtui.views.wrap import wrap_runs
 
@@ -39,7 +39,7 @@ def render_effect(
     outage = (
         ""
         if effect.outage_ms is None
-        else format_message("show-outage", time=formatting.format_latency(effect.outage_ms))
+        else format_message("show-outage", time=format_estimate(effect.outage_ms / 1000))
     )
     if effect.kind == "move" and effect.outage_ms is None:
         outage = format_message("show-outage-unknown")

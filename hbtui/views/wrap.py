@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from rich.cells import cell_len, chop_cells
 
-from hbcore.messages.text_width import WRAP_TOKEN
+from hbcore.messages.text_width import split_tokens
 from hbtui.views.sparkline import TextRun
 
 MAX_INDENT = 12
@@ -21,7 +21,7 @@ def wrap_runs(runs: tuple[TextRun, ...], width: int) -> list[tuple[TextRun, ...]
     line: list[TextRun] = []
     used = 0
     for index, (text, tone) in enumerate(runs):
-        for token in [text] if index == 0 and indent else WRAP_TOKEN.findall(text):
+        for token in [text] if index == 0 and indent else split_tokens(text):
             size = cell_len(token)
             if used + size > width and used > indent:
                 lines.append(tuple(line))

@@ -102,7 +102,8 @@ class PlanDialog(ModalScreen[bool]):
 
     @property
     def refused(self) -> bool:
-        return self.plan is not None and self.plan.refusal is not None
+        """True if there is nothing to apply, because the action is refused or already in force."""
+        return self.plan is not None and not self.plan.changed
 
     @property
     def scopes(self) -> list[Scope]:
@@ -223,6 +224,9 @@ class PlanDialog(ModalScreen[bool]):
         if plan.refusal is not None:
             text = format_message("tui-plan-refused", reason=self.model.shorten_names(plan.refusal.text))
             return [*wrap_runs(((text, "bad"),), self.details_bar.size.width), *self.command_lines(plan)]
+        if plan.unchanged is not None and self.running_since is None:
+            text = format_message("show-unchanged", text=self.model.shorten_names(plan.unchanged.text))
+            return [*wrap_runs(((text, "text"),), self.details_bar.size.width), *self.command_lines(plan)]
         max_lines = max(4, self.size.height - 18)
         lines = [line for effect in plan.effects for line in self.effect_lines(effect)]
         if len(lines) > max_lines:

@@ -127,7 +127,7 @@ def test_wrapping_follows_chinese_line_breaking_rules(room: int) -> None:
     for code, (_, zh, _) in ENTRIES.items():
         text = " ".join(zh.split())
         lines = text_width.wrap_text(text, room, "  ")
-        longest = max(map(text_width.display_width, text_width.WRAP_TOKEN.findall(text)), default=0)
+        longest = max(map(text_width.display_width, text_width.split_tokens(text)), default=0)
         assert all(text_width.display_width(line) <= max(room, longest + 2) for line in lines), code
         assert "".join("".join(lines).split()) == "".join(text.split()), code
         assert not any(line.strip()[:1] in "，。；：、）" for line in lines[1:]), (code, lines)

@@ -8,8 +8,6 @@ user saw.
 from __future__ import annotations
 
 import asyncio
-import re
-import shlex
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
@@ -20,6 +18,7 @@ from msgspec.structs import replace
 from hbcore.agents.catalog import AgentCatalog
 from hbcore.agents.output import OutputStore
 from hbcore.api import schema
+from hbcore.api.action_commands import add_commands
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema import Action, ActionResponse, ActorInfo, ClusterEvent, ClusterStatus, Message, SettleResult
 from hbcore.daemon.api.agent_info import to_api_agent
@@ -30,13 +29,14 @@ from hbcore.daemon.drivers.lvs import DirectorSupervisor
 from hbcore.daemon.event_log import ALARM_ACK_CODE, EventLog
 from hbcore.engine.engine import Engine
 from hbcore.engine.operator import config_forecast, planner
+from hbcore.engine.operator.repetition import Repetition, find_repetition
 from hbcore.history.store import HistoryStore
 from hbcore.host import clock
 from hbcore.messages.coded_text import coded, split_first_sentence
 from hbcore.messages.group_names import name_groups
-from hbcore.messages.time_format import format_duration, format_duration_option
+from hbcore.messages.time_format import format_duration
 from hbcore.model import events
-from hbcore.model.commands import MAINTENANCE_VERBS, PREVIEW_ONLY, Command, CommandPlan, CommandVerb, PlanStep
+from hbcore.model.commands import PREVIEW_ONLY, Command, CommandPlan, CommandVerb, PlanStep
 from hbcore.model.effects import LogEvent
 
 POLL_INTERVAL_S = 0.05
@@ -84,6 +84,7 @@ class DaemonBackend:
         self._config_worker = config_worker
         self._last_ticket = int(time.time() * 1000)
         self._waiters = 0
+        self._repetitions: dict[int, Repetition] = {}  # by command ID
 
     @property
     def capabilities(self) -> schema.BackendCapabilities:
@@ -144,23 +145,43 @@ class DaemonBackend:
         return to_api_agent(name, await self._catalog.describe(name))
 
     async def plan_action(self, action: Action) -> schema.ActionPlan:
-        return self._make_plan(action)[1]
+        return self._make_plan(action, owner_is_clean=await self._is_owner_clean(action))[1]
 
-    def _make_plan(self, action: Action) -> tuple[CommandPlan | None, schema.ActionPlan]:
-        """Return the engine's plan and its API form. The former is None if there is nothing for the engine to run."""
+    async def _is_owner_clean(self, action: Action) -> bool:
+        """True for the cleanup of a group on a peer that reports no failure of it. Heartbeats omit the fail counts."""
+        state = self._engine.state
+        group = state.groups.get(action.group or "")
+        if action.verb != CommandVerb.CLEANUP or group is None:
+            return False
+        return any(
+            all(alarm.subject != group.name for alarm in status.alarms)
+            and not any(member.failcount for item in status.groups if item.name == group.name for member in item.resources)
+            for status in await self._peers.fetch_statuses({planner.locate_group(state, group, clock.now_ns())})
+        )
+
+    def _make_plan(
+        self, action: Action, *, owner_is_clean: bool
+    ) -> tuple[CommandPlan | Repetition | None, schema.ActionPlan]:
+        """Return the engine's plan and its API form. The former is None if there is nothing to run or wait for."""
         if action.verb == ACKNOWLEDGE:
-            return None, self._make_empty_plan(action)
+            return None, self._make_empty_plan(action, level=1)
         command = self._to_command(action)
         if isinstance(command, Message):
-            return None, self._make_refused_plan(action, command)
-        plan = self._engine.plan(clock.now_ns(), command)
+            return None, replace(self._make_empty_plan(action), refusal=command)
+        state, now_ns = self._engine.state, clock.now_ns()
+        plan = planner.pin_in_place(state, self._engine.plan(now_ns, command), now_ns)
+        if owner_is_clean and [step.code for step in plan.steps] == ["plan-node-failures-cleared"]:
+            plan = CommandPlan(command, refused="nothing-to-clean", refused_args=(("group", command.group),))
+        if (repetition := find_repetition(state, plan, now_ns)) is not None:
+            explanation = self._make_message(repetition.code, repetition.args)
+            return repetition, replace(self._make_empty_plan(action), unchanged=explanation)
         preview_only = plan.refused or command.verb in PREVIEW_ONLY
         return None if preview_only else plan, self._to_api_plan(action, plan)
 
     async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
         """Plan an action and submit it to the engine, unless it is refused, stale or only a preview.
 
-        This method must not await, so that the state cannot change between planning and submission.
+        This method must not await between planning and submission, so that the state cannot change.
         """
         if action.verb == ACKNOWLEDGE and action.alarm:
             alarm_texts = {f"{alarm.code} {alarm.subject}": alarm.coded for alarm in self._build_status().all_alarms}
@@ -171,11 +192,17 @@ class DaemonBackend:
             self._event_log.write(
                 LogEvent(ALARM_ACK_CODE, args, about=action.alarm, actor=_to_engine_actor(action, actor))
             )
-            return ActionResponse(accepted=True, plan=self._make_empty_plan(action))
-        plan, api_plan = self._make_plan(action)
+            return ActionResponse(accepted=True, plan=self._make_empty_plan(action, level=1))
+        plan, api_plan = self._make_plan(action, owner_is_clean=await self._is_owner_clean(action))
         if plan is None:
             refusal = api_plan.refusal or make_message("preview-only")
             return ActionResponse(accepted=False, plan=msgspec.structs.replace(api_plan, refusal=refusal))
+        if isinstance(plan, Repetition):
+            self._last_ticket += 1
+            self._repetitions[self._last_ticket] = plan
+            if len(self._repetitions) > planner.MAX_PENDING_COMMANDS:
+                del self._repetitions[min(self._repetitions)]
+            return ActionResponse(accepted=True, plan=api_plan, command_id=self._last_ticket)
         if action.generation is not None and action.generation != self._engine.generation:
             stale = msgspec.structs.replace(api_plan, refusal=make_message("state-changed"))
             return ActionResponse(accepted=False, plan=stale)
@@ -193,20 +220,26 @@ class DaemonBackend:
 
     async def _wait_until_settled(self, ticket: int, deadline: float) -> SettleResult:
         while True:
-            command = self._engine.pending_commands.get(ticket)
-            if command is None:
-                return SettleResult(
-                    done=True, ok=False, messages=[make_message("no-such-command-id", command_id=str(ticket))]
-                )
-            remaining_s = deadline - time.monotonic()
-            if command.finished_ns or remaining_s <= 0:
-                return SettleResult(
-                    done=bool(command.finished_ns),
-                    ok=bool(command.done_ns),
-                    messages=[self._make_message(unmet.code, unmet.args) for unmet in command.unmet],
-                    elapsed_ms=((command.finished_ns or clock.now_ns()) - command.started_ns) / 1e6,
-                )
+            result, remaining_s = self._get_result(ticket), deadline - time.monotonic()
+            if result.done or remaining_s <= 0:
+                return result
             await asyncio.sleep(min(remaining_s, POLL_INTERVAL_S * max(1.0, self._waiters / FULL_RATE_WAITERS)))
+
+    def _get_result(self, ticket: int) -> SettleResult:
+        now_ns = clock.now_ns()
+        if (command := self._engine.pending_commands.get(ticket)) is not None:
+            done, ok, unmet = bool(command.finished_ns), bool(command.done_ns), command.unmet
+            elapsed_ns = (command.finished_ns or now_ns) - command.started_ns
+        elif (repetition := self._repetitions.get(ticket)) is not None:
+            self._engine.state.extend_steady_state(now_ns)
+            unmet = repetition.find_unmet(self._engine.state, now_ns)
+            done, ok = not unmet or any(condition.final for condition in unmet), not unmet
+            elapsed_ns = now_ns - repetition.conditions[0].started_ns
+        else:
+            unknown = make_message("no-such-command-id", command_id=str(ticket))
+            return SettleResult(done=True, ok=False, messages=[unknown])
+        messages = [self._make_message(condition.code, condition.args) for condition in unmet]
+        return SettleResult(done=done, ok=ok, messages=messages, elapsed_ms=elapsed_ns / 1e6)
 
     async def handle_config_request(self, method: str, params: schema.ApiStruct) -> Any:
         if isinstance(params, schema.ForecastParams):
@@ -245,7 +278,7 @@ class DaemonBackend:
         )
         if command.verb is CommandVerb.INHERIT:
             return replace(command, other=action.resource or "")
-        if command.group not in self._engine.state.groups:  # undo commands use the display name
+        if command.group not in self._engine.state.groups:  # it may be a display name
             ids = {group.display_name: group.name for group in config.groups}
             command = replace(command, group=ids.get(command.group, command.group))
         for node in (action.node, *action.also):
@@ -262,27 +295,18 @@ class DaemonBackend:
                 )
         return command
 
-    def _make_refused_plan(self, action: Action, reason: Message) -> schema.ActionPlan:
-        return schema.ActionPlan(
+    def _make_empty_plan(self, action: Action, undo: Iterable[Command] = (), *, level: int = 0) -> schema.ActionPlan:
+        plan = schema.ActionPlan(
             action=action.verb,
-            command=_format_command(action, self._engine.state.config.display_names),
-            generation=self._engine.generation,
-            effects=[],
-            warnings=[],
-            refusal=reason,
-            level=0,
-        )
-
-    def _make_empty_plan(self, action: Action) -> schema.ActionPlan:
-        return schema.ActionPlan(
-            action=action.verb,
-            command=_format_command(action, self._engine.state.config.display_names),
+            command="",
             generation=self._engine.generation,
             effects=[],
             warnings=[],
             refusal=None,
-            level=1,
+            level=level,
         )
+        steps = [Action(verb=step.verb.value, node=step.node or None, group=step.group or None) for step in undo]
+        return add_commands(plan, action, steps, self._engine.state.config.display_names)
 
     def _make_message(self, code: str, args: Iterable[tuple[str, str]]) -> Message:
         return make_message(code, **_format_args(args, self._engine.state.config.display_names))
@@ -323,16 +347,11 @@ class DaemonBackend:
                 peer = args.get("other", args.get("node", ""))
                 why_args = self._message_args(dict(plan.refused_args).get("group", ""), peer) | args | {"node": peer}
                 args["reason"] = coded(f"why-{args['reason']}", **why_args)  # the reason is about the target node
-            return self._make_refused_plan(action, make_message(plan.refused, **args))
-        return schema.ActionPlan(
-            action=action.verb,
-            command=_format_command(action, self._engine.state.config.display_names),
-            generation=self._engine.generation,
+            return replace(self._make_empty_plan(action), refusal=make_message(plan.refused, **args))
+        return replace(
+            self._make_empty_plan(action, plan.undo, level=plan.level),
             effects=self._to_api_effects(plan.steps),
             warnings=[self._make_message(code, args) for code, args in plan.warnings],
-            refusal=None,
-            level=plan.level,
-            undo=_name_groups_in_commands(plan.undo, names),
         )
 
 
@@ -353,41 +372,6 @@ def _format_args(args: Iterable[tuple[str, str]], display_names: Mapping[str, st
     if "duration_s" in formatted:
         formatted["duration"] = format_duration(int(formatted.pop("duration_s")))
     return formatted
-
-
-def _name_groups_in_commands(commands: str, display_names: Mapping[str, str]) -> str:
-    """Replace the group ID in each `hbctl group VERB ID` command with the group's display name."""
-    return re.sub(
-        r"(hbctl group \S+ |--group )(\S+)", lambda match: match[1] + display_names.get(match[2], match[2]), commands
-    )
-
-
-def _format_command(action: Action, display_names: Mapping[str, str]) -> str:
-    """Return the hbctl command line that is equivalent to the action."""
-    if action.verb == ACKNOWLEDGE:
-        code, _, about = (action.alarm or "").partition(" ")
-        return shlex.join(["hbctl", "ack", *filter(None, [about or code])])
-    if action.verb == CommandVerb.IF_OFF:
-        return " ".join(["hbctl whatif", action.node or "", *action.also])
-    if action.verb == CommandVerb.SHUTDOWN:
-        return "hbctl stop"
-    if action.verb == CommandVerb.FORCE_QUORUM:
-        return "hbctl cluster force-quorum"
-    argv = ["hbctl", *action.verb.split("-", 1)]
-    if action.verb in MAINTENANCE_VERBS and (action.group or action.node):
-        argv.append("--group" if action.group else "--node")
-    if action.verb == "cleanup":
-        argv += [action.resource or "-", "--group"]
-    argv += [arg for arg in (display_names.get(action.group or "", action.group), action.node) if arg]
-    if action.verb == CommandVerb.RESTART and action.resource:
-        argv.append(action.resource)
-    if action.duration_s:
-        argv += ["--for", format_duration_option(action.duration_s)]
-    if action.scope != "all":
-        argv.append(action.scope)
-    if action.confirm_off:
-        argv.append("--confirm-off")
-    return " ".join(argv)
 
 
 def _split_lines(text: str) -> Iterator[str]:

@@ -30,7 +30,7 @@ from hbcore.api.client.public import (
 from hbcore.api.errors import make_message
 from hbcore.api.schema import (
     CheckStatus,
-    ClusterEvent,
+    ClusterEvent, ClusterStatus,
     HistoryParams,
     LvsDirector,
     Message,
@@ -55,7 +55,7 @@ RESTART_DELAY_S = 5.0  # before the tunnel process is restarted
 STABLE_UPTIME_S = 60.0  # after this much uptime, the tunnel's next exit is logged even if the reason is the same
 UNREACHABLE_AFTER_S = 10.0  # long enough for a peer's daemon to restart
 QUERY_TIMEOUT_S = 3.0
-CHECKS_TIMEOUT_S = 1.0  # short, because `hbctl status` waits for this query
+STATUS_TIMEOUT_S = 1.0  # short, because `hbctl status` waits for this query
 # Delays between connection attempts. They start short because a configuration reload waits for the peer, and grow
 # because dozens of nodes may be down for a long time.
 BACKOFF_S = (0.2, 0.4, 0.6, 0.8, *[1.0] * 20, 2.0, 5.0, 10.0)
@@ -175,8 +175,17 @@ class PeerClients:
         """Return the health checks of those of `nodes` that respond, with their times by this node's clock."""
 
         async def request(client: ApiClient) -> list[CheckStatus]:
-            async with asyncio.timeout(CHECKS_TIMEOUT_S):
+            async with asyncio.timeout(STATUS_TIMEOUT_S):
                 return (await client.get_status()).rebase_checks(time.time())
+
+        return await self._query_all(request, nodes)
+
+    async def fetch_statuses(self, nodes: Container[str]) -> list[ClusterStatus]:
+        """Return the status of each of `nodes` that responds."""
+
+        async def request(client: ApiClient) -> list[ClusterStatus]:
+            async with asyncio.timeout(STATUS_TIMEOUT_S):
+                return [await client.get_status()]
 
         return await self._query_all(request, nodes)
 

@@ -56,7 +56,7 @@ def plan_on(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
         overrides.append((NODE_MAINTENANCE_OVERRIDE, command.node, "on", 0))
     if not overrides:
         return _refuse(command, "already-in-maintenance")
-    return CommandPlan(command, tuple(steps), tuple(warnings), overrides=tuple(overrides), undo=_undo(command, "off"))
+    return CommandPlan(command, tuple(steps), tuple(warnings), overrides=tuple(overrides), undo=_undo(command))
 
 
 def plan_off(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
@@ -83,7 +83,7 @@ def plan_off(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
             overrides.append((NODE_MAINTENANCE_OVERRIDE, node, "", 0))
     if not overrides:
         return _refuse(command, "not-in-maintenance")
-    return CommandPlan(command, tuple(steps), tuple(warnings), overrides=tuple(overrides), undo=_undo(command, "on"))
+    return CommandPlan(command, tuple(steps), tuple(warnings), overrides=tuple(overrides), undo=_undo(command))
 
 
 def find_conflict(state: EngineState, command: Command, now_ns: int) -> CommandPlan | None:
@@ -142,9 +142,9 @@ def _find_owner(state: EngineState, group: Group, now_ns: int) -> str:
     return next(iter(state.active_nodes(group, now_ns)), "")
 
 
-def _undo(command: Command, mode: str) -> str:
-    scope = f" --node {command.node}" if command.node else f" --group {command.group}" if command.group else ""
-    return f"hbctl maintenance {mode}{scope}"
+def _undo(command: Command) -> tuple[Command]:
+    (opposite,) = (verb for verb in MAINTENANCE_VERBS if verb is not command.verb)
+    return (Command(opposite, command.node, command.group),)
 
 
 def _refuse(command: Command, code: str, **args: str) -> CommandPlan:

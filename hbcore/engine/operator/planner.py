@@ -6,7 +6,7 @@ not plan again. Each `_plan_*` function returns a `CommandPlan` or raises `Comma
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Mapping
+from collections.abc import Callable, Container
 from itertools import dropwhile
 
 from msgspec.structs import replace
@@ -288,6 +288,12 @@ def _select_groups(state: EngineState, command: Command, node: str) -> list[Grou
     return groups
 
 
+def select_takeover_groups(state: EngineState, command: Command) -> list[Group]:
+    """Return the groups in the scope of a takeover. As in hb_takeover, "failback" means the same as "local"."""
+    scope = "local" if command.scope == "failback" else command.scope
+    return _select_groups(state, replace(command, scope=scope), command.node or state.node_name)
+
+
 def choose_target(state: EngineState, group: Group, source: str, now_ns: int, ignore: Container[str] = ()) -> str:
     """Return the best-ranked node other than `source` that can run the group or, if none can, the best-ranked one."""
     candidates = state.sort_candidates([node for node in state.rank_nodes(group) if node != source], group, now_ns)
@@ -377,7 +383,7 @@ def _plan_standby(state: EngineState, command: Command, now_ns: int) -> CommandP
         tuple(steps),
         tuple(warnings),
         overrides=(("mode", node, "standby", 0),),
-        undo=f"hbctl online {node}",
+        undo=(Command(CommandVerb.ONLINE, node),),
         expected=tuple(targets.items()),
     )
 
@@ -413,7 +419,7 @@ def _plan_online(state: EngineState, command: Command, now_ns: int) -> CommandPl
         tuple(steps),
         level=1,
         overrides=(("mode", node, "", 0),),
-        undo=f"hbctl standby {node}",
+        undo=(Command(CommandVerb.STANDBY, node),),
         expected=tuple(expected),
     )
 
@@ -421,11 +427,8 @@ def _plan_online(state: EngineState, command: Command, now_ns: int) -> CommandPl
 def _plan_takeover(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Plan moving groups to the named node (default: this node), as hb_takeover does."""
     node = command.node or state.node_name
-    groups_in_scope = _select_groups(state, command, node)
-    if command.scope == "failback":  # as in hb_takeover: the groups that prefer this node
-        groups_in_scope = [group for group in state.groups.values() if state.preferred_node(group) == node]
     groups_to_move = _exclude_followers(
-        [group for group in groups_in_scope if locate_group(state, group, now_ns) != node]
+        [group for group in select_takeover_groups(state, command) if locate_group(state, group, now_ns) != node]
     )
     if not groups_to_move:
         raise CommandRefusedError("nothing-to-take-over", node=node, scope=command.scope)
@@ -443,8 +446,8 @@ def _plan_pinned_moves(
 
 
 def _build_pin_plan(state: EngineState, command: Command, steps: list[PlanStep], now_ns: int) -> CommandPlan:
-    """Return the plan that pins each group that `steps` move to its destination, for the command's duration."""
-    moves = [step for step in steps if step.kind == "move"]
+    """Return the plan that pins each group that `steps` move or keep to its destination, for the command's duration."""
+    moves = [step for step in steps if step.kind in ("move", "keep")]
     expires_s = state.unix_s(now_ns) + command.duration_s if command.duration_s else 0
     code = "plan-pinned-for" if expires_s else "plan-pinned"
     duration = (("duration_s", str(command.duration_s)),) if expires_s else ()
@@ -458,22 +461,20 @@ def _build_pin_plan(state: EngineState, command: Command, steps: list[PlanStep],
         command,
         (*steps, *pins),
         tuple(warnings),
-        undo=_build_undo_command(state, {move.subject: move.node for move in moves}),
+        undo=tuple(_build_move_undo(state, move) for move in moves),
         overrides=tuple(("pin", move.subject, move.to, expires_s) for move in moves),
         expected=tuple((move.subject, move.to) for move in moves),
     )
 
 
-def _build_undo_command(state: EngineState, previous_nodes: Mapping[str, str]) -> str:
-    """Return the hbctl commands, joined by "&&", that move groups back to `previous_nodes` (group name to node).
+def _build_move_undo(state: EngineState, move: PlanStep) -> Command:
+    """Return the command that takes a group back to where it was before `move`.
 
-    A group that was on its preferred node, or on no node (""), is cleared instead, so that no pin remains.
+    A group that was on its preferred node, on no node or already at its destination is only unpinned.
     """
-    preferred_nodes = {name: state.preferred_node(state.groups[name]) for name in previous_nodes}
-    return " && ".join(
-        f"hbctl group clear {name}" if node in ("", preferred_nodes[name]) else f"hbctl group move {name} {node}"
-        for name, node in previous_nodes.items()
-    )
+    if move.node in ("", move.to, state.preferred_node(state.groups[move.subject])):
+        return Command(CommandVerb.UNPIN, group=move.subject)
+    return Command(CommandVerb.MOVE, move.node, move.subject)
 
 
 def _require_group(state: EngineState, command: Command) -> Group:
@@ -493,17 +494,57 @@ def _plan_group_move(state: EngineState, command: Command, now_ns: int) -> Comma
     return _plan_pinned_moves(state, command, [group], target, now_ns)
 
 
+def is_placed_as_requested(state: EngineState, command: Command) -> bool:
+    """True if the group of a move command already belongs on the command's node, for the requested duration."""
+    pin = state.overrides.get("pin", command.group)
+    if pin is None or not pin.value:
+        return state.preferred_node(state.groups[command.group]) == command.node
+    # The expiry is computed when the move is planned, which may be a second before it is executed.
+    return pin.value == command.node and abs(max(0, pin.expires_s - pin.at_s) - command.duration_s) <= 1
+
+
+def pin_in_place(state: EngineState, plan: CommandPlan, now_ns: int) -> CommandPlan:
+    """Replace the refusal of a move to the node that already runs the group, if the group might not stay there.
+
+    The new plan only pins it. Any other plan is returned as it is.
+    """
+    command = plan.command
+    if plan.refused != "already-on-node" or is_placed_as_requested(state, command):
+        return plan
+    if not is_started_on(state, state.groups[command.group], command.node, now_ns):
+        return plan
+    return _build_pin_plan(state, command, [PlanStep("keep", command.group, command.node, command.node)], now_ns)
+
+
+def _plan_unpin(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Plan removing the group's pin, including the failback that follows."""
+    group = _require_group(state, command)
+    pinned_node = state.pinned_node(group.name)
+    if not pinned_node:
+        raise CommandRefusedError("not-pinned", group=group.name)
+    steps = [PlanStep("override", group.name, pinned_node, "", -1, "plan-pin-removed", (("node", pinned_node),))]
+    if state.is_enabled(group.name) and not group.failback.manual:
+        steps += filter(None, [_build_failback_step(state, group, state.preferred_node(group), now_ns, ())])
+    return CommandPlan(
+        command,
+        tuple(steps),
+        level=1,
+        undo=(Command(CommandVerb.MOVE, pinned_node, group.name),),
+        overrides=(("pin", group.name, "", 0),),
+        expected=tuple((step.subject, step.to) for step in steps if step.kind == "move"),
+    )
+
+
 def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Plan starting a group that is stopped, has failed, or is waiting for a delayed takeover."""
     group = _require_group(state, command)
-    location = locate_group(state, group, now_ns)
+    location, undo = locate_group(state, group, now_ns), (Command(CommandVerb.STOP, group=group.name),)
     if group.takeover_delayed:
         return _plan_manual_takeover(state, command, group, now_ns)
     if health.is_barred_everywhere(state, group, now_ns) and not state.running_node(group.name, now_ns):
         if state.is_enabled(group.name):
             raise CommandRefusedError("start-no-healthy-node", group=group.name)
         waiting = PlanStep("blocked", group.name, state.preferred_node(group), code="no-healthy-node")
-        undo = f"hbctl group stop {group.name}"
         return CommandPlan(command, (waiting,), level=1, overrides=(("run", group.name, "", 0),), undo=undo)
     if state.is_enabled(group.name):
         return _plan_start_retry(state, command, group, location, now_ns)
@@ -521,7 +562,7 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
         (step,),
         level=1,
         overrides=(("run", group.name, "", 0),),
-        undo=f"hbctl group stop {group.name}",
+        undo=undo,
         expected=expected,
     )
 
@@ -597,7 +638,7 @@ def _plan_group_stop(state: EngineState, command: Command, now_ns: int) -> Comma
         tuple(warnings),
         level=3,
         overrides=(("run", group.name, "stopped", 0),),
-        undo=f"hbctl group start {group.name}",
+        undo=(Command(CommandVerb.START, group=group.name),),
         expected=expected,
     )
 
@@ -827,6 +868,7 @@ PLANNERS: dict[CommandVerb, Callable[[EngineState, Command, int], CommandPlan]] 
     CommandVerb.START: _plan_group_start,
     CommandVerb.STOP: _plan_group_stop,
     CommandVerb.RESTART: _plan_group_restart,
+    CommandVerb.UNPIN: _plan_unpin,
     CommandVerb.CLEAR: _plan_clear,
     CommandVerb.INHERIT: _plan_group_inherit,
     CommandVerb.CLEANUP: _plan_clear,

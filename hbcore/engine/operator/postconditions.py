@@ -329,6 +329,7 @@ POSTCONDITIONS: dict[CommandVerb, tuple[Check, ...]] = {
     CommandVerb.START: (_check_group_runs,),
     CommandVerb.STOP: (_check_group_stopped,),
     CommandVerb.RESTART: (_check_group_restarted, _check_planned_locations),
+    CommandVerb.UNPIN: (_check_planned_locations,),
     CommandVerb.CLEAR: (_check_planned_locations, _check_group_recovered),
     CommandVerb.CLEANUP: (_check_planned_locations, _check_group_recovered),
     CommandVerb.INHERIT: (),  # its overrides are its whole effect

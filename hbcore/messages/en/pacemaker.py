@@ -118,6 +118,7 @@ MESSAGES: dict[str, str] = {
     "pcmk-reasons": "{reasons}",
     "pcmk-refused-unmanaged": "{group} is unmanaged, so the cluster does not start or stop it. First run: hbctl group "
     "manage {group}, or hbctl maintenance off",
+    "pcmk-already-configured": "The cluster is already configured that way.",
     "pcmk-already-running": "{group} is already running on {node}.",
     "pcmk-result-running": "{group} is running on {nodes}.",
     "pcmk-parameter": "{name} is not a Pacemaker fence device parameter.",

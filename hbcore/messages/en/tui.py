@@ -148,6 +148,7 @@ MESSAGES: dict[str, str] = {
     "tui-title-group-start": "Start {group}",
     "tui-title-group-stop": "Stop {group}",
     "tui-title-group-move": "Move {group} to {node}",
+    "tui-title-group-unpin": "Unpin {group}",
     "tui-title-group-clear": "Fail back {group}",
     "tui-title-if-off": "What if {node} fails",
     "tui-title-group-promote": "Promote {group} on {node}",

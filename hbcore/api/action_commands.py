@@ -1,0 +1,52 @@
+"""Render an `Action` as the hbctl command line that sends it. Both backends use this for their plans."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping, Sequence
+
+from msgspec.structs import replace
+
+from hbcore.api.schema import Action, ActionPlan
+from hbcore.messages.time_format import format_duration_option
+
+
+def add_commands(
+    plan: ActionPlan, action: Action, undo: Sequence[Action], display_names: Mapping[str, str]
+) -> ActionPlan:
+    """Return the plan with the command line of its action, and with the actions that revert it."""
+    return replace(
+        plan,
+        command=format_action(action, display_names),
+        undo=" && ".join(format_action(step, display_names) for step in undo),
+        undo_actions=list(undo),
+    )
+
+
+def format_action(action: Action, display_names: Mapping[str, str]) -> str:
+    """Return the command line for an action, quoted for a shell. `display_names` has the name of each group by ID."""
+    words = _list_words(action, display_names.get(action.group or "", action.group))
+    duration = ["--for", format_duration_option(action.duration_s)] if action.duration_s else []
+    return shlex.join(["hbctl", *filter(None, words), *duration])
+
+
+def _list_words(action: Action, group: str | None) -> Sequence[str | None]:
+    verb, node = action.verb, action.node
+    match verb:
+        case "maintenance-on" | "maintenance-off":
+            return ["group" if group else "node" if node else None, "maintenance", group or node, verb.partition("-")[2]]
+        case "cleanup" | "group-restart":
+            name = verb.removeprefix("group-")
+            return ["resource", name, action.resource, "--group", group] if action.resource else ["group", name, group]
+        case "fence":
+            return ["fence", "confirm", node] if action.confirm_off else ["node", "fence", node]
+        case "force-quorum":
+            return ["cluster", verb]
+        case "shutdown":
+            return ["cluster", "stop"]
+        case "if-off":
+            return ["simulate", "node-loss", node, *action.also]
+        case "acknowledge":
+            code, _, subject = action.alarm.partition(" ")
+            return ["alert", "ack", subject or code]
+    return [*verb.split("-", 1), group, node, None if action.scope == "all" else action.scope]
