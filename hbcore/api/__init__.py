@@ -6,5 +6,5 @@ and the role that each requires. `json_schema` exports both as docs/reference/ap
 A request travels from `client`, locally or over SSH, to `server`, which authorizes it and calls a
 `backend.ClusterBackend`. hbcored has one backend and `hbcore.pacemaker` another. Both ends decode their input with
 `sanitize`, and report failures as `errors.ControlError`. `analysis` derives health, split-brain alarms and history
-deltas from the statuses that the API returns.
+deltas from the statuses that the API returns. `action_commands` renders an action as an hbctl command line.
 """

@@ -34,7 +34,12 @@ def _list_words(action: Action, group: str | None) -> Sequence[str | None]:
     verb, node = action.verb, action.node
     match verb:
         case "maintenance-on" | "maintenance-off":
-            return ["group" if group else "node" if node else None, "maintenance", group or node, verb.partition("-")[2]]
+            return [
+                "group" if group else "node" if node else None,
+                "maintenance",
+                group or node,
+                verb.partition("-")[2],
+            ]
         case "cleanup" | "group-restart":
             name = verb.removeprefix("group-")
             return ["resource", name, action.resource, "--group", group] if action.resource else ["group", name, group]

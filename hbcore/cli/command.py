@@ -93,19 +93,27 @@ class Invocation:
         Raises:
             ControlError: The connection or a call failed.
         """
-        import asyncio
-        import signal
-
         from hbcore.api.client.connection import connect
         from hbcore.cli.prompts import get_host_key_prompt
+
+        async def run() -> T:
+            async with connect(self.target, tool=self.tool, host_key_prompt=get_host_key_prompt()) as client:
+                return await job(client)
+
+        return self.run_until_interrupted(run())
+
+    @staticmethod
+    def run_until_interrupted(job: Awaitable[T]) -> T:
+        """Run a coroutine and return its result. Raises KeyboardInterrupt as soon as the user presses Ctrl-C."""
+        import asyncio
+        import signal
 
         async def run() -> T:
             # The handler of `asyncio.run` can miss a signal that arrives just before the loop blocks.
             task = asyncio.current_task()
             if task is not None and signal.getsignal(signal.SIGINT) is not signal.SIG_IGN:
                 asyncio.get_running_loop().add_signal_handler(signal.SIGINT, task.cancel)
-            async with connect(self.target, tool=self.tool, host_key_prompt=get_host_key_prompt()) as client:
-                return await job(client)
+            return await job
 
         try:
             return asyncio.run(run())

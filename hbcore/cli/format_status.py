@@ -12,7 +12,7 @@ import sys
 import msgspec
 
 from hbcore.api.schema import ClusterEvent, ClusterStatus
-from hbcore.cli import render
+from hbcore.cli import render, status_text
 from hbcore.messages import i18n
 
 
@@ -20,7 +20,7 @@ def main() -> None:
     """Format standard input in the language of the environment."""
     i18n.set_language(os.environ)
     status, events = msgspec.json.decode(sys.stdin.buffer.read(), type=tuple[ClusterStatus, list[ClusterEvent]])
-    lines = render.format_status(status, render.Colorizer(sys.stdout), None)
+    lines = status_text.format_status(status, render.Colorizer(sys.stdout), None)
     if events:
         node_width = max(len(event.node) for event in events)
         lines += ["", *(render.format_event(event, node_width) for event in events)]

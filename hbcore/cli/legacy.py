@@ -12,9 +12,8 @@ import errno
 import io
 import os
 import shlex
-import signal
 import sys
-from collections.abc import Coroutine, Sequence
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from hbcore import reopen_closed_streams
@@ -127,13 +126,9 @@ def _dispatch(args: argparse.Namespace) -> int:
 
                 return delivery.run_alert_test(args)
             case "metrics":
-                from hbcore.cli.operate import metrics
-
-                return metrics.run_metrics(args)
+                raise NotImplementedError
             case "health":
-                from hbcore.cli.operate import health
-
-                return health.run_health(args)
+                raise NotImplementedError
             case "check":
                 from hbcore.cli.operate import status
 
@@ -216,44 +211,7 @@ def _run_stdio(args: argparse.Namespace) -> int:
 
 def _run_api_command(args: argparse.Namespace) -> int:
     """Run a command whose handler is a coroutine that connects to the API."""
-    import asyncio
-
-    from hbcore.api.client.target import ConnectionTarget, parse_host, parse_target
-    from hbcore.cli.diagnose import report
-    from hbcore.cli.operate import ack, actions, agents, lvs, status
-    from hbcore.cli.prompts import get_host_key_prompt
-
-    target: ConnectionTarget = parse_host(args.host) if args.host else parse_target(args.socket)
-    handlers = {
-        "status": status.run_status,
-        "events": status.run_events,
-        "watch": status.run_watch,
-        "output": agents.run_output,
-        "agents": agents.run_agents,
-        "whatif": actions.run_whatif,
-        "lvs": lvs.run_lvs_status,
-        "report": report.run_report,
-        "ack": ack.run_ack,
-    }
-    handler = handlers.get(args.command, actions.run_action)
-    try:
-        return asyncio.run(_run_interruptible(handler(args, target, get_host_key_prompt())))
-    except asyncio.CancelledError:
-        raise KeyboardInterrupt from None
-
-
-async def _run_interruptible(job: Coroutine[None, None, int]) -> int:
-    """Await `job`, and cancel it as soon as SIGINT arrives.
-
-    The handler of `asyncio.run` can miss a signal that arrives just before the loop blocks. It then runs only after the
-    loop's next event, which can take a long time in `hbctl watch`.
-    """
-    import asyncio
-
-    task = asyncio.current_task()
-    if task is not None and signal.getsignal(signal.SIGINT) is not signal.SIG_IGN:
-        asyncio.get_running_loop().add_signal_handler(signal.SIGINT, task.cancel)
-    return await job
+    raise NotImplementedError
 
 
 if __name__ == "__main__":

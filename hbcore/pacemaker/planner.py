@@ -123,7 +123,9 @@ def build_command(action: Action) -> CrmCommand | None:
         "group-start": delete_meta("target-role"),
         "group-unmanage": set_meta("is-managed", "false"),
         "group-manage": delete_meta("is-managed"),
-        "group-restart": CrmCommand(["crm_resource", "--resource", member, "--restart"], direct=True, long_running=True),
+        "group-restart": CrmCommand(
+            ["crm_resource", "--resource", member, "--restart"], direct=True, long_running=True
+        ),
         "cleanup": CrmCommand(cleanup, direct=True),
         "fence": CrmCommand(
             ["stonith_admin", "--confirm" if action.confirm_off else "--reboot", node],
@@ -170,7 +172,8 @@ async def _build_plan(action: Action, status: ClusterStatus, operations: Sequenc
         return CrmCommandPlan(replace(plan, refusal=unknown), command)
     if action.verb in VERBS_REQUIRING_NODE and not action.node:
         return CrmCommandPlan(
-            replace(plan, refusal=make_message("pcmk-needs-node", command=format_action(action, status.display_names))), command
+            replace(plan, refusal=make_message("pcmk-needs-node", command=format_action(action, status.display_names))),
+            command,
         )
     reason, warnings = _check_preconditions(action, status)
     pins = {item.node for item in status.location_overrides if (item.group, item.kind) == (action.group, "pin")}
@@ -218,7 +221,11 @@ def _mark_unchanged(plan: ActionPlan, explanation: Message) -> ActionPlan:
 def _build_undo(action: Action) -> list[Action]:
     if action.verb in VERBS_REQUIRING_NODE:
         return [Action(verb="group-unpin", group=action.group)]
-    return [Action(verb=UNDO_VERBS[action.verb], node=action.node, group=action.group)] if action.verb in UNDO_VERBS else []
+    return (
+        [Action(verb=UNDO_VERBS[action.verb], node=action.node, group=action.group)]
+        if action.verb in UNDO_VERBS
+        else []
+    )
 
 
 def _check_names(action: Action, status: ClusterStatus) -> Message | None:

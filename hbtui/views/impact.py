@@ -37,9 +37,7 @@ def render_effect(
         destination = _(effect.to) if effect.kind == "mode" else model.short_name(effect.to)
         location = f"{location} > {destination}".removeprefix(" > ")
     outage = (
-        ""
-        if effect.outage_ms is None
-        else format_message("show-outage", time=format_estimate(effect.outage_ms / 1000))
+        "" if effect.outage_ms is None else format_message("show-outage", time=format_estimate(effect.outage_ms / 1000))
     )
     if effect.kind == "move" and effect.outage_ms is None:
         outage = format_message("show-outage-unknown")

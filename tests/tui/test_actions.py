@@ -31,7 +31,7 @@ async def test_standby_shows_effects_first_and_y_applies_that_plan() -> None:
     for size in (WIDE, NARROW):
         async with running_tui(size) as tui:
             await tui.press("s")
-            await tui.shows("Standby node1", "(web)", "node1 > node2", "38.0 ms", "hbctl standby", "undo", "(*) all")
+            await tui.shows("Standby node1", "(web)", "node1 > node2", "about 1 s", "hbctl standby", "undo", "(*) all")
             assert tui.cluster.actions == []
             generation = tui.cluster.current_status.generation
             await tui.press("y")

@@ -9,7 +9,8 @@ from msgspec.structs import replace
 from hbcore.admin.metrics.prometheus import build_metrics
 from hbcore.api.analysis.status_delta import apply_delta, compute_delta, stabilize
 from hbcore.api.schema import CheckState, CheckStatus, ClusterStatus
-from hbcore.cli.render import Colorizer, format_status
+from hbcore.cli.render import Colorizer
+from hbcore.cli.status_text import format_status
 from hbtui.state.model import AppModel
 from hbtui.views.detail import render_detail
 from tests.support.tui.memory_cluster import NODE1, NODE2, healthy_status
@@ -43,7 +44,7 @@ def test_group_detail_shows_a_peers_result_while_it_is_fresh_even_if_its_clock_d
 
 
 def test_hbctl_status_falls_back_to_the_heartbeat_for_a_node_without_details() -> None:
-    lines = format_status(status_of(NODE1, 5000.0, "passing", "all is fine"), Colorizer(io.StringIO()), 0.0)
+    lines = format_status(status_of(NODE1, 5000.0, "passing", "all is fine"), Colorizer(io.StringIO()), 0.0, wide=True)
     index = next(index for index, line in enumerate(lines) if "proxy" in line)
     assert {NODE1, "passing"} <= set(lines[index].split()) and lines[index + 1].strip() == "all is fine"
     assert {NODE2, "failing"} <= set(lines[index + 2].split())

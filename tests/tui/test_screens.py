@@ -86,13 +86,13 @@ async def test_undo_reverts_step_by_step_and_command_log_lists_each_command() ->
                 await tui.shows("Done after")
                 await tui.press("escape")
             await tui.press("at")
-            await tui.shows("Command log", f"hbctl takeover {NODE2}", "hbctl group clear db", "done")
+            await tui.shows("Command log", f"hbctl takeover {NODE2}", "hbctl group unpin db", "done")
             assert tui.text.index("clear db") < tui.text.index("takeover"), "the newest first"
             await tui.press("y")
             await tui.pilot.pause()
-            assert tui.app.clipboard == "hbctl group clear db"
+            assert tui.app.clipboard == "hbctl group unpin db"
             await tui.press("u")
-            assert executed_verbs(tui) == ["takeover", "group-clear", "group-clear"], "nothing is left to undo"
+            assert executed_verbs(tui) == ["takeover", "group-unpin", "group-unpin"], "nothing is left to undo"
 
 
 @pytest.mark.parametrize("key", ["u", "U"])

@@ -99,7 +99,7 @@ class PeerStatusPoller:
         self._tool, self._clock, self._on_change, self._on_status = tool, clock, on_change, on_status
         self._tasks: dict[str, asyncio.Task[None]] = {}
 
-    def set_nodes(self, nodes: Iterable[str], target: str) -> None:
+    def set_nodes(self, nodes: Iterable[str], target: ConnectionTarget | str) -> None:
         """Poll exactly these nodes from now on, reaching them by way of `target`, to which the user connected."""
         wanted = set(nodes)
         for node in self._tasks.keys() - wanted:
@@ -115,7 +115,7 @@ class PeerStatusPoller:
         if self._tasks:
             await asyncio.wait(self._tasks.values(), timeout=0.8)
 
-    async def _poll_with_retry(self, node: str, target: str) -> None:
+    async def _poll_with_retry(self, node: str, target: ConnectionTarget | str) -> None:
         peer, failures = self.peers[node], 0
         while True:
             try:
@@ -152,7 +152,9 @@ class PeerStatusPoller:
             await asyncio.sleep(interval_s)
 
 
-async def add_split_brain_alarms(client: ApiClient, status: ClusterStatus, target: str, tool: str) -> ClusterStatus:
+async def add_split_brain_alarms(
+    client: ApiClient, status: ClusterStatus, target: ConnectionTarget | str, tool: str
+) -> ClusterStatus:
     """Poll all nodes briefly, and return `status` with alarms for any contradictions between them.
 
     Statuses are taken at different moments, so an apparent contradiction must be confirmed, which takes up to

@@ -76,7 +76,7 @@ def _move_groups(tool: str, command: str, argv: Sequence[str], *, leave_standby:
         # Do not wait for a failback: it would leave nothing to take over. The takeover verifies both commands.
         if hbctl.main(["online", "--yes", "--no-wait"], tool) != EXIT_OK:
             return EXIT_FAILURE
-    return EXIT_OK if hbctl.main([command, *argv, "--yes"], tool) == EXIT_OK else EXIT_FAILURE
+    return EXIT_OK if hbctl.main([command, *argv, "--yes", "--compat"], tool) == EXIT_OK else EXIT_FAILURE
 
 
 def _query_status(tool: str) -> ClusterStatus | None:

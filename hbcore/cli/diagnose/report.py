@@ -7,8 +7,6 @@ the faults.
 
 from __future__ import annotations
 
-import argparse
-import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
@@ -18,12 +16,12 @@ import msgspec
 
 from hbcore.admin.report.collect import ClusterHistory, collect_history
 from hbcore.admin.report.timeline import FaultTimeline, ServiceOutage, TimelineFault, build_timeline
-from hbcore.api.client.public import ConnectionTarget, ControlError, connect
-from hbcore.api.client.transport import HostKeyPrompt
+from hbcore.api.client.public import ApiClient, ControlError
 from hbcore.api.schema import ClusterStatus
 from hbcore.cli import render
+from hbcore.cli.command import Invocation, command, option
 from hbcore.cli.operate.status import parse_time_option
-from hbcore.cli.output import print_json, print_lines
+from hbcore.cli.output import EXIT_OK, print_json, print_lines, print_notice
 from hbcore.messages import format_message
 from hbcore.messages.i18n import first_sentence, is_translating
 from hbcore.messages.short_names import build_short_names, shorten_node_names
@@ -43,22 +41,29 @@ OMITTED_EVENT_CODES = (
 )
 
 
-async def run_report(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
-    """Print the report, or write it to `args.output`, and return 0.
+@command
+@option("--since", "start", metavar="TIME", default="2h", help="help-report-since")
+@option("--until", "end", metavar="TIME", help="help-report-until")
+@option("--output", metavar="FILE", help="help-report-output")
+def report(invocation: Invocation, start: str, end: str | None, output: str | None) -> int:
+    """Print the report, or write it to a file.
 
     Raises:
         ControlError: A time is invalid, the connection failed, or no node's history is available.
     """
     now = time.time()
-    since, until = parse_time_option(args.since, now), parse_time_option(args.until, now) if args.until else now
-    async with connect(target, tool="hbctl", host_key_prompt=host_key_prompt) as client:
-        status = await client.get_status()
-        history = await collect_history(client, status, since, until)
+    since, until = parse_time_option(start, now), parse_time_option(end, now) if end else now
+
+    async def collect(client: ApiClient) -> tuple[ClusterStatus, ClusterHistory]:
+        current = await client.get_status()
+        return current, await collect_history(client, current, since, until)
+
+    status, history = invocation.call_api(collect)
     if not history.node_histories:
         raise ControlError("report-nothing", next(iter(history.errors.values()), ""))
     timeline = build_timeline(history.node_histories, history.events, since, until)
     names = build_short_names([node.name for node in status.nodes])
-    if args.json:
+    if invocation.json:
         events = [event for event in history.events if since <= event.at <= until]
         document = {
             "since": since,
@@ -70,17 +75,17 @@ async def run_report(args: argparse.Namespace, target: ConnectionTarget, host_ke
             "events": events,
         }
         print_json(_mask_secrets(msgspec.to_builtins(document)))
-        return 0
+        return EXIT_OK
     lines = [
         redact_secrets(shorten_node_names(line, names))
         for line in format_report(timeline, history, status, since, until)
     ]
-    if args.output:
-        _write_report(Path(args.output), render.wrap_lines(lines, PAGE_WIDTH))
-        sys.stderr.write(f"{args.tool}: {format_message('report-written', path=args.output)}\n")
+    if output:
+        _write_report(Path(output), render.wrap_lines(lines, PAGE_WIDTH))
+        print_notice(f"{invocation.tool}: {format_message('report-written', path=output)}")
     else:
         print_lines(render.wrap_lines(lines, PAGE_WIDTH))
-    return 0
+    return EXIT_OK
 
 
 def _write_report(path: Path, lines: Sequence[str]) -> None:

@@ -1,35 +1,46 @@
-"""`hbctl ack`: acknowledge alarms. This suppresses notifications about them, unless a service is down."""
+"""`hbctl alert ack`: acknowledge alarms. This suppresses notifications about them, unless a service is down."""
 
 from __future__ import annotations
 
-import argparse
-
-from hbcore.api.client.public import ConnectionTarget, add_split_brain_alarms, connect, find_acknowledgment
-from hbcore.api.client.transport import HostKeyPrompt
-from hbcore.api.schema import Action
-from hbcore.cli.output import print_json, print_lines
+from hbcore.api.client.public import ApiClient, ControlError, add_split_brain_alarms, find_acknowledgment
+from hbcore.api.schema import Action, Alarm
+from hbcore.cli.command import Invocation, argument, command, confirmation_options, option
+from hbcore.cli.output import EXIT_OK, print_json, print_lines
 from hbcore.messages import format_message
 
 
-async def run_ack(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
-    """Acknowledge the alarms whose code or subject is `args.about`, or all alarms. Return 0 even if none match.
+@command
+@argument("about", required=False, default="", metavar="[SUBJECT]", help="help-ack-about")
+@option("--reason", metavar="TEXT", default="", help="help-reason")
+@confirmation_options
+def ack(invocation: Invocation, about: str, reason: str) -> int:
+    """Acknowledge the alarms whose code or subject is `about`, or all alarms. It succeeds even if none match."""
 
-    Raises:
-        ControlError: The connection failed, or the daemon refused a request.
-    """
-    async with connect(target, tool=args.tool, host_key_prompt=host_key_prompt) as client:
-        status = await add_split_brain_alarms(client, await client.get_status(), str(target), args.tool)
-        unacknowledged = [alarm for alarm in status.all_alarms if find_acknowledgment(alarm, [status]) is None]
-        selected = [alarm for alarm in unacknowledged if args.about in ("", alarm.code, alarm.subject)]
+    async def acknowledge(client: ApiClient) -> list[Alarm]:
+        status = await client.get_status()
+        status = await add_split_brain_alarms(client, status, invocation.target or "", invocation.tool)
+        names = status.display_names
+        selected = [
+            alarm
+            for alarm in status.all_alarms
+            if about in ("", alarm.code, alarm.subject, names.get(alarm.subject))
+            and find_acknowledgment(alarm, [status]) is None
+        ]
         for alarm in selected:
-            await client.execute_action(
-                Action(verb="acknowledge", alarm=f"{alarm.code} {alarm.subject}", reason=args.reason, tool=args.tool)
+            action = Action(verb="acknowledge", alarm=f"{alarm.code} {alarm.subject}", reason=reason)
+            plan = (
+                await client.plan_action(action) if invocation.dry_run else (await client.execute_action(action)).plan
             )
-    if args.json:
-        print_json(selected)
+            if plan.refusal is not None:
+                raise ControlError(plan.refusal.code, plan.refusal.coded)
+        return selected
+
+    alarms = invocation.call_api(acknowledge)
+    if invocation.json:
+        print_json({"changed": bool(alarms), "alarms": alarms})
+    elif alarms and invocation.dry_run:
+        print_lines([*(alarm.text for alarm in alarms), format_message("action-dry-run")])
     else:
-        print_lines(
-            [format_message("alarm-acknowledged", alarm=alarm.text) for alarm in selected]
-            or [format_message("ack-none")]
-        )
-    return 0
+        lines = [format_message("alarm-acknowledged", alarm=alarm.text) for alarm in alarms]
+        print_lines(lines or [format_message("ack-none")])
+    return EXIT_OK

@@ -1,178 +1,371 @@
-"""The commands that act on the cluster: standby, online, takeover, group, cleanup, maintenance, fence, cluster.
+"""The commands that act on the running cluster, such as standby, group move and maintenance.
 
-Each resolves names, confirms the plan if necessary, sends the request and waits for the result. `whatif` only shows a
-plan.
+Each resolves names, confirms the plan if necessary, sends an `Action` and waits for its postcondition. An action that
+is already in force succeeds once that postcondition holds. `simulate node-loss` only shows a plan.
 
-On a terminal, an action of confirmation level 2 or higher runs only after the user has confirmed its plan, unless --yes
-or --json is given. Without a terminal there are no prompts: the command itself counts as confirmation, including `fence
---confirm-off`. The exception is force-quorum, which then requires --yes.
+On a terminal, an action that is risky or interrupts a service runs only after the user has confirmed its plan, unless
+--yes or --json is given. Without a terminal there are no prompts: the command itself counts as confirmation, including
+`fence confirm`. The exception is force-quorum, which then requires --yes.
 """
 
 from __future__ import annotations
 
-import argparse
+import asyncio
+import difflib
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, cast, get_args
 
+import click
 import msgspec
+from msgspec.structs import replace
 
 from hbcore.admin import name_matching
-from hbcore.api.client.public import ApiClient, ConnectionTarget, ControlError, connect
-from hbcore.api.client.transport import HostKeyPrompt
-from hbcore.api.schema import Action, ActionPlan, ActionResponse, ClusterStatus, SettleResult
+from hbcore.api.errors import ControlError
+from hbcore.api.schema import MAX_PIN_DURATION_S, Action, ActionPlan, ClusterStatus, Scope, SettleResult
 from hbcore.cli import render
-from hbcore.cli.output import print_json, print_lines
+from hbcore.cli.command import HbctlCommand, Invocation, action_options, argument, command, option
+from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask, ask_yes_no, print_json, print_lines, print_notice
 from hbcore.messages import format_message
+from hbcore.messages.time_format import parse_duration
+
+if TYPE_CHECKING:
+    from hbcore.api.client.connection import ApiClient
+
+DEFAULT_TIMEOUT_S = 60.0
+PROGRESS_POLL_S = 1.0
+PROGRESS_REPEAT_S = 10.0  # interval of progress messages while nothing changes
+SCOPES = get_args(Scope)
+MODES = ("on", "off")
+THIS_NODE = ""  # as `Action.node`, stands for the connected node until names are resolved
 
 
-def build_action(args: argparse.Namespace, status: ClusterStatus) -> Action:
-    """Build the API request for a command line, expanding abbreviated names from `status`.
+def _parse_duration(ctx: click.Context, param: click.Parameter, text: str | None) -> int:
+    if text is None:
+        return 0
+    seconds = round(parse_duration(text) or 0)
+    if not 0 < seconds <= MAX_PIN_DURATION_S:
+        raise click.BadParameter(format_message("usage-duration", value=text, days=MAX_PIN_DURATION_S // 86400))
+    return seconds
+
+
+group_argument = argument("group", help="help-group-name")
+resource_argument = argument("resource", help="help-resource")
+resource_group_option = option("--group", metavar="GROUP", help="help-resource-group")
+_optional_node = argument("node", required=False, help="help-one-node")
+_optional_scope = argument("scope", required=False, help="help-scope")
+_mode_argument = argument("mode", type=click.Choice(MODES), metavar="on|off", help="help-maintenance-mode")
+_duration_option = option("--for", "duration_s", metavar="DURATION", callback=_parse_duration, help="help-for")
+_compat_option = option("--compat", is_flag=True, hidden=True, help="help-compat")
+
+
+# -- Nodes -------------------------------------------------------------------------------------------------------------
+
+
+@command
+@_optional_node
+@_optional_scope
+@_duration_option
+@_compat_option
+@action_options
+def standby(invocation: Invocation, node: str | None, scope: str | None, duration_s: int, compat: bool) -> int:
+    action = _build_scoped_action("standby", node, scope, duration_s)
+    if duration_s and action.scope == "all":
+        raise click.UsageError(format_message("usage-standby-duration"))
+    return run_action(invocation, action, compat=compat)
+
+
+@command
+@_optional_node
+@_optional_scope
+@_duration_option
+@_compat_option
+@action_options
+def takeover(invocation: Invocation, node: str | None, scope: str | None, duration_s: int, compat: bool) -> int:
+    return run_action(invocation, _build_scoped_action("takeover", node, scope, duration_s), compat=compat)
+
+
+def _build_scoped_action(verb: str, node: str | None, scope: str | None, duration_s: int) -> Action:
+    """Build a standby or takeover. A single argument is the scope if it is a valid one, as in `hb_standby foreign`."""
+    if scope is None and node in SCOPES:
+        node, scope = None, node
+    if scope is not None and scope not in SCOPES:
+        closest = difflib.get_close_matches(scope, SCOPES, 1, 0.4) or SCOPES
+        raise click.UsageError(format_message("usage-scope", value=scope, closest="|".join(closest)))
+    return Action(verb=verb, node=node or THIS_NODE, scope=cast(Scope, scope or "all"), duration_s=duration_s)
+
+
+@command
+@_optional_node
+@action_options
+def online(invocation: Invocation, node: str | None) -> int:
+    return run_action(invocation, Action(verb="online", node=node or THIS_NODE))
+
+
+@command
+@argument("node", help="help-fence-node")
+@option("--confirm-off", "is_off", is_flag=True, help="help-confirm-off")
+@action_options
+def fence_node(invocation: Invocation, node: str, is_off: bool) -> int:
+    return run_action(invocation, Action(verb="fence", node=node, confirm_off=is_off))
+
+
+@command
+@argument("node", help="help-fence-node")
+@action_options
+def confirm_off(invocation: Invocation, node: str) -> int:
+    return run_action(invocation, Action(verb="fence", node=node, confirm_off=True))
+
+
+@command
+@action_options
+def force_quorum(invocation: Invocation) -> int:
+    return run_action(invocation, Action(verb="force-quorum", node=THIS_NODE))
+
+
+@command
+@argument("nodes", nargs=-1, required=True, metavar="NODE...", help="help-lost-nodes")
+def node_loss(invocation: Invocation, nodes: Sequence[str]) -> int:
+    async def forecast(client: ApiClient) -> int:
+        status = await client.get_status()
+        known = [item.name for item in status.nodes]
+        node, *others = dict.fromkeys(name_matching.resolve_name("node", name, known) for name in nodes)
+        plan = await client.plan_action(Action(verb="if-off", node=node, also=others, tool=invocation.tool))
+        print_json(plan) if invocation.json else _print_plan(plan, status.display_names)
+        return EXIT_OK if plan.refusal is None else EXIT_FAILURE
+
+    return invocation.call_api(forecast)
+
+
+# -- Maintenance -------------------------------------------------------------------------------------------------------
+
+
+@command
+@_mode_argument
+@option("--node", metavar="NODE", help="help-maintenance-node")
+@option("--group", metavar="GROUP", help="help-maintenance-group")
+@action_options
+def maintenance(invocation: Invocation, mode: str, node: str | None, group: str | None) -> int:
+    if node is not None and group is not None:
+        raise click.UsageError(format_message("maintenance-one-scope"))
+    return run_action(invocation, Action(verb=f"maintenance-{mode}", node=node, group=group))
+
+
+@command
+@_mode_argument
+@action_options
+def cluster_maintenance(invocation: Invocation, mode: str) -> int:
+    return run_action(invocation, Action(verb=f"maintenance-{mode}"))
+
+
+@command
+@argument("words", nargs=-1, required=True, metavar="[NODE] on|off", help="help-node-and-mode")
+@action_options
+def node_maintenance(invocation: Invocation, words: Sequence[str]) -> int:
+    node, mode = _split_mode(words, is_name_required=False)
+    return run_action(invocation, Action(verb=f"maintenance-{mode}", node=node or THIS_NODE))
+
+
+@command
+@argument("words", nargs=-1, required=True, metavar="GROUP on|off", help="help-group-and-mode")
+@action_options
+def group_maintenance(invocation: Invocation, words: Sequence[str]) -> int:
+    group, mode = _split_mode(words, is_name_required=True)
+    return run_action(invocation, Action(verb=f"maintenance-{mode}", group=group))
+
+
+def _split_mode(words: Sequence[str], *, is_name_required: bool) -> tuple[str, str]:
+    """Return the name and the mode from NAME and on|off, which may be given in either order."""
+    *names, mode = words if words[-1] in MODES else words[::-1]
+    if mode not in MODES or len(names) > 1 or (is_name_required and not names):
+        raise click.UsageError(format_message("usage-name-and-mode"))
+    return "".join(names), mode
+
+
+# -- Groups and resources ----------------------------------------------------------------------------------------------
+
+
+def _build_group_command(verb: str) -> HbctlCommand:
+    @command
+    @group_argument
+    @action_options
+    def run(invocation: Invocation, group: str) -> int:
+        return run_action(invocation, Action(verb=verb, group=group))
+
+    return run
+
+
+def _build_placement_command(verb: str, node_help: str) -> HbctlCommand:
+    @command
+    @group_argument
+    @argument("node", required=False, help=node_help)
+    @_duration_option
+    @action_options
+    def run(invocation: Invocation, group: str, node: str | None, duration_s: int) -> int:
+        return run_action(invocation, Action(verb=verb, group=group, node=node, duration_s=duration_s))
+
+    return run
+
+
+def _build_resource_command(verb: str) -> HbctlCommand:
+    @command
+    @resource_argument
+    @resource_group_option
+    @action_options
+    def run(invocation: Invocation, resource: str, group: str | None) -> int:
+        return run_action(invocation, Action(verb=verb, group=group, resource=resource))
+
+    return run
+
+
+start_group = _build_group_command("group-start")
+stop_group = _build_group_command("group-stop")
+unpin_group = _build_group_command("group-unpin")
+cleanup_group = _build_group_command("cleanup")
+clear_group = _build_group_command("group-clear")
+unmanage_group = _build_group_command("group-unmanage")
+manage_group = _build_group_command("group-manage")
+move_group = _build_placement_command("group-move", "help-group-node")
+ban_group = _build_placement_command("group-ban", "help-banned-node")
+promote_group = _build_placement_command("group-promote", "help-promoted-node")
+restart_resource = _build_resource_command("group-restart")
+cleanup_resource = _build_resource_command("cleanup")
+
+
+@command
+@group_argument
+@argument("resource", required=False, help="help-restart-resource")
+@action_options
+def restart_group(invocation: Invocation, group: str, resource: str | None) -> int:
+    return run_action(invocation, Action(verb="group-restart", group=group, resource=resource))
+
+
+# -- Planning, confirming and waiting ----------------------------------------------------------------------------------
+
+
+def resolve_names(action: Action, status: ClusterStatus) -> Action:
+    """Return the action with the full names from `status` in place of those that the user typed.
 
     Raises:
         ControlError: A node, group or resource name is unknown or ambiguous.
     """
-    nodes = [node.name for node in status.nodes]
-    node = getattr(args, "node", None)
-    group: str | None = None
-    resource: str | None = None
-    verb = args.act if args.command == "cluster" else args.command
-    if args.command == "group":
-        verb = f"group-{args.act}"
-        group = name_matching.resolve_cluster_group(args.group, status)
-    if args.command == "maintenance":
-        verb = f"maintenance-{args.act}"
-        group = args.group and name_matching.resolve_cluster_group(args.group, status)
-    if getattr(args, "resource", None) is not None:
-        group, resource = name_matching.resolve_resource(args.resource, args.group, status)
-    if node is not None:
-        # Fencing is too dangerous (confirmation level 4) to accept an abbreviated name.
-        node = name_matching.resolve_name("node", node, nodes, allow_prefix=args.command != "fence")
-    elif args.command not in ("group", "cleanup", "maintenance"):
+    node, group, resource = action.node, action.group, action.resource
+    if group is not None:
+        group = name_matching.resolve_cluster_group(group, status)
+    if resource is not None:
+        group, resource = name_matching.resolve_resource(resource, group, status)
+    if node == THIS_NODE and action.verb != "fence":
         node = status.node
-    return Action(
-        verb=verb,
-        node=node,
-        group=group,
-        scope=getattr(args, "scope", "all"),
-        reason=args.reason,
-        confirm_off=getattr(args, "confirm_off", False),
-        tool=args.tool,
-        resource=resource,
-        duration_s=getattr(args, "duration_s", 0),
-    )
+    elif node is not None:
+        # Fencing is too dangerous (confirmation level 4) to accept an abbreviated name.
+        known = [item.name for item in status.nodes]
+        node = name_matching.resolve_name("node", node, known, allow_prefix=action.verb != "fence")
+    return replace(action, node=node, group=group, resource=resource)
 
 
-async def run_whatif(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
-    """Print what would happen if the given nodes failed or became unreachable, and return the exit code."""
-    async with connect(target, tool=args.tool, host_key_prompt=host_key_prompt) as client:
-        status = await client.get_status()
-        node_names = [item.name for item in status.nodes]
-        node, *more_nodes = dict.fromkeys(
-            name_matching.resolve_name("node", item, node_names, allow_prefix=True) for item in args.nodes
-        )
-        plan = await client.plan_action(Action(verb="if-off", node=node, also=more_nodes, tool=args.tool))
-    if args.json:
-        print_json(plan)
-    else:
-        print_lines(render.format_plan(plan, render.Colorizer(sys.stdout), status.display_names))
-    return 0 if plan.refusal is None else 1
-
-
-async def run_action(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
+def run_action(invocation: Invocation, action: Action, *, compat: bool = False) -> int:
     """Confirm and execute an action, and wait for the result unless --no-wait is given.
+
+    Args:
+        invocation: The shared options.
+        action: The action, with names as the user typed them.
+        compat: Behave like heartbeat's commands: show no progress, and refuse an action that changes nothing.
 
     Returns:
         0 on success, or 1 if the action was declined, was refused, failed or did not finish in time.
     """
-    async with connect(target, tool=args.tool, host_key_prompt=host_key_prompt) as client:
+
+    async def run(client: ApiClient) -> int:
         status = await client.get_status()
-        action, display_names = build_action(args, status), status.display_names
-        if args.dry_run:
-            return print_dry_run(args, await client.plan_action(action), display_names)
-        if is_interactive(args):
-            plan = await client.plan_action(action)
-            if plan.refusal is None and plan.level >= 2:
-                if not confirm_plan(plan, action, display_names):
-                    return 1
-                action = msgspec.structs.replace(action, generation=plan.generation)
-        elif action.verb == "force-quorum" and not args.yes:
+        names, is_plan_shown = status.display_names, False
+        request = replace(resolve_names(action, status), reason=invocation.reason, tool=invocation.tool)
+        if invocation.dry_run:
+            return print_dry_run(invocation, await client.plan_action(request), names)
+        if invocation.is_interactive:
+            plan = await client.plan_action(request)
+            if needs_confirmation(plan):
+                if not confirm_plan(plan, request, names):
+                    return EXIT_FAILURE
+                is_plan_shown = True
+            request = replace(request, generation=plan.generation) if is_plan_shown else request
+        elif request.verb == "force-quorum" and not invocation.yes:
             raise ControlError("force-unconfirmed")
-        outcome = await client.execute_action(action)
-        settled = await _wait_until_settled(args, client, outcome)
-    return _report_outcome(args, outcome, settled, display_names)
+        response = await client.execute_action(request)
+        plan, result = response.plan, None
+        refusal = plan.refusal or (plan.unchanged if compat else None)
+        if refusal is None and plan.changed and not is_plan_shown and not invocation.json:
+            _print_plan(plan, names)
+        if refusal is None and invocation.wait:
+            timeout_s = invocation.timeout_s or DEFAULT_TIMEOUT_S
+            result = await _wait(client, response.command_id, timeout_s, is_quiet=compat or invocation.json)
+        if invocation.json:
+            print_json({"changed": plan.changed, **msgspec.to_builtins(response), "result": result})
+        elif refusal is not None:
+            print_notice(format_message("show-refused", text=refusal.text))
+        else:
+            print_lines(_format_outcome(plan, result))
+        return EXIT_OK if refusal is None and (result is None or (result.done and result.ok)) else EXIT_FAILURE
+
+    return invocation.call_api(run)
 
 
-async def _wait_until_settled(
-    args: argparse.Namespace, client: ApiClient, outcome: ActionResponse
-) -> SettleResult | None:
-    if not args.wait or not outcome.accepted:
-        return None
-    return await client.wait_settled(outcome.command_id, args.timeout)
-
-
-def is_interactive(args: argparse.Namespace) -> bool:
-    """True if the user should be asked for confirmation."""
-    return not args.yes and not args.json and sys.stdin.isatty() and sys.stderr.isatty()
+def needs_confirmation(plan: ActionPlan) -> bool:
+    """True if the plan is risky or interrupts a service, as the failback after `hbctl online` does."""
+    return plan.changed and (plan.level >= 2 or any(effect.kind in ("stop", "move") for effect in plan.effects))
 
 
 def confirm_plan(plan: ActionPlan, action: Action, display_names: Mapping[str, str]) -> bool:
-    """Show the plan and return whether the user confirms it."""
-    print_lines(render.format_plan(plan, render.Colorizer(sys.stdout), display_names))
-    if _prompt_confirmation(plan, action):
-        return True
-    sys.stderr.write(format_message("action-no-changes") + "\n")
-    return False
+    """Show the plan and return whether the user confirms it. From level 3, that takes the group's or node's name."""
+    _print_plan(plan, display_names)
+    if plan.level < 3:
+        is_confirmed = ask_yes_no(format_message("action-confirm"))
+    else:
+        subject = action.group or action.node or ""
+        name = display_names.get(action.group or "", subject)
+        is_confirmed = ask(format_message("action-type-name", name=name)) in {name, subject} - {""}
+    if not is_confirmed:
+        print_notice(format_message("action-no-changes"))
+    return is_confirmed
 
 
-def print_dry_run(args: argparse.Namespace, plan: ActionPlan, display_names: Mapping[str, str]) -> int:
+def print_dry_run(invocation: Invocation, plan: ActionPlan, display_names: Mapping[str, str]) -> int:
     """Print the result of --dry-run and return its exit code."""
-    if args.json:
-        print_json(plan)
+    if invocation.json:
+        print_json({"changed": plan.changed, **msgspec.to_builtins(plan)})
     else:
-        print_lines(
-            [
-                *render.format_plan(plan, render.Colorizer(sys.stdout), display_names),
-                *([] if plan.refusal else [format_message("action-dry-run")]),
-            ]
-        )
-    return 0 if plan.refusal is None else 1
+        _print_plan(plan, display_names)
+        print_lines([format_message("action-dry-run")] if plan.changed else [])
+    return EXIT_OK if plan.refusal is None else EXIT_FAILURE
 
 
-def _prompt_confirmation(plan: ActionPlan, action: Action) -> bool:
-    """Ask the user to confirm an action, and return True if they do.
-
-    A plan of level 2 needs a "yes". For riskier plans, the user must type the name of the group or node.
-    """
-    name = action.group or action.node or ""
-    question = (
-        format_message("action-confirm", action=plan.action)
-        if plan.level == 2
-        else format_message("action-type-name", name=name)
-    )
-    sys.stderr.write(question + " ")
-    sys.stderr.flush()
-    answer = sys.stdin.readline().strip()
-    return answer.lower() in ("y", "yes") if plan.level == 2 else answer != "" and answer == name
+def _print_plan(plan: ActionPlan, display_names: Mapping[str, str]) -> None:
+    print_lines(render.format_plan(plan, render.Colorizer(sys.stdout), display_names))
 
 
-def _report_outcome(
-    args: argparse.Namespace, outcome: ActionResponse, settled: SettleResult | None, display_names: Mapping[str, str]
-) -> int:
-    ok = outcome.accepted and (settled is None or (settled.done and settled.ok))
-    if args.json:
-        print_json({**msgspec.to_builtins(outcome), "result": settled})
-        return 0 if ok else 1
-    if not outcome.accepted:
-        refusal = outcome.plan.refusal
-        sys.stderr.write(format_message("show-refused", text=refusal.text if refusal else "-") + "\n")
-        return 1
-    lines = render.format_plan(outcome.plan, render.Colorizer(sys.stdout), display_names)
-    if settled is None:
-        lines.append(format_message("action-accepted"))
-    else:
-        lines += format_settled(settled)
-    print_lines(lines)
-    return 0 if ok else 1
+async def _wait(client: ApiClient, command_id: int, timeout_s: float, *, is_quiet: bool) -> SettleResult:
+    """Wait for an action's result. Unless `is_quiet`, report on stderr what is still outstanding."""
+    settled = asyncio.create_task(client.wait_settled(command_id, timeout_s))
+    reported, reported_s = "", 0.0
+    try:
+        while not is_quiet and not (await asyncio.wait([settled], timeout=PROGRESS_POLL_S))[0]:
+            progress = await client.wait_settled(command_id, 0.0)
+            text, elapsed_s = "; ".join(message.text for message in progress.messages), progress.elapsed_ms / 1000
+            if text and not progress.done and (text != reported or elapsed_s - reported_s >= PROGRESS_REPEAT_S):
+                print_notice(format_message("action-waiting", seconds=round(elapsed_s), text=text))
+                reported, reported_s = text, elapsed_s
+        return await settled
+    finally:
+        if not settled.cancel() and not settled.cancelled():
+            settled.exception()  # a lost connection fails both calls, and asyncio would log the second error
+
+
+def _format_outcome(plan: ActionPlan, result: SettleResult | None) -> list[str]:
+    """Format the end of an accepted action. `result` is None if the user did not wait."""
+    if plan.unchanged is None:
+        return [format_message("action-accepted")] if result is None else format_settled(result)
+    if result is None or result.ok:
+        return [format_message("show-unchanged", text=plan.unchanged.text)]
+    return [format_message("action-not-in-effect"), *(f"  {message.text}" for message in result.messages)]
 
 
 def format_settled(settled: SettleResult) -> list[str]:

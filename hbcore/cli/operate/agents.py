@@ -1,48 +1,63 @@
-"""`hbctl output` and `hbctl agents`: show the output of resource agents, and list or describe the agents.
+"""`hbctl resource logs` and `hbctl agent`: show the output of resource agents, and list or describe the agents.
 
-`agents` also works without hbcored, because haresources is written before the first start. With --json, stdout has
+`agent` also works without hbcored, because haresources is written before the first start. With --json, stdout has
 exactly one JSON value. An agent's own output is not translated or reworded.
 """
 
 from __future__ import annotations
 
-import argparse
-import sys
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator
+from fnmatch import fnmatchcase
+from typing import Literal, TypeVar, get_args
+
+import click
 
 from hbcore.admin import name_matching
-from hbcore.api.client.public import ConnectionTarget, ControlError, connect
-from hbcore.api.client.transport import HostKeyPrompt
-from hbcore.api.schema import HOOKS_RESOURCE, AgentDetails, AgentParameter, OperationOutput
+from hbcore.api.client.connection import ApiClient
+from hbcore.api.errors import ControlError
+from hbcore.api.schema import HOOKS_RESOURCE, AgentClass, AgentDetails, AgentParameter, Operation, OperationOutput
 from hbcore.cli import render
-from hbcore.cli.output import print_json, print_lines
+from hbcore.cli.command import Invocation, argument, command, option
+from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, print_json, print_lines, print_notice
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_datetime
 
+T = TypeVar("T")
+HOOK_EVENTS = ("active", "standby", "fault", "stop")
 
-async def run_output(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
-    """Print the stored output of a resource's operations, or of hooks, and return 0.
 
-    If there is none, return 1 with --json, and otherwise raise ControlError.
-    """
-    async with connect(target, tool=args.tool, host_key_prompt=host_key_prompt) as client:
-        status = await client.get_status()
-        if args.resource != HOOKS_RESOURCE:
-            group, resource = name_matching.resolve_resource(args.resource, args.group, status)
-            groups = [group]
+@command
+@argument("resource", help="help-output-resource")
+@option("--group", metavar="GROUP", help="help-resource-group")
+@option("--operation", type=click.Choice(get_args(Operation)), help="help-operation")
+@option("--event", type=click.Choice(HOOK_EVENTS), help="help-output-event")
+def logs(
+    invocation: Invocation, resource: str, group: str | None, operation: Operation | None, event: str | None
+) -> int:
+    """Print the stored output of a resource's operations, or of hooks. It fails if there is none."""
+
+    async def show_output(client: ApiClient) -> int:
+        status, capabilities = await client.get_status(), client.hello.capabilities
+        if capabilities is not None and "output" not in capabilities.queries:
+            raise ControlError("output-unsupported")
+        if resource != HOOKS_RESOURCE:
+            parent, name = name_matching.resolve_resource(resource, group, status)
+            groups = [parent]
         else:
-            resource, all_groups = HOOKS_RESOURCE, [item.name for item in status.groups]
-            groups = [name_matching.resolve_cluster_group(args.group, status)] if args.group else all_groups
-        outputs = [output for name in groups for output in await client.get_output(name, resource, args.operation)]
-    outputs = [output for output in outputs if args.event in (None, output.event)]
-    if args.json:
-        print_json(outputs)
-    elif not outputs:
-        raise ControlError("output-none", resource=resource, node=status.node)
-    else:
-        print_lines([line for output in outputs for line in format_output(output, output.node or status.node)])
-    return 0 if outputs else 1
+            name, all_groups = HOOKS_RESOURCE, [item.name for item in status.groups]
+            groups = [name_matching.resolve_cluster_group(group, status)] if group else all_groups
+        outputs = [output for parent in groups for output in await client.get_output(parent, name, operation)]
+        outputs = [output for output in outputs if event in (None, output.event)]
+        if invocation.json:
+            print_json(outputs)
+        elif not outputs:
+            raise ControlError("output-none", resource=name, node=status.node)
+        else:
+            print_lines([line for output in outputs for line in format_output(output, output.node or status.node)])
+        return EXIT_OK if outputs else EXIT_FAILURE
+
+    return invocation.call_api(show_output)
 
 
 def format_output(output: OperationOutput, node: str) -> Iterator[str]:
@@ -64,40 +79,56 @@ def format_output(output: OperationOutput, node: str) -> Iterator[str]:
     )
 
 
-async def run_agents(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
-    """List the agents or describe one, and return the exit code. Without a local daemon, inspect them directly."""
-    try:
-        async with connect(target, tool=args.tool, host_key_prompt=host_key_prompt) as client:
-            if args.act is None:
-                fencing = args.kind == "stonith"
-                return _print_agent_list(
-                    args, await client.list_agents(None if fencing else args.kind, fencing=fencing)
-                )
-            return _print_agent(args, await client.describe_agent(args.agent))
-    except ControlError as error:
-        if error.code != "no-daemon" or args.socket:
-            raise
-    from hbcore.admin import offline_agents  # slow to import and rarely needed
+@command
+@argument("pattern", required=False, default="", help="help-agent-pattern")
+@option("--class", "kind", type=click.Choice([*get_args(AgentClass), "stonith"]), help="help-class")
+def list_agents(invocation: Invocation, pattern: str, kind: AgentClass | Literal["stonith"] | None) -> int:
+    async def list_locally() -> list[str]:
+        from hbcore.admin import offline_agents  # slow to import and rarely needed
 
-    sys.stderr.write(f"{args.tool}: {format_message('agents-local')}\n")
-    if args.act is None:
-        return _print_agent_list(args, await offline_agents.list_agents(args.kind))
-    return _print_agent(args, await offline_agents.describe_agent(args.agent))
+        return await offline_agents.list_agents(kind)
 
-
-def _print_agent_list(args: argparse.Namespace, names: list[str]) -> int:
-    print_json(names) if args.json else print_lines(names)
-    return 0
+    names = _query_agents(
+        invocation,
+        lambda client: client.list_agents(fencing=True) if kind == "stonith" else client.list_agents(kind),
+        list_locally,
+    )
+    names = [name for name in names if fnmatchcase(name.lower(), f"*{pattern.lower()}*")]
+    print_json(names) if invocation.json else print_lines(names)
+    if pattern and not names and not invocation.json:
+        print_notice(format_message("agents-no-match", pattern=pattern))
+    return EXIT_OK
 
 
-def _print_agent(args: argparse.Namespace, agent: AgentDetails) -> int:
-    if args.json:
+@command
+@argument("name", metavar="AGENT", help="help-agent-name")
+def show(invocation: Invocation, name: str) -> int:
+    async def describe_locally() -> AgentDetails:
+        from hbcore.admin import offline_agents
+
+        return await offline_agents.describe_agent(name)
+
+    agent = _query_agents(invocation, lambda client: client.describe_agent(name), describe_locally)
+    if invocation.json:
         print_json(agent)
     else:
-        print_lines(list(format_agent(agent)))
+        print_lines(format_agent(agent))
         if agent.problem is not None:
-            sys.stderr.write(f"{args.tool}: {agent.problem.text}\n")
-    return 0 if agent.problem is None else 1
+            print_notice(f"{invocation.tool}: {agent.problem.text}")
+    return EXIT_OK if agent.problem is None else EXIT_FAILURE
+
+
+def _query_agents(
+    invocation: Invocation, ask_daemon: Callable[[ApiClient], Awaitable[T]], inspect: Callable[[], Awaitable[T]]
+) -> T:
+    """Return the daemon's answer or, if none runs on this host, the result of inspecting the agents directly."""
+    try:
+        return invocation.call_api(ask_daemon)
+    except ControlError as error:
+        if error.code != "no-daemon" or invocation.socket or invocation.host:
+            raise
+    print_notice(f"{invocation.tool}: {format_message('agents-local')}")
+    return invocation.run_until_interrupted(inspect())
 
 
 def format_agent(agent: AgentDetails) -> Iterator[str]:

@@ -6,8 +6,6 @@ to stdout, even on errors, and the line's only "|" introduces the performance da
 
 from __future__ import annotations
 
-import argparse
-import asyncio
 import time
 from collections.abc import Sequence
 from typing import Literal
@@ -18,6 +16,7 @@ from hbcore.api.analysis.health import MAX_STATUS_AGE_S
 from hbcore.api.analysis.health import evaluate_health as evaluate_cluster_health
 from hbcore.api.client.public import ApiClient, ControlError, add_split_brain_alarms
 from hbcore.api.schema import ClusterStatus
+from hbcore.cli.command import Invocation, command
 from hbcore.cli.hbctl import EXIT_CODES, EXIT_NO_DAEMON
 from hbcore.cli.operate.metrics import query_as_viewer
 from hbcore.cli.output import print_json
@@ -63,7 +62,8 @@ class NagiosResult(Struct, frozen=True):
     manual_failover: Sequence[str] = ()
 
 
-def run_health(args: argparse.Namespace) -> int:
+@command
+def health(invocation: Invocation) -> int:
     """Print the result of the check and return its state as the exit code.
 
     An unreachable daemon is CRITICAL; a usage or permission error is UNKNOWN.
@@ -71,18 +71,18 @@ def run_health(args: argparse.Namespace) -> int:
 
     async def check_health(client: ApiClient) -> NagiosResult:
         status = await client.get_status()
-        age_s = None if args.host else time.time() - status.at  # a remote host's clock may differ
+        age_s = None if invocation.host else time.time() - status.at  # a remote host's clock may differ
         return build_result(
-            await add_split_brain_alarms(client, status, args.host or args.socket or "", "hbctl"), age_s
+            await add_split_brain_alarms(client, status, invocation.target or "", invocation.tool), age_s
         )
 
     try:
-        result = asyncio.run(query_as_viewer(args, check_health))
+        result = invocation.run_until_interrupted(query_as_viewer(invocation, check_health))
     except ControlError as error:
         result = NagiosResult(
             CRITICAL if EXIT_CODES.get(error.code, EXIT_NO_DAEMON) == EXIT_NO_DAEMON else UNKNOWN, str(error)
         )
-    if args.json:
+    if invocation.json:
         print_json({**structs.asdict(result), "state": STATE_NAMES[result.state]})
     else:
         print(format_plugin_output(result), flush=True)
@@ -91,7 +91,7 @@ def run_health(args: argparse.Namespace) -> int:
 
 def build_result(status: ClusterStatus, age_s: float | None) -> NagiosResult:
     """Evaluate a status as a plugin result. `age_s` is the age of the status, or None if unknown."""
-    health = evaluate_cluster_health(status, stale=age_s is not None and age_s > MAX_STATUS_AGE_S)
+    verdict = evaluate_cluster_health(status, stale=age_s is not None and age_s > MAX_STATUS_AGE_S)
     online = sum(1 for node in status.nodes if node.state == "online")
     started = sum(1 for group in status.groups if group.state == "started")
     perfdata = [
@@ -100,16 +100,16 @@ def build_result(status: ClusterStatus, age_s: float | None) -> NagiosResult:
         PerfDatum("groups_started", started, max=len(status.groups)),
         PerfDatum("alarms", len(status.all_alarms)),
     ]
-    texts = [problem.text for problem in health.problems]
+    texts = [problem.text for problem in verdict.problems]
     if not texts:
         text = format_message(
             "health-ok", online=online, nodes=len(status.nodes), started=started, groups=len(status.groups)
         )
-        if health.manual_failover:
-            text += "; " + format_message("health-manual", groups=", ".join(health.manual_failover))
+        if verdict.manual_failover:
+            text += "; " + format_message("health-manual", groups=", ".join(verdict.manual_failover))
     else:
         text = format_message("health-more", first=texts[0], count=len(texts) - 1) if texts[1:] else texts[0]
-    return NagiosResult(STATE_NAMES.index(health.state.upper()), text, texts, perfdata, health.manual_failover)
+    return NagiosResult(STATE_NAMES.index(verdict.state.upper()), text, texts, perfdata, verdict.manual_failover)
 
 
 def format_plugin_output(result: NagiosResult) -> str:

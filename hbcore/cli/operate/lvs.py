@@ -1,43 +1,42 @@
-"""`hbctl lvs status`: show the load balancers, as reported by each node."""
+"""`hbctl lb status`: show the load balancers, as reported by each node."""
 
 from __future__ import annotations
 
-import argparse
 import sys
 import time
 from collections.abc import Iterator, Sequence
 
-from hbcore.api.client.public import ConnectionTarget, connect
-from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
-from hbcore.cli.output import print_json, print_lines
-from hbcore.cli.render import Colorizer, format_duration, format_table
+from hbcore.cli.command import Invocation, command
+from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, print_json, print_lines
+from hbcore.cli.render import Colorizer, StateLabel, format_duration, format_titled_table
 from hbcore.messages import format_message
+from hbcore.messages.i18n import _
 
 
-async def run_lvs_status(
-    args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None
-) -> int:
-    """Print each director's services and real servers. Return 1 if there is no director, otherwise 0."""
-    async with connect(target, tool="hbctl", host_key_prompt=host_key_prompt) as client:
-        directors = await client.get_directors()
-    if args.json:
+@command
+def status(invocation: Invocation) -> int:
+    """Print each director's services and real servers. It fails if there is no director."""
+    directors = invocation.call_api(lambda client: client.get_directors())
+    if invocation.json:
         print_json(directors)
     else:
         print_lines(
             [line for director in directors for line in format_director(director, Colorizer(sys.stdout), time.time())]
             or [format_message("lvs-none")]
         )
-    return 0 if directors else 1
+    return EXIT_OK if directors else EXIT_FAILURE
 
 
 def format_director(director: LvsDirector, colorize: Colorizer, now: float) -> Iterator[str]:
     """Yield a director's state, problems, services and real servers. `now` is in Unix seconds."""
     yield format_message("lvs-active" if director.serving else "lvs-standby", node=director.node, file=director.file)
     yield from (f"  {problem.text}" for problem in director.errors)
+    titles = _("SERVER"), _("NAME"), _("STATE"), _("WEIGHT"), _("CONNECTIONS"), _("SINCE"), _("DETAIL")
     for service in director.services:
         yield f"  {_format_service_title(service)}"
-        yield from format_table([_build_server_row(server, now) for server in service.servers], colorize, "    ")
+        rows = [_build_server_row(server, now) for server in service.servers]
+        yield from format_titled_table(titles, rows, colorize, "    ")
 
 
 def _format_service_title(service: LvsService) -> str:
@@ -45,14 +44,12 @@ def _format_service_title(service: LvsService) -> str:
 
 
 def _build_server_row(server: LvsServer, now: float) -> Sequence[str]:
-    since = format_message("lvs-since", age=format_duration(now - server.since)) if server.since else ""
-    connections = "" if server.connections is None else format_message("lvs-connections", count=server.connections)
     return (
         server.endpoint,
         server.name,
-        server.state,
-        format_message("lvs-weight", weight=server.weight),
-        connections,
-        since,
+        StateLabel(server.state),
+        str(server.weight),
+        "" if server.connections is None else str(server.connections),
+        format_duration(now - server.since) if server.since else "",
         server.detail,
     )

@@ -1,4 +1,4 @@
-"""`hbctl metrics`: print Prometheus metrics, write them to a file, or serve them over HTTP.
+"""`hbctl monitor metrics`: print Prometheus metrics, write them to a file, or serve them over HTTP.
 
 A daemon that does not answer is reported as `hbcore_up 0`. The file is replaced atomically.
 `hbcore.admin.metrics.prometheus` defines the metrics.
@@ -6,21 +6,27 @@ A daemon that does not answer is reported as `hbcore_up 0`. The file is replaced
 
 from __future__ import annotations
 
-import argparse
 import asyncio
 import contextlib
 import sys
 import time
 from collections.abc import Awaitable, Callable
+from ipaddress import ip_address
 from pathlib import Path
 from typing import TypeVar
 
+import click
+
 from hbcore.admin.metrics import prometheus
 from hbcore.admin.metrics.prometheus import Metric
-from hbcore.api.client.public import ApiClient, ConnectionTarget, ControlError, connect, parse_host, parse_target
+from hbcore.api.client.public import ApiClient, ControlError, connect, parse_target
 from hbcore.api.schema import LvsDirector
-from hbcore.cli.hbctl import EXIT_CODES, EXIT_NO_DAEMON, EXIT_OK
+from hbcore.cli.command import Invocation, command, option
+from hbcore.cli.hbctl import EXIT_CODES
+from hbcore.cli.output import EXIT_NO_DAEMON, EXIT_OK, print_json
+from hbcore.cli.prompts import get_host_key_prompt
 from hbcore.host.storage import atomic_file
+from hbcore.messages import format_message
 from hbcore.model.config import DIRECTOR_AGENTS
 
 T = TypeVar("T")
@@ -28,34 +34,48 @@ TIMEOUT_S = 8.0  # Prometheus and Nagios time out after 10 s by default
 DIRECTORS_TIMEOUT_S = 4.0  # part of TIMEOUT_S; hbcored waits 3 s for other nodes
 
 
-def run_metrics(args: argparse.Namespace) -> int:
-    """Print, write or serve the metrics, and return the exit code.
+def _parse_listen_address(ctx: click.Context, param: click.Parameter, text: str | None) -> tuple[str, int] | None:
+    """Parse ADDRESS:PORT into (address, port). Port 0 selects any free port."""
+    if text is None:
+        return None
+    host, __, port = text.rpartition(":")
+    with contextlib.suppress(ValueError):
+        ip = str(ip_address(host.removeprefix("[").removesuffix("]")))
+        if port.isascii() and port.isdigit() and int(port) < 65536:
+            return ip, int(port)
+    raise click.BadParameter(format_message("usage-listen", value=text))
+
+
+@command
+@option("--output", metavar="FILE", help="help-metrics-output")
+@option("--listen", metavar="ADDRESS:PORT", callback=_parse_listen_address, help="help-metrics-listen")
+def metrics(invocation: Invocation, output: str | None, listen: tuple[str, int] | None) -> int:
+    """Print, write or serve the metrics.
 
     Raises:
         ControlError: The caller is at fault, as with a bad target or missing permission. A daemon that is down is not
             an error.
     """
-    if args.listen:
+    if listen and output:
+        raise click.UsageError(format_message("usage-output-or-listen"))
+    if listen:
         from hbcore.admin.metrics import http_server
 
-        host, port = args.listen
-        return http_server.serve(host, port, lambda: collect_metrics(args))
-    metrics = asyncio.run(collect_metrics(args))
-    if args.output:
-        write_textfile(Path(args.output), prometheus.format_metrics(metrics))
-    elif args.json:
-        from hbcore.cli.output import print_json
-
-        print_json(metrics)
+        return http_server.serve(*listen, lambda: collect_metrics(invocation))
+    collected = invocation.run_until_interrupted(collect_metrics(invocation))
+    if output:
+        write_textfile(Path(output), prometheus.format_metrics(collected))
+    elif invocation.json:
+        print_json(collected)
     else:
-        sys.stdout.write(prometheus.format_metrics(metrics))
+        sys.stdout.write(prometheus.format_metrics(collected))
     return EXIT_OK
 
 
-async def collect_metrics(args: argparse.Namespace) -> list[Metric]:
+async def collect_metrics(invocation: Invocation) -> list[Metric]:
     """Query the daemon and return its metrics, or `hbcore_up 0` if it does not answer."""
     try:
-        return await query_as_viewer(args, _fetch_metrics)
+        return await query_as_viewer(invocation, _fetch_metrics)
     except ControlError as error:
         if EXIT_CODES.get(error.code, EXIT_NO_DAEMON) != EXIT_NO_DAEMON:
             raise
@@ -75,15 +95,13 @@ async def _fetch_metrics(client: ApiClient) -> list[Metric]:
     return prometheus.build_metrics(status, [director for director in directors if director.node == status.node])
 
 
-async def query_as_viewer(args: argparse.Namespace, request: Callable[[ApiClient], Awaitable[T]]) -> T:
-    """Connect with the viewer role to the daemon that `args` select, and return the result of `request`.
+async def query_as_viewer(invocation: Invocation, request: Callable[[ApiClient], Awaitable[T]]) -> T:
+    """Connect with the viewer role to the invocation's target, and return the result of `request`.
 
     Raises:
         ControlError: The connection or the request failed, or they took longer than `TIMEOUT_S` together.
     """
-    from hbcore.cli.prompts import get_host_key_prompt
-
-    target: ConnectionTarget = parse_host(args.host) if args.host else parse_target(args.socket)
+    target = invocation.target or parse_target(None)
     try:
         async with (
             asyncio.timeout(TIMEOUT_S),

@@ -1,82 +1,146 @@
-"""The read-only commands status, events, watch and check, and the output helpers of all commands.
+"""`hbctl status` and `hbctl events`, once or continuously.
 
-With --json, stdout has only JSON values, one per line unless it is a terminal.
+With --json, stdout has only JSON values, one per line unless it is a terminal. `hbctl status` runs often, so this
+module imports what only other commands need on demand.
 """
 
 from __future__ import annotations
 
-import argparse
 import os
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-import msgspec
+import click
+from msgspec.structs import replace
 
-from hbcore.api.client.public import (
-    ClientSession,
-    Connected,
-    ConnectionTarget,
-    ControlError,
-    Disconnected,
-    EventUpdate,
-    StatusUpdate,
-    connect,
-)
-from hbcore.api.client.transport import HostKeyPrompt
-from hbcore.api.schema import ClusterStatus
-from hbcore.cli import render
-from hbcore.cli.output import print_json, print_lines
+from hbcore.api.errors import ControlError
+from hbcore.api.schema import ClusterEvent, ClusterStatus
+from hbcore.cli import render, status_text
+from hbcore.cli.command import Invocation, command, option
+from hbcore.cli.output import EXIT_OK, print_json, print_lines, print_notice
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_datetime, parse_timestamp
 
+if TYPE_CHECKING:
+    import argparse
 
-async def run_status(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
-    """Print the cluster's status and return 0."""
-    async with connect(target, tool="hbctl", host_key_prompt=host_key_prompt) as client:
-        capabilities = client.hello.capabilities
-        checks = await client.get_checks() if capabilities is not None and "checks" in capabilities.queries else []
-        status = await client.get_status()
-    status = msgspec.structs.replace(status, checks=[*status.checks, *(c for c in checks if c.node != status.node)])
-    if args.json:
-        print_json(status)
+    from hbcore.api.client.connection import ApiClient
+
+REFRESH_S = 1.0
+RECONNECT_S = 2.0
+DEFAULT_EVENTS, DEFAULT_FOLLOWED_EVENTS, MAX_EVENTS = 100, 10, 1000
+_CLEAR_SCREEN = "\x1b[H\x1b[2J"
+
+
+@command
+@option("--wide", is_flag=True, help="help-wide")
+@option("--watch", "-w", is_flag=True, help="help-status-watch")
+def status(invocation: Invocation, wide: bool, watch: bool) -> int:
+    if watch:
+        _watch_status(invocation, wide=wide)
     else:
-        age_s = time.time() - status.at if target.is_local and status.at else None
-        if age_s is not None and age_s < -1:  # the clock has been set back
-            age_s = None
-        print_lines(render.format_status(status, render.Colorizer(sys.stdout), age_s))
-    return 0
+        _print_status(invocation, invocation.call_api(fetch_status), wide=wide)
+    return EXIT_OK
 
 
-async def run_events(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
-    """Print the latest events, warn about live nodes whose events are unavailable, and return 0."""
-    since = parse_time_option(args.since, time.time()) if args.since else None
-    async with connect(target, tool="hbctl", host_key_prompt=host_key_prompt) as client:
-        events = await client.get_events(since, args.limit)
-        status = await client.get_status()
-        capabilities = client.hello.capabilities
-        if since is not None and capabilities is not None and "history" in capabilities.queries:
-            # The stored history also has the events from before the daemons last started.
-            from hbcore.admin.report.collect import collect_history
+async def fetch_status(client: ApiClient) -> ClusterStatus:
+    """Return the status, with the health checks of all reachable nodes."""
+    capabilities = client.hello.capabilities
+    checks = await client.get_checks() if capabilities is not None and "checks" in capabilities.queries else []
+    current = await client.get_status()
+    return replace(current, checks=[*current.checks, *(check for check in checks if check.node != current.node)])
 
-            history = await collect_history(client, status, since, time.time())
-            unique = {
-                (event.node, event.id, event.text): event for event in (*history.events, *events) if event.at >= since
-            }
-            events = sorted(unique.values(), key=lambda event: event.at)[-args.limit :]
-    width = max((len(event.node) for event in events), default=0)
-    for event in events:
-        if args.json:
-            print_json(event)
-        else:
-            print_lines([render.format_event(event, width)])
-    for node in status.nodes:
+
+def _print_status(invocation: Invocation, current: ClusterStatus, *, wide: bool) -> None:
+    if invocation.json:
+        print_json(current)
+        return
+    target = invocation.target
+    age_s = time.time() - current.at if (target is None or target.is_local) and current.at else None
+    if age_s is not None and age_s < -1:  # the clock has been set back
+        age_s = None
+    print_lines(status_text.format_status(current, render.Colorizer(sys.stdout), age_s, wide=wide))
+
+
+def _watch_status(invocation: Invocation, *, wide: bool) -> None:
+    """Redraw the status until interrupted. Unless it goes to a terminal, print it again only when a state changes.
+
+    A lost connection replaces the status, which would otherwise look current.
+
+    Raises:
+        ControlError: The first connection failed.
+    """
+    import asyncio
+
+    is_screen = sys.stdout.isatty() and not invocation.json
+    shown: object = None
+
+    def begin_frame(content: object) -> bool:
+        nonlocal shown
+        if not is_screen and content == shown:
+            return False
+        if not invocation.json:
+            sys.stdout.write(_CLEAR_SCREEN if is_screen else "" if shown is None else "\n")
+        shown = content
+        return True
+
+    async def refresh(client: ApiClient) -> None:
+        while True:
+            current = await fetch_status(client)
+            checks = [check.state for check in current.checks]
+            if begin_frame((_collect_states(current), current.quorum, current.location_overrides, checks)):
+                _print_status(invocation, current, wide=wide)
+            await asyncio.sleep(REFRESH_S)
+
+    while True:
+        try:
+            invocation.call_api(refresh)
+        except ControlError as error:
+            if shown is None:
+                raise
+            if begin_frame(error.code):
+                text = format_message("show-disconnected", error=error)
+                print_json({"error": error.message}) if invocation.json else print_lines([text])
+        time.sleep(RECONNECT_S)
+
+
+@command
+@option("--follow", "-f", is_flag=True, help="help-follow")
+@option("--since", metavar="TIME", help="help-since")
+@option("--limit", "-n", metavar="N", type=click.IntRange(1, MAX_EVENTS), help="help-limit")
+def events(invocation: Invocation, follow: bool, since: str | None, limit: int | None) -> int:
+    start = parse_time_option(since, time.time()) if since else None
+    count = limit or (DEFAULT_FOLLOWED_EVENTS if follow and start is None else DEFAULT_EVENTS)
+    if follow:
+        invocation.run_until_interrupted(_follow_events(invocation, start, count))
+        return EXIT_OK
+    current, found = invocation.call_api(lambda client: _fetch_events(client, start, count))
+    width = max((len(event.node) for event in found), default=0)
+    for event in found:
+        print_json(event) if invocation.json else print_lines([render.format_event(event, width)])
+    for node in current.nodes:
         if node.unreachable is not None and node.state != "offline":
-            sys.stderr.write(
-                f"{args.tool}: {format_message('events-unavailable', node=node.name, reason=node.unreachable.text)}\n"
-            )
-    return 0
+            text = format_message("events-unavailable", node=node.name, reason=node.unreachable.text)
+            print_notice(f"{invocation.tool}: {text}")
+    return EXIT_OK
+
+
+async def _fetch_events(
+    client: ApiClient, since: float | None, limit: int
+) -> tuple[ClusterStatus, Sequence[ClusterEvent]]:
+    recent, current = await client.get_events(since, limit), await client.get_status()
+    capabilities = client.hello.capabilities
+    if since is None or capabilities is None or "history" not in capabilities.queries:
+        return current, recent
+    # The stored history also has the events from before the daemons last started.
+    from hbcore.admin.report.collect import collect_history
+
+    history = await collect_history(client, current, since, time.time())
+    unique = {(event.node, event.id, event.text): event for event in (*history.events, *recent) if event.at >= since}
+    return current, sorted(unique.values(), key=lambda event: event.at)[-limit:]
 
 
 def parse_time_option(text: str, now: float) -> float:
@@ -95,19 +159,24 @@ def parse_time_option(text: str, now: float) -> float:
     return timestamp
 
 
-async def run_watch(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
+async def _follow_events(invocation: Invocation, since: float | None, backlog: int) -> None:
     """Print events and state changes until interrupted, reconnecting if the connection is lost.
 
     Raises:
         ControlError: The connection failed before the first status arrived, or cannot be retried.
     """
-    session = ClientSession(target, tool="hbctl", host_key_prompt=host_key_prompt, backlog_events=10)
+    from hbcore.api.client.public import ClientSession, Connected, Disconnected, EventUpdate, StatusUpdate
+    from hbcore.cli.prompts import get_host_key_prompt
+
+    session = ClientSession(
+        invocation.target, tool=invocation.tool, host_key_prompt=get_host_key_prompt(), backlog_events=backlog
+    )
     previous: ClusterStatus | None = None
     async for item in session.stream_updates():
         match item:
             case Connected(hello):
                 _print_connection_event(
-                    args,
+                    invocation,
                     "connected",
                     time.time(),
                     format_message("watch-connected", node=hello.node, cluster=hello.cluster),
@@ -117,13 +186,13 @@ async def run_watch(args: argparse.Namespace, target: ConnectionTarget, host_key
                     await session.close()
                     raise ControlError(code, text)
                 _print_connection_event(
-                    args, "lost", time.time(), f"{text} {format_message('watch-retry', seconds=f'{retry_s:.1f}')}"
+                    invocation, "lost", time.time(), f"{text} {format_message('watch-retry', seconds=f'{retry_s:.1f}')}"
                 )
-            case EventUpdate(event):
-                print_json({"event": event}) if args.json else print_lines([render.format_event(event)])
+            case EventUpdate(event) if event.at >= (since or 0.0):
+                print_json({"event": event}) if invocation.json else print_lines([render.format_event(event)])
             case StatusUpdate(current, _):
                 for kind, name, old, new in diff_statuses(previous, current) if previous is not None else ():
-                    if args.json:
+                    if invocation.json:
                         print_json({"change": {"at": current.at, "kind": kind, "name": name, "old": old, "new": new}})
                     else:
                         text = format_message(
@@ -135,7 +204,6 @@ async def run_watch(args: argparse.Namespace, target: ConnectionTarget, host_key
                         )
                         print_lines([f"{format_datetime(current.at)}   {current.node}  {text}"])
                 previous = current
-    return 0
 
 
 def _format_state(state: str) -> str:
@@ -144,8 +212,10 @@ def _format_state(state: str) -> str:
     return f"{render.translate_state(name)} {nodes}".strip() or "-"
 
 
-def _print_connection_event(args: argparse.Namespace, kind: str, at: float, text: str) -> None:
-    print_json({kind: {"at": at, "text": text}}) if args.json else print_lines([f"{format_datetime(at)}   {text}"])
+def _print_connection_event(invocation: Invocation, kind: str, at: float, text: str) -> None:
+    print_json({kind: {"at": at, "text": text}}) if invocation.json else print_lines(
+        [f"{format_datetime(at)}   {text}"]
+    )
 
 
 def diff_statuses(before: ClusterStatus, after: ClusterStatus) -> Iterator[tuple[str, str, str, str]]:
@@ -156,16 +226,16 @@ def diff_statuses(before: ClusterStatus, after: ClusterStatus) -> Iterator[tuple
             yield (*key, old.get(key, ""), new.get(key, ""))
 
 
-def _collect_states(status: ClusterStatus) -> dict[tuple[str, str], str]:
-    """Return the state of each object that `hbctl watch` tracks, by (kind, name)."""
-    states = {("protection", status.cluster): str(status.protection.level)}
-    states |= {("node", n.name): str(n.state) for n in status.nodes}
-    states |= {("link", f"{link.name} to {link.peer}"): str(link.state) for link in status.links}
-    states |= {("ping", p.name): str(p.state) for p in status.pings}
-    for group in status.groups:
+def _collect_states(current: ClusterStatus) -> dict[tuple[str, str], str]:
+    """Return the state of each object that `hbctl events --follow` tracks, by (kind, name)."""
+    states = {("protection", current.cluster): str(current.protection.level)}
+    states |= {("node", n.name): str(n.state) for n in current.nodes}
+    states |= {("link", f"{link.name} to {link.peer}"): str(link.state) for link in current.links}
+    states |= {("ping", p.name): str(p.state) for p in current.pings}
+    for group in current.groups:
         states["group", group.name] = f"{group.state} {' '.join(group.nodes)}".strip()
         states |= {("resource", f"{group.name}/{r.name}"): f"{r.state} {r.node or ''}".strip() for r in group.resources}
-    return states | {("alarm", f"{a.code} {a.subject}".strip()): a.text for a in status.all_alarms}
+    return states | {("alarm", f"{a.code} {a.subject}".strip()): a.text for a in current.all_alarms}
 
 
 def run_check(args: argparse.Namespace) -> int:

@@ -20,6 +20,7 @@ from hbcore.admin.service import UNIT_NAME
 from hbcore.api.client.public import ApiClient, ConnectionTarget, ControlError, connect
 from hbcore.api.schema import Action, ActionPlan, ClusterStatus, GroupStatus
 from hbcore.cli import render
+from hbcore.cli.command import Invocation
 from hbcore.cli.operate import actions
 from hbcore.cli.output import print_json, print_lines
 from hbcore.host.process import instance_lock
@@ -47,7 +48,7 @@ def run_stop(args: argparse.Namespace) -> int:
     runtime = Path(os.environ.get("HBCORE_RUNTIME", "/run/hbcore"))
     if args.dry_run:
         preview = local_daemon.call(lambda client: client.plan_action(SHUTDOWN))
-        return actions.print_dry_run(args, preview, local_daemon.get_status().display_names)
+        return actions.print_dry_run(Invocation(json=args.json), preview, local_daemon.get_status().display_names)
     try:
         pid = instance_lock.find_holder(runtime)
     except PermissionError:
@@ -56,7 +57,7 @@ def run_stop(args: argparse.Namespace) -> int:
         raise ControlError("no-daemon", path=runtime / instance_lock.LOCK_FILE)
     before, plan = _preview_stop(args)
     display_names = before.display_names if before else {}
-    if plan is not None and not args.force and actions.is_interactive(args):
+    if plan is not None and not args.force and Invocation(json=args.json, yes=args.yes).is_interactive:
         if not actions.confirm_plan(plan, SHUTDOWN, display_names):
             return 1
         before, plan = _preview_stop(args)  # the cluster may have changed while the prompt was open

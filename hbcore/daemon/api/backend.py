@@ -155,7 +155,9 @@ class DaemonBackend:
             return False
         return any(
             all(alarm.subject != group.name for alarm in status.alarms)
-            and not any(member.failcount for item in status.groups if item.name == group.name for member in item.resources)
+            and not any(
+                member.failcount for item in status.groups if item.name == group.name for member in item.resources
+            )
             for status in await self._peers.fetch_statuses({planner.locate_group(state, group, clock.now_ns())})
         )
 

@@ -30,7 +30,8 @@ from hbcore.api.client.public import (
 from hbcore.api.errors import make_message
 from hbcore.api.schema import (
     CheckStatus,
-    ClusterEvent, ClusterStatus,
+    ClusterEvent,
+    ClusterStatus,
     HistoryParams,
     LvsDirector,
     Message,

@@ -12,9 +12,11 @@ from collections.abc import Iterator
 from msgspec import Struct
 
 from hbcore.engine.groups.group import Group
+from hbcore.engine.membership import quorum
 from hbcore.engine.operator import planner
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.operator.postconditions import PendingCommand, Unmet, update_pending_commands
+from hbcore.engine.policy import forced_quorum
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandPlan, CommandVerb, MessageArgs
 from hbcore.model.heartbeat import GroupRunState
@@ -49,7 +51,9 @@ def find_repetition(state: EngineState, plan: CommandPlan, now_ns: int) -> Repet
     conditions = tuple(PendingCommand(now_ns, condition, state.persist_seq) for condition in plans)
     if not plan.refused:
         return Repetition("already-confirmed-off", (("node", plan.command.node),), conditions)
-    return Repetition("already-starting" if plan.refused == "not-stopped" else plan.refused, plan.refused_args, conditions)
+    return Repetition(
+        "already-starting" if plan.refused == "not-stopped" else plan.refused, plan.refused_args, conditions
+    )
 
 
 def _list_conditions(state: EngineState, plan: CommandPlan, now_ns: int) -> Iterator[CommandPlan]:
@@ -96,9 +100,18 @@ def _list_conditions(state: EngineState, plan: CommandPlan, now_ns: int) -> Iter
             yield in_force((NODE_MAINTENANCE_OVERRIDE, node), *keys)
         case "force-already" if state.quorum_forced:
             yield in_force()
-        case "" if command.verb is CommandVerb.FENCE and not command.device and state.peers[node].fenced:
+        case "" if command.verb is CommandVerb.FENCE and not command.device and _is_confirmed_off(state, node, now_ns):
             if all(state.overrides.value(kind, subject) == value for kind, subject, value, _ in plan.overrides):
                 yield plan
+
+
+def _is_confirmed_off(state: EngineState, node: str, now_ns: int) -> bool:
+    """True if confirming again that the node is off adds nothing. Forcing quorum needs a recent confirmation."""
+    if not state.uses_majority:
+        return state.peers[node].fenced
+    has_majority = quorum.is_real_majority(state, quorum.two_way_peers(state, now_ns))
+    is_recent = node not in forced_quorum.find_stale_confirmations(state, now_ns)
+    return state.is_confirmed_off(state.peers[node]) and (has_majority or is_recent)
 
 
 def _list_managed(state: EngineState) -> list[Group]:

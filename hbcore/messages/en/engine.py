@@ -432,8 +432,8 @@ MESSAGES: dict[str, str] = {
     # -- Plans ---------------------------------------------------------------------------------------------------------
     "mode-standby": "{node} accepts no groups until `hbctl online {node}`",
     "mode-online": "{node} can run groups again",
-    "plan-pinned": "pinned to {node} until `hbctl group clear {group}`",
-    "plan-pinned-for": "pinned to {node} for {duration}, or until `hbctl group clear {group}`",
+    "plan-pinned": "pinned to {node} until `hbctl group unpin {group}`",
+    "plan-pinned-for": "pinned to {node} for {duration}, or until `hbctl group unpin {group}`",
     "move-expires": "after {duration}, {group} is stopped and moved back to {node}, unattended",
     "plan-restart": "restarts {resources}. Virtual IPs stay up. If a start fails, the group fails over",
     "nothing-to-restart": "nothing to restart in {group}: no service is affected, and virtual IPs stay up",

@@ -6,7 +6,6 @@ MESSAGES: dict[str, str] = {
     "help-lvs": "manage LVS load balancers and their real servers",
     "help-lvs-real-server": "set up this machine as a real server for direct routing: add the virtual IP to lo and "
     "suppress ARP replies for it, now and at every boot. Does not require hbcored",
-    "help-lvs-status": "show real server health and connection counts for each node",
     "help-lb-drain": "Send no new connections to a real server. Existing ones continue.",
     "example-lb-drain": "hbctl lb drain 192.168.100.3",
     "help-lb-restore": "Give a drained real server its weight back.",
@@ -42,9 +41,6 @@ MESSAGES: dict[str, str] = {
     "lvs-none": "No group has a load balancer (ldirectord::ldirectord.cf in haresources).",
     "lvs-active": "{node}: active ({file})",
     "lvs-standby": "{node}: standby, health checks only ({file})",
-    "lvs-weight": "weight {weight}",
-    "lvs-connections": "{count} open",
-    "lvs-since": "for {age}",
     "lvs-no-file": "{path} does not exist. Other load balancer configuration files must be edited manually.",
     "lvs-no-server": "{path} has no real server {server} (available: {known}).",
     "lvs-server-in-range": "Line {line} of {path} defines {server} as part of a range: split it into one line per "

@@ -1,11 +1,9 @@
 """Messages for external monitoring: `hbctl metrics`, `hbctl health` and `hbctl install-monitoring`."""
 
 MESSAGES: dict[str, str] = {
-    "help-metrics": "print Prometheus metrics, write them for node_exporter or serve them",
     "help-metrics-output": "write the metrics to FILE (*.prom) for node_exporter's textfile collector",
     "help-metrics-listen": "serve the metrics at http://ADDRESS:PORT/metrics until stopped; use 127.0.0.1:9694 for "
     "local access only",
-    "help-health": "health check for Nagios and Icinga; exit code 0 ok, 1 warning, 2 critical, 3 unknown",
     "help-install-monitoring": "install systemd units that update the metrics, Prometheus alerting rules, a Grafana "
     "dashboard and a Zabbix template",
     "usage-listen": "{value} is not a valid ADDRESS:PORT, such as 127.0.0.1:9694 or [::1]:9694",
@@ -36,7 +34,6 @@ For Nagios and Icinga: hbctl health""",
     "unverified-check": "A health check of {group} has no result on {node}: {checks}.",
     "unverified-director": "The real servers in {file} have not been checked recently from {node}.",
     "unverified-peer": "{node} has not recently checked its disk, fence devices or real servers.",
-    "show-health": "health {state}",
     # Alarms of groups and load balancers
     "alarm-duplicate": "{group} is active on several nodes (split brain): {nodes}. Check its data once it runs on one "
     "node again",

@@ -111,7 +111,7 @@ MESSAGES: dict[str, str] = {
     "pcmk-command-failed": "{command} exited with code {exit}.",
     "pcmk-needs-node": "Specify the node: {command} NODE",
     "pcmk-refused": "Pacemaker rejected the request: {reason}",
-    "pcmk-constraint-stays": "the location constraint stays until `hbctl group clear {group}`",
+    "pcmk-constraint-stays": "the location constraint stays until `hbctl group unpin {group}`",
     "pcmk-constraint-expires": "the location constraint expires after {duration}. Pacemaker may then stop and move "
     "{group}, unattended",
     "pcmk-command": "{command}",

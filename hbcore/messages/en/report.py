@@ -9,7 +9,6 @@ MESSAGES: dict[str, str] = {
     "history-unsupported": "History is not available with Pacemaker: use `crm_report` instead.",
     "history-node-unreachable": "{node} is not responding.",
     # hbctl report
-    "help-report": "summarize recent faults from the history of all nodes",
     "help-report-since": "start time: 2h, 3d (ago), 14:05, or a date (default: 2h)",
     "help-report-until": "end time (default: now)",
     "help-report-output": "write the report to this file",

@@ -6,7 +6,6 @@ MESSAGES: dict[str, str] = {
     "alarm-conflicting-states": "the nodes report conflicting states ({subject})",
     "alarm-acknowledged-by": "acknowledged by {by} at {at}{reason}",
     "ack-none": "No unacknowledged alarms.",
-    "help-ack": "acknowledge alarms: no further alerts are sent for them unless a service stops",
     "help-ack-about": "only alarms for this node, link or group, as named in `hbctl status`",
     # Alarms
     "split-brain-exclusive": "SPLIT-BRAIN: {group} runs on {node} AND {other}. Both are writing; data is at risk",

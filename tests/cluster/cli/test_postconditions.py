@@ -68,6 +68,24 @@ def test_move_succeeds_only_if_the_group_starts_on_the_target(c: Cluster) -> Non
     assert "start-failed-on-node" in [message["code"] for message in json.loads(moved.out)["result"]["messages"]]
 
 
+def test_repeated_commands_succeed_on_any_node_and_change_nothing(c: Cluster) -> None:
+    def is_changed(node: str, *words: str) -> bool:
+        result = c.hbctl(node, *words, "--json")
+        assert result.code == 0, result
+        return bool(json.loads(result.out)["changed"])
+
+    assert is_changed("node1", "group", "move", GROUP, "node2") and not is_changed("node2", "takeover")
+    c.run("node1", "touch", "/run/broken")
+    assert c.hbctl("node2", "group", "move", GROUP, "node1").code == 1
+    c.run("node1", "rm", "/run/broken")
+    assert is_changed("node2", "group", "clear", GROUP) and runs_database(c, "node1")
+    until(lambda: c.status("node2")["nodes"][0]["unreachable"] is None, 30)
+    after = last_event_id(c, "node2")
+    for words in (("online", "node1"), ("group", "unpin", GROUP), ("group", "cleanup", GROUP), ("maintenance", "off")):
+        assert not is_changed("node2", *words), words
+    assert not any(code.startswith("asked-") for code in event_codes(c, "node2", after))
+
+
 def test_group_add_fails_if_the_group_does_not_start(c: Cluster) -> None:
     added = c.hbctl("node1", "group", "add", "192.168.100.101", "bad", "--json")
     assert added.code == 1, added

@@ -59,7 +59,7 @@ def test_added_group_reaches_both_nodes_and_can_be_moved_and_undone(c: Cluster) 
     result = c.hbctl("node1", "group", "add", SECOND, "--prefer", HOST["node2"], "--note", "mail", "--name", "mail")
     assert result.code == 0, result
     until(lambda: _owner(c, "node1", SECOND) == _owner(c, "node2", SECOND) == HOST["node2"])
-    assert " mail " in c.hbctl("node2", "status").out
+    assert "mail" in c.hbctl("node2", "status").out.split()
     assert c.hbctl("node1", "group", "move", "mail", "node1", "--wait").code == 0
     assert _owner(c, "node1", SECOND) == HOST["node1"]
     (text,) = _haresources(c)

@@ -64,7 +64,7 @@ def test_status_shows_normalized_ipv6_address(c: Cluster) -> None:
     assert (group["name"], group["exclusive"], group["state"]) == (VIP, False, "started")
     address, web = group["resources"]
     assert (address["name"], address["agent"], address["detail"]) == (VIP, "address", f"{VIP}/64 eth0")
-    output = c.hbctl("node1", "status").out
+    output = c.hbctl("node1", "status", "--wide").out
     assert VIP in output and web["name"] in output
     assert {gap["code"] for gap in group["protection"]["gaps"]}.isdisjoint({"H3", "blind"})
     (ping,) = c.status("node1")["pings"]

@@ -123,9 +123,7 @@ def test_impossible_commands_are_refused_with_a_reason(c: Cluster) -> None:
     for args, message in (
         (("standby", "node9"), "unknown node node9"),
         (("group", "move", "nonsense", HOST["node2"]), "unknown group nonsense"),
-        (("group", "move", GROUP, HOST["node1"]), "is already on node1.xiaofei.com"),
         (("fence", HOST["node2"], "--confirm-off"), "is not off: it is sending heartbeats"),
-        (("online",), "is not in standby"),
     ):
         result = c.hbctl("node1", *args)
         assert result.code == 1 and message in (result.out + result.err).lower(), result

@@ -78,7 +78,7 @@ def wait_address_refreshed(c: Cluster) -> None:
 @pytest.mark.slow
 def test_guard_off_reports_gap_h6_and_creates_no_nftables_table(c: Cluster) -> None:
     assert "(guard: off)" in gap_text(c) and "delayed by that time" in gap_text(c)
-    assert gap_text(c) in c.hbctl("node1", "status").out.replace("\n   ", "")
+    assert gap_text(c) in c.hbctl("node1", "status", "--wide").out.replace("\n   ", "")
     assert not c.run("node1", "nft", "list", "tables").out
     assert "guard-unavailable" not in event_codes(c, "node1"), "a disabled guard must not be reported as missing"
 

@@ -98,6 +98,30 @@ def test_standby_moves_the_group_and_online_restores_the_node(c: Cluster) -> Non
     assert online_nodes(c) == set(NODES)
 
 
+@pytest.mark.slow
+def test_repeated_commands_succeed_and_leave_the_configuration_alone(c: Cluster) -> None:
+    def run(*words: str) -> tuple[bool, str]:
+        result = c.hbctl("node1", *words, "--json")
+        assert result.code == 0, result
+        header = c.run("node1", "cibadmin", "--query", "--no-children").out
+        return json.loads(result.out)["changed"], re.findall(r' epoch="(\d+)"', header)[0]
+
+    other = next(node for node in NODES if node != website_owner(c))
+    for words in (
+        ("standby", other),
+        ("online", other),
+        ("group", "move", "website", other),
+        ("group", "unpin", "website"),
+        ("group", "stop", "website"),
+        ("group", "start", "website"),
+        ("group", "maintenance", "website", "on"),
+        ("group", "maintenance", "website", "off"),
+    ):
+        changed, epoch = run(*words)
+        assert changed and run(*words) == (False, epoch), words
+    assert run("group", "cleanup", "website") == (False, epoch)
+
+
 def test_group_stop_succeeds_and_status_shows_the_reason(c: Cluster) -> None:
     """ClusterLabs/pcs#107: with `--wait`, the command failed although the resource had stopped."""
     assert c.hbctl("node1", "group", "stop", "website", "--yes", "--wait").code == 0

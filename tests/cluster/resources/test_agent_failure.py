@@ -42,13 +42,13 @@ def test_failed_start_shows_script_output_and_cleanup_allows_failback(c: Cluster
 
     script.write_text(original)
     plan = c.hbctl("node2", "cleanup", "httpd", "--dry-run").out
-    assert "hbctl cleanup httpd --group" in plan and "failures are cleared" in plan
+    assert "hbctl resource cleanup httpd --group" in plan and "failures are cleared" in plan
     assert group_status(c, "node2")["node"] == HOST["node2"], "a dry run must change nothing"
     assert c.hbctl("node2", "cleanup", "httpd", "--wait", "--reason", "mended").code == 0
     until(lambda: group_status(c, "node1")["node"] == HOST["node1"])
     assert [r["failcount"] for r in group_status(c, "node1")["resources"]] == [0, 0]
-    again = c.hbctl("node1", "cleanup", "httpd")
-    assert again.code == 1 and "no known failures" in again.err
+    again = c.hbctl("node1", "cleanup", "httpd", "--json")
+    assert (again.code, json.loads(again.out)["changed"]) == (0, False), again
 
 
 def test_agents_command_lists_and_describes_scripts(c: Cluster) -> None:

@@ -63,14 +63,14 @@ def test_unknown_command_suggests_the_closest_or_lists_all() -> None:
     ("words", "usage"),
     [
         (["install-compat", "--print"], "usage: hbctl install-compat "),
-        (["agents", "show"], "usage: hbctl agents "),
+        (["agents", "show"], "usage: hbctl agent show "),
         (["standby", "a", "b", "c"], "usage: hbctl standby "),
         (["check", "/tmp", "/usr"], "usage: hbctl check "),
     ],
 )
 def test_usage_error_shows_the_usage_of_the_subcommand(words: list[str], usage: str) -> None:
     result = hbctl(*words)
-    assert result.returncode == 2 and error_text(result).startswith(usage)
+    assert result.returncode == 2 and error_text(result).lower().startswith(usage)
 
 
 # -- missing or unreadable files ---------------------------------------------------------------------------------------

@@ -28,17 +28,18 @@ def test_event_text_uses_the_name_and_its_subject_keeps_the_id() -> None:
     assert event.text == f"shop: {log.failures['node1', ADDRESS]}"
 
 
-async def test_refusal_and_suggested_commands_use_the_name() -> None:
+async def test_explanation_and_suggested_commands_use_the_name() -> None:
     engine = owner_node().engine
     config = engine.state.config
     engine.state.config = replace(config, groups=(replace(config.groups[0], title="shop"),))
     backend = DaemonBackend(engine, *[Mock()] * 9)
-    refused = await backend.plan_action(Action(verb="group-move", group="web", node=engine.state.node_name))
-    assert refused.refusal is not None and refused.refusal.code == "already-on-node"
-    assert "shop" in refused.refusal.text and "web" not in refused.refusal.text
-    for group in ("web", "shop"):  # the TUI sends the name when it executes an undo command
+    repeated = await backend.plan_action(Action(verb="group-move", group="web", node=engine.state.node_name))
+    assert repeated.unchanged is not None and repeated.unchanged.code == "already-on-node"
+    assert "shop" in repeated.unchanged.text and "web" not in repeated.unchanged.text
+    for group in ("web", "shop"):
         plan = await backend.plan_action(Action(verb="group-stop", group=group))
         assert (plan.command, plan.undo) == ("hbctl group stop shop", "hbctl group start shop")
+        assert plan.undo_actions == [Action(verb="group-start", group="web")]
 
 
 def test_explain_uses_the_name_and_its_json_keeps_the_id(tmp_path: Path) -> None:

@@ -6,6 +6,7 @@ import json
 import os
 import pty
 import select
+import shlex
 import signal
 import subprocess
 import sys
@@ -17,6 +18,8 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from hbcore.api.action_commands import format_action
+from hbcore.api.schema import Action, Message
 from hbcore.api.server.server import ApiServer
 from hbcore.messages import command_aliases
 from tests.support.api.hbctl import HBCTL, NODE1, NODE2, ServerThread, runtime, served
@@ -27,7 +30,7 @@ __all__ = ["runtime", "served"]  # fixtures
 
 
 def test_status_shows_cluster_nodes_links_and_groups(served: ServerThread) -> None:
-    result = served.hbctl("status")
+    result = served.hbctl("status", "--wide")
     assert result.returncode == 0 and result.stderr == ""
     for word in (
         "cluster web",
@@ -62,8 +65,10 @@ def test_global_options_are_accepted_before_and_after_the_command(served: Server
 def test_status_imports_no_slow_modules(served: ServerThread) -> None:
     code = "import sys\nfrom hbcore.cli.hbctl import main\nmain(['status'])\nprint(*sys.modules)"
     result = subprocess.run([sys.executable, "-c", code], env=served.env, capture_output=True, text=True, check=True)
-    assert "cluster web" in result.stdout
-    assert not {"paramiko", "pyroute2", "yaml", "textual", "rich"} & set(result.stdout.split())
+    assert "Cluster web" in result.stdout
+    assert not {"argparse", "hbcore.api.client.public", "paramiko", "pyroute2", "yaml", "textual", "rich"} & set(
+        result.stdout.split()
+    )
 
 
 @pytest.mark.parametrize(
@@ -79,6 +84,9 @@ def test_status_imports_no_slow_modules(served: ServerThread) -> None:
         (["takeover", "local"], {"verb": "takeover", "node": NODE1, "scope": "local"}),
         (["group", "stop", "vip"], {"verb": "group-stop", "group": "vip", "node": None}),
         (["group", "move", "v", "node2"], {"verb": "group-move", "group": "vip", "node": NODE2}),
+        (["group", "unpin", "vip"], {"verb": "group-unpin", "group": "vip"}),
+        (["group", "maintenance", "on", "vip"], {"verb": "maintenance-on", "group": "vip", "node": None}),
+        (["node", "maintenance", "off"], {"verb": "maintenance-off", "group": None, "node": NODE1}),
         (["group", "clear", "vip"], {"verb": "group-clear", "group": "vip"}),
         (["group", "restart", "vip", "ht"], {"verb": "group-restart", "group": "vip", "resource": "httpd"}),
         (["group", "move", "vip", "--for", "2h"], {"verb": "group-move", "duration_s": 7200}),
@@ -94,6 +102,72 @@ def test_command_line_maps_to_its_action(served: ServerThread, words: list[str],
     assert {key: getattr(action, key) for key in want} == want
     assert action.generation is None, "without a prompt, no generation is required"
     assert (served.cluster.actors[0].reason, served.cluster.actors[0].tool) == ("kernel update", "hbctl")
+
+
+@pytest.mark.parametrize(
+    "action",
+    [
+        Action(verb="standby", node=NODE2, scope="local", duration_s=90),
+        Action(verb="group-move", group="vip", node=NODE2, duration_s=7200),
+        Action(verb="group-restart", group="vip", resource="httpd"),
+        Action(verb="cleanup", group="vip"),
+        Action(verb="cleanup", group="vip", resource="httpd"),
+        Action(verb="maintenance-on"),
+        Action(verb="maintenance-on", node=NODE2),
+        Action(verb="maintenance-off", group="vip"),
+        Action(verb="fence", node=NODE2, confirm_off=True),
+        Action(verb="force-quorum", node=NODE1),
+    ],
+    ids=lambda action: format_action(action, {}),
+)
+def test_equivalent_command_sends_the_same_action(served: ServerThread, action: Action) -> None:
+    status = served.cluster.current_status
+    served.cluster.current_status = replace(status, groups=[replace(status.groups[0], title="web shop")])
+    result = served.hbctl(*shlex.split(format_action(action, {"vip": "web shop"}))[1:], "--yes")
+    assert served.cluster.actions == [replace(action, tool="hbctl")], result
+
+
+def test_list_and_show_print_parts_of_the_status(served: ServerThread) -> None:
+    for kind, column, names in (("node", 0, [NODE1, NODE2]), ("group", 0, ["vip"]), ("resource", 1, ["vip", "vip"])):
+        header, *rows = (line for line in served.hbctl(kind, "list").stdout.splitlines() if line[0] != " ")
+        assert header.split()[0] == kind.upper() and [row.split()[column] for row in rows] == names
+        last = json.loads(served.hbctl(kind, "list", "--json").stdout)[-1]
+        assert json.loads(served.hbctl(kind, "show", last["name"][:5], "--json").stdout) == last
+        assert served.hbctl(kind, "show", last["name"]).stdout.splitlines()[1].split()[0] == last["name"]
+        assert served.hbctl(kind, "show", "nothing").returncode == 1
+    assert served.hbctl("agent", "list", "OCF*sys").stdout == "ocf:heartbeat:Filesystem\n"
+
+
+def test_repeated_command_succeeds_only_if_its_effect_is_in_place(served: ServerThread) -> None:
+    served.cluster.unchanged = Message(code="already-standby", text="already in standby")
+    result = served.hbctl("standby", "--json")
+    assert (result.returncode, json.loads(result.stdout)["changed"]) == (0, False)
+    assert served.hbctl("standby", "--compat").returncode == 1
+    served.cluster.hang = True
+    result = served.hbctl("standby", "--timeout", "0.2")
+    assert result.returncode == 1 and "httpd is still stopping" in result.stdout
+
+
+def test_waiting_shows_progress_on_stderr(served: ServerThread) -> None:
+    served.cluster.hang = True
+    with subprocess.Popen([*HBCTL, "standby"], env=served.env, stderr=subprocess.PIPE, bufsize=0) as waiting:
+        try:
+            _wait_for_line(waiting.stderr, "httpd is still stopping")
+        finally:
+            waiting.kill()
+
+
+def test_status_watch_follows_changes_and_reports_a_lost_daemon(served: ServerThread) -> None:
+    with subprocess.Popen([*HBCTL, "status", "--watch"], env=served.env, stdout=subprocess.PIPE, bufsize=0) as watch:
+        try:
+            _wait_for_line(watch.stdout, f"started  {NODE1}")
+            served.run(served.server.close())
+            _wait_for_line(watch.stdout, "UNKNOWN")
+            served.run(served.server.start())
+            served.publish(NODE2)
+            _wait_for_line(watch.stdout, f"started  {NODE2}")
+        finally:
+            watch.kill()
 
 
 def test_output_and_agents_commands_print_text_and_json(served: ServerThread) -> None:
@@ -127,10 +201,10 @@ def test_output_and_agents_commands_print_text_and_json(served: ServerThread) ->
         (["standby", "node"], 1, f"is ambiguous: it matches {NODE1}, {NODE2}"),
         (["cleanup", "htpd"], 1, "Unknown resource htpd; closest match: httpd"),
         (["output", "httpd", "--group", "web"], 1, "Unknown group web; closest match: vip"),
-        (["output", "httpd", "--operation", "strat"], 2, "did you mean start?"),
+        (["output", "httpd", "--operation", "strat"], 2, "start"),
         (["output", "httpd", "--operation", "stop"], 1, "No output is recorded for httpd"),
-        (["agents", "--class", "ofc"], 2, "did you mean ocf?"),
-        (["agents", "show"], 2, "`agents show AGENT`"),
+        (["agents", "--class", "ofc"], 2, "ocf"),
+        (["agents", "show"], 2, "AGENT"),
         (["agents", "show", "ocf:x:y"], 1, "ocf:x:y is not installed"),
         (["group", "stop", "vipp"], 1, "Unknown group vipp; closest match: vip"),
         (["fence", "node2"], 1, "--confirm-off"),
@@ -141,9 +215,11 @@ def test_output_and_agents_commands_print_text_and_json(served: ServerThread) ->
         (["takeover", "node1", "node2"], 2, "'node2' is not a valid scope"),
         (["stauts"], 2, "did you mean status?"),
         (["group", "mvoe", "vip"], 2, "did you mean move?"),
-        (["standby", "--timeout", "0"], 2, "0 is not between"),
-        (["standby", "--timeout", "x"], 2, "x is not between"),
-        (["events", "--limit", "x"], 2, "x is not between"),
+        (["standby", "--timeout", "0"], 2, "--timeout"),
+        (["standby", "--timeout", "x"], 2, "--timeout"),
+        (["events", "--limit", "x"], 2, "--limit"),
+        (["group", "maintenance", "on"], 2, "on or off"),
+        (["group", "move", "vip", "--for", "2"], 2, "--for"),
         (["status", "--socket", "x/y", "--host", "z"], 2, "not both"),
         (["status", "--host", "-oProxyCommand=x"], 2, ""),
         (["status", "--host=-oProxyCommand=x"], 2, "is not a valid target"),
@@ -164,7 +240,7 @@ def test_invalid_command_line_is_rejected_with_a_message(
 def test_dry_run_shows_the_plan_and_changes_nothing(served: ServerThread) -> None:
     result = served.hbctl("standby", "node1", "--dry-run")
     assert result.returncode == 0 and served.cluster.actions == []
-    assert f"move  vip  {NODE1} -> {NODE2}  takes ~40.0 ms" in result.stdout
+    assert f"move  vip  {NODE1} -> {NODE2}  takes about 1 s" in result.stdout
     assert "undo: hbctl online" in result.stdout and "! node2 is then alone" in result.stdout
     plan = json.loads(served.hbctl("standby", "--dry-run", "--json").stdout)
     assert plan["level"] == 2 and served.cluster.actions == []
@@ -355,6 +431,7 @@ def _run_in_terminal(served: ServerThread, args: list[str], answer: str, prompt:
         (["standby", "node2"], "y", "[y/N]", True),
         (["standby", "node2"], "", "[y/N]", False),
         (["standby", "node2"], "n", "[y/N]", False),
+        (["online", "node2"], "n", "[y/N]", False),  # the failback interrupts the service
         (["group", "stop", "vip"], "y", "Type vip", False),
         (["group", "stop", "vip"], "vip", "Type vip", True),
         (["fence", "node2", "--confirm-off"], "node2", "Type node2", False),
@@ -365,7 +442,7 @@ def test_terminal_shows_the_plan_and_asks_for_confirmation(
     served: ServerThread, words: list[str], answer: str, until: str, happens: bool
 ) -> None:
     code, output = _run_in_terminal(served, words, answer, until)
-    assert "takes ~40.0 ms" in output and output.index("takes ~") < output.index(until)
+    assert "takes about" in output and output.index("takes about") < output.index(until)
     assert (code, len(served.cluster.actions)) == ((0, 1) if happens else (1, 0)), output
     if happens:
         assert served.cluster.actions[0].generation == 7, "the command must be tied to the displayed plan"
@@ -373,7 +450,7 @@ def test_terminal_shows_the_plan_and_asks_for_confirmation(
         assert "No changes were made" in output
 
 
-@pytest.mark.parametrize("words", [["online", "node2"], ["standby", "--yes"], ["standby", "--json"]])
+@pytest.mark.parametrize("words", [["group", "start", "vip"], ["standby", "--yes"], ["standby", "--json"]])
 def test_terminal_does_not_prompt_when_no_confirmation_is_needed(served: ServerThread, words: list[str]) -> None:
     code, output = _run_in_terminal(served, words, "", "never")
     assert code == 0 and len(served.cluster.actions) == 1 and "[y/N]" not in output

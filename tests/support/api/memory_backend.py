@@ -16,6 +16,7 @@ from typing import Any
 import msgspec
 
 from hbcore.api import schema
+from hbcore.api.action_commands import add_commands
 from hbcore.daemon.api.backend import ABILITIES
 
 LEVEL_BY_VERB = {"online": 1, "group-clear": 1, "group-start": 1, "group-stop": 3, "fence": 4}
@@ -71,6 +72,7 @@ class FakeBackend:
         actions: The accepted actions.
         actors: The actor of each accepted action.
         hang: Make `wait_settled` wait for its whole timeout and report that the command is not done.
+        unchanged: The `ActionPlan.unchanged` of every plan.
     """
 
     def __init__(self) -> None:
@@ -82,6 +84,7 @@ class FakeBackend:
             for n in range(1, 6)
         ]
         self.hang = False
+        self.unchanged: schema.Message | None = None
         self.capabilities = ABILITIES
 
     def get_status(self) -> schema.ClusterStatus:
@@ -162,16 +165,17 @@ class FakeBackend:
             refusal = schema.Message(code="fence-no-device", text="no fence device: --confirm-off")
         owner = self.current_status.groups[0].node
         move = schema.PlannedEffect(kind="move", subject="vip", node=owner, to="node2.xiaofei.com", outage_ms=40.0)
-        return schema.ActionPlan(
+        plan = schema.ActionPlan(
             action=action.verb,
-            command=f"hbctl {action.verb}",
+            command="",
             generation=self.current_status.generation,
-            effects=[move],
+            effects=[] if action.verb == "group-start" else [move],
             warnings=[schema.Message(code="w", text="node2 is then alone")],
             refusal=refusal,
             level=LEVEL_BY_VERB.get(action.verb, 2),
-            undo="hbctl online",
+            unchanged=self.unchanged,
         )
+        return add_commands(plan, action, [schema.Action(verb="online")], {})
 
     async def execute_action(self, action: schema.Action, actor: schema.ActorInfo) -> schema.ActionResponse:
         plan = await self.plan_action(action)

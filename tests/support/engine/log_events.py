@@ -85,6 +85,7 @@ asked-group-move        info     move     verb about scope
 asked-group-start       info     other    verb about scope
 asked-group-restart     info     other    verb about scope
 asked-group-stop        info     other    verb about scope
+asked-group-unpin       info     other    verb about scope
 asked-group-clear       info     other    verb about scope
 asked-cleanup           info     other    verb about scope
 """

@@ -135,6 +135,7 @@ COMMANDS = (
     "stop web",
     "stop job",
     "stop lost",
+    "unpin web",
     "clear web",
     "clear job",
     "cleanup web",
@@ -148,7 +149,7 @@ def parse_command(text: str) -> Command:
     verb, *args = text.split()
     if verb == "cleanup":
         return Command(CommandVerb(verb), "", "".join(args))
-    if verb in ("move", "start", "stop", "clear"):
+    if verb in ("move", "start", "stop", "unpin", "clear"):
         group, node = [*args, ""][:2]
         return Command(CommandVerb(f"group-{verb}"), node, group)
     node, scope = [*args, *["", "all"][len(args) :]]

@@ -16,6 +16,7 @@ from typing import Any
 
 import msgspec
 
+from hbcore.api.action_commands import add_commands
 from hbcore.api.schema import (
     API_VERSION,
     Action,
@@ -211,17 +212,16 @@ class FakeCluster:
             refusal = Message(code="state-changed", text="The state changed since the plan was made.")
         if action.node is not None and action.node not in [node.name for node in self.current_status.nodes]:
             refusal = Message(code="no-such-node", text=f"There is no node {action.node}.")
-        args = ["hbctl", action.verb.replace("group-", "group "), action.group, action.node]
-        return ActionPlan(
+        plan = ActionPlan(
             action=action.verb,
-            command=" ".join(arg for arg in args if arg),
+            command="",
             generation=self.current_status.generation,
             effects=self.plan_effects(action),
             warnings=[Message(code="alone", text="node1 is then the only node that can run anything")],
             refusal=refusal,
             level=LEVEL_BY_VERB.get(action.verb, 2),
-            undo=self.undo_command(action),
         )
+        return add_commands(plan, action, self.plan_undo(action), {})
 
     async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
         plan = await self.plan_action(action)
@@ -263,16 +263,16 @@ class FakeCluster:
                 effects.append(PlannedEffect(kind="move", subject=group.name, node=group.node, to=to, outage_ms=38.0))
         return effects
 
-    def undo_command(self, action: Action) -> str:
+    def plan_undo(self, action: Action) -> list[Action]:
         match action.verb:
             case "standby":
-                return f"hbctl online {action.node}"
+                return [Action(verb="online", node=action.node)]
             case "takeover" | "group-move":
                 moved = [effect.subject for effect in self.plan_effects(action) if effect.kind == "move"]
-                return " && ".join(f"hbctl group clear {name}" for name in moved)
+                return [Action(verb="group-unpin", group=name) for name in moved]
             case "group-stop":
-                return f"hbctl group start {action.group}"
-        return ""
+                return [Action(verb="group-start", group=action.group)]
+        return []
 
     def _destination(self, action: Action, group: GroupStatus) -> str | None:
         other = next((n for n in group.prefer if n != group.node), None)
@@ -283,7 +283,7 @@ class FakeCluster:
                 return action.node
             case "group-move":
                 return action.node if group.name == action.group else None
-            case "group-clear":
+            case "group-clear" | "group-unpin":
                 return group.prefer[0] if group.name == action.group else None
         return None
 

@@ -1,6 +1,6 @@
 """Measure the performance targets, a node's idle cost and the failover time of many addresses: `make bench`.
 
-    python -m tests.tools.bench [--only WORD] [--seconds N] [--runs N] [--keep NAME] [--json]
+    python -m tests.tools.bench [--only WORD] [--seconds N] [--runs N] [--keep NAME] [--baseline PATH] [--json]
 
 A measurement that fails is recorded with its reason, and the remaining ones still run. The exit status is 1 if a target
 is missed or could not be measured.
@@ -20,7 +20,7 @@ from functools import partial
 from msgspec.structs import asdict
 
 from tests.support.cluster.harness import LabError
-from tests.tools.bench import address_failover, health_checks, idle, result_store, targets
+from tests.tools.bench import address_failover, health_checks, idle, result_store, status_command, targets
 from tests.tools.bench.pair import GroupLayout, MeasurementError, print_progress
 
 IDLE_LAYOUTS = (
@@ -41,7 +41,7 @@ FAILOVER_CASES = (
 Measure = Callable[[], result_store.Record]
 
 
-def plan_measurements(seconds: float, runs: int) -> dict[str, tuple[str, Measure]]:
+def plan_measurements(seconds: float, runs: int, baseline_hbctl: str = "") -> dict[str, tuple[str, Measure]]:
     """Return the kind and the function of each measurement, by name."""
 
     def measure_idle(layout: GroupLayout) -> result_store.Record:
@@ -54,7 +54,8 @@ def plan_measurements(seconds: float, runs: int) -> dict[str, tuple[str, Measure
         f"move, {program}: {layout}": ("move", partial(address_failover.measure, program, layout, runs))
         for program, layout in FAILOVER_CASES
     }
-    target_cases = health_checks.plan_measurements(runs) | targets.plan_measurements(seconds, runs)
+    target_cases = status_command.plan_measurements(baseline_hbctl) | health_checks.plan_measurements(runs)
+    target_cases |= targets.plan_measurements(seconds, runs)
     return {name: ("target", measure) for name, measure in target_cases.items()} | idle_cases | failover_cases
 
 
@@ -66,13 +67,14 @@ def main() -> int:
     parser.add_argument(
         "--keep", metavar="NAME", help=f"append to {result_store.RESULTS_FILE.name} as NAME (before, now)"
     )
+    parser.add_argument("--baseline", default="", metavar="PATH", help="an earlier hbctl to compare `status` with")
     parser.add_argument("--json", action="store_true", help="print JSON lines instead of tables")
     options = parser.parse_args()
     if os.geteuid() != 0:
         parser.error("root is required to enter the lab's network namespaces")
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # clean up the lab and busy loops, as on Ctrl-C
     records = []
-    for scenario, (kind, measure) in plan_measurements(options.seconds, options.runs).items():
+    for scenario, (kind, measure) in plan_measurements(options.seconds, options.runs, options.baseline).items():
         if options.only not in scenario:
             continue
         print_progress(scenario)

@@ -57,6 +57,8 @@ deadtime 500 ms).
     the lab's power switch. The remainder is what is left after subtracting the grace period and the fence time.
   - Health checks (`--only checks`): HAProxy runs on both nodes, and both programs check it every 2 s with `fall` and
     `rise` 2. Its faults are spread evenly over that interval. An outage is the longest gap between two pages.
+  - `hbctl status` (`--only status`) takes turns with `pcs status` on a three-node Pacemaker cluster, and with an
+    earlier hbctl if `--baseline PATH` names one. Times are medians; CPU time includes child processes.
 - **Idle cost** (`--only rest`): CPU time and memory of all processes of a node, with no client connected. Memory is
   PSS, which divides shared pages among both nodes and the lab, so a node on its own machine uses more.
 - **Failover of many addresses** (`--only move`): medians of all runs, with two busy loops as background load. Each

@@ -22,7 +22,7 @@ async def test_trusting_an_unknown_host_connects_and_allows_actions(place: SshNo
         await tui.press("o")
         await tui.shows("ssh node1", "live", "httpd", "ADMIN")
         await tui.press("s")
-        await tui.shows("Standby node1", "40.0 ms")
+        await tui.shows("Standby node1", "about 1 s")
         await tui.press("y")
         await tui.shows("Done after")
     (action,), (actor,) = place.cluster.actions, place.cluster.actors

@@ -169,14 +169,14 @@ def test_without_a_terminal_prints_status_and_exit_code_reflects_health() -> Non
     with fake_node() as (socket, _):
         result = run_piped(str(socket))
         assert result.returncode == 0, result.stderr
-        for expected in ("cluster web", "health OK", "node2", "two-way", "httpd", "H7", "joined the cluster"):
+        for expected in ("Cluster web: OK", "node2", "started", "weak key", "joined the cluster"):
             assert expected in result.stdout, expected
         assert "\x1b" not in result.stdout
         result = run_piped("--json", str(socket))
         assert json.loads(result.stdout)["cluster"] == "web" and result.returncode == 0
     with fake_node("troubled") as (socket, _):
         assert run_piped("--once", str(socket)).returncode == 2
-        assert "health CRITICAL" in run_piped(str(socket.with_name("none")), str(socket)).stdout, (
+        assert "Cluster web: CRITICAL" in run_piped(str(socket.with_name("none")), str(socket)).stdout, (
             "must fall back to the next target"
         )
     result = run_piped(str(socket))

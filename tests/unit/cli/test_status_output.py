@@ -16,8 +16,10 @@ from hbcore.api.schema import (
     ActionPlan,
     ActorInfo,
     Alarm,
+    CheckStatus,
     ClusterEvent,
     EffectiveSetting,
+    FenceDeviceStatus,
     LocationOverride,
     Message,
     PingNodeStatus,
@@ -25,6 +27,8 @@ from hbcore.api.schema import (
 )
 from hbcore.cli import render
 from hbcore.cli.operate.status import diff_statuses, parse_time_option
+from hbcore.cli.status_text import format_status
+from hbcore.messages.time_format import format_estimate
 from tests.support.api.memory_backend import sample_status
 
 NOW = time.mktime((2026, 11, 22, 12, 0, 0, 0, 0, -1))
@@ -113,7 +117,7 @@ def test_status_output_includes_optional_fields() -> None:
             )
         ],
     )
-    text = "\n".join(render.format_status(full, PLAIN, 0.31))
+    text = "\n".join(format_status(full, PLAIN, 0.31, wide=True))
     for part in (
         "0.3 s old",
         "pending commands: 2",
@@ -128,6 +132,48 @@ def test_status_output_includes_optional_fields() -> None:
         assert part in text
     assert text.count("H2") == 1, "a cluster-wide protection gap is listed once"
     assert not any(line != line.rstrip() for line in text.splitlines())
+
+
+def test_summary_has_the_verdict_then_groups_then_nodes_then_one_line_of_risks() -> None:
+    verdict, groups, nodes, risks = "\n".join(format_status(sample_status(), PLAIN, 0.0)).split("\n\n")
+    assert verdict.startswith("Cluster web: OK") and "\n" not in verdict + risks and risks.startswith("1 risk")
+    assert [line.split() for line in groups.splitlines()[:2]] == [
+        ["GROUP", "STATE", "NODE", "VIP"],
+        ["vip", "started", "node1.xiaofei.com", "192.168.100.100"],
+    ]
+    assert [line.split()[1:] for line in nodes.splitlines()] == [["STATE", "LINKS"], *[["online", "1/1"]] * 2]
+
+
+def test_summary_hides_no_alarm_failure_or_override() -> None:
+    status = sample_status()
+    (group,), (first, second), (link,) = status.groups, status.nodes, status.links
+    failed = replace(group.resources[1], state="failed", failcount=3)
+    status = replace(
+        status,
+        groups=[replace(group, resources=[group.resources[0], failed])],
+        nodes=[first, replace(second, alarms=[Alarm(code="a", text="PEER ALARM", since=NOW, severity="critical")])],
+        links=[replace(link, state="down", reason="LINK ERROR")],
+        checks=[CheckStatus(node=second.name, group="vip", name="page", state="failing", output="CHECK OUTPUT")],
+        fence_devices=[FenceDeviceStatus(node=first.name, agent="fence_x", checked_at=NOW, error="FENCE ERROR")],
+        location_overrides=[
+            LocationOverride(group="vip", node=first.name, kind="pin", by="", at="", expires=None, reason="PIN REASON")
+        ],
+    )
+    verdict, *lines = format_status(status, PLAIN, 0.0)
+    assert "CRITICAL" in verdict and "fencing 0/2" in verdict and second.name in lines[-1]
+    for text in ("PEER ALARM", "LINK ERROR", "CHECK OUTPUT", "FENCE ERROR", "PIN REASON", "httpd: failed, 3 failures"):
+        assert any(text in line for line in lines), text
+
+
+def test_half_of_two_nodes_is_not_shown_as_a_quorum() -> None:
+    status = sample_status()
+    alone = replace(status, quorum=replace(status.quorum, votes=1))
+    assert ["quorum yes" in format_status(item, PLAIN, 0.0)[0] for item in (status, alone)] == [True, False]
+
+
+def test_estimates_are_rounded_up() -> None:
+    estimates = [format_estimate(seconds) for seconds in (0.0, 0.0683, 1.2, 5.1, 43.0, 61.0, float("inf"))]
+    assert estimates == ["1 s", "1 s", "2 s", "10 s", "45 s", "2 min", "?"]
 
 
 def test_event_shows_actor_with_tool_and_address_in_parentheses() -> None:
@@ -176,7 +222,7 @@ def test_plan_shows_message_below_its_effect() -> None:
     )
     assert render.format_plan(plan, PLAIN) == [
         "hbctl standby n1",
-        "  move  web  n1 -> n2  takes ~16.4 ms",
+        "  move  web  n1 -> n2  takes about 1 s",
         "  mode  n1",
         "    takes nothing",
         "  undo: hbctl online n1",
@@ -186,7 +232,7 @@ def test_plan_shows_message_below_its_effect() -> None:
 def test_operator_stop_is_shown_once() -> None:
     why = [Message(code="why-stopped-by-operator", text="stopped by the operator")]
     stopped = msgspec.structs.replace(sample_status().groups[0], target_state="stopped", state="stopped", reasons=why)
-    text = "\n".join(render.format_status(msgspec.structs.replace(sample_status(), groups=[stopped]), PLAIN, 0.0))
+    text = "\n".join(format_status(msgspec.structs.replace(sample_status(), groups=[stopped]), PLAIN, 0.0))
     assert text.count("stopped by") == 1
 
 
@@ -205,7 +251,7 @@ def test_consecutive_addresses_in_the_same_state_share_one_line() -> None:
     addresses = [replace(address, name=f"10.0.0.{n}", state="failed" if n == 30 else "started") for n in range(1, 41)]
     script = replace(address, name="httpd", agent="script")
     full = replace(sample_status(), groups=[replace(group, resources=[*addresses, script])])
-    text = "\n".join(render.format_status(full, PLAIN, 0.0))
+    text = "\n".join(format_status(full, PLAIN, 0.0, wide=True))
     assert re.search(r"10\.0\.0\.1 to 10\.0\.0\.29 +started +29 addresses", text)
     assert re.search(r"10\.0\.0\.30 +failed", text) and re.search(r"10\.0\.0\.31 to 10\.0\.0\.40", text)
     assert "httpd" in text and "10.0.0.2 " not in text

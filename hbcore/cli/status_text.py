@@ -1,0 +1,481 @@
+"""Format a cluster's status as text: the summary of `hbctl status`, its tables, and the detail of --wide.
+
+The summary omits only what is normal. Every alarm, problem, failure and override appears in it, as a line below the
+verdict or below the row that it concerns. Ages are computed from the reporting node's clock, so they are correct even
+if the local clock is wrong.
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Iterable, Iterator, Sequence
+
+from hbcore.api.analysis.health import MAX_STATUS_AGE_S, evaluate_health
+from hbcore.api.analysis.split_brain_advice import find_acknowledgment, format_acknowledgment
+from hbcore.api.schema import (
+    Alarm,
+    CheckStatus,
+    ClusterStatus,
+    FenceDeviceStatus,
+    GroupStatus,
+    LinkStatus,
+    LocationOverride,
+    Message,
+    NodeStatus,
+    ResourceStatus,
+)
+from hbcore.cli.render import (
+    MIN_COLLAPSED_ADDRESSES,
+    Colorizer,
+    Row,
+    StateLabel,
+    add_notes,
+    format_address_count,
+    format_ms,
+    format_range,
+    format_table,
+    format_titled_table,
+)
+from hbcore.messages import CATALOG, format_exclusivity, format_message
+from hbcore.messages.i18n import _, first_sentence
+from hbcore.messages.time_format import format_duration, format_iso_datetime, format_time
+
+# -- Summary -----------------------------------------------------------------------------------------------------------
+
+
+def format_status(status: ClusterStatus, colorize: Colorizer, age_s: float | None, *, wide: bool = False) -> list[str]:
+    """Return the lines of `hbctl status`.
+
+    Args:
+        status: The status to show.
+        colorize: Colors the state names.
+        age_s: The age of the status, or None if it comes from a host with another clock.
+        wide: Show every resource, link, check, protection gap and default instead of the summary tables.
+    """
+    lines = _format_verdict(status, colorize, age_s)
+    if wide:
+        return [*lines, "", *_format_details(status, colorize, age_s)]
+    groups, nodes = format_groups(status, status.groups, colorize), format_nodes(status, status.nodes, colorize)
+    return [*lines, "", *groups, "", *nodes, *_format_risks(status)]
+
+
+def _format_verdict(status: ClusterStatus, colorize: Colorizer, age_s: float | None) -> list[str]:
+    """Return the line with the cluster's health, followed by its alarms and other problems."""
+    health = evaluate_health(status, stale=age_s is not None and age_s > MAX_STATUS_AGE_S)
+    verdict = format_message(
+        "show-verdict",
+        cluster=status.cluster,
+        state=colorize(health.state, format_message(f"tui-health-{health.state}")),
+        online=sum(node.state == "online" for node in status.nodes),
+        nodes=len(status.nodes),
+        quorum=_format_quorum(status),
+        fencing=_format_fencing(status),
+    )
+    alarms = {alarm.text for alarm in status.all_alarms}
+    notes = [problem.text for problem in health.problems if problem.text not in alarms]
+    if status.pending:
+        notes.append(format_message("show-pending", count=status.pending))
+    return [verdict, *_format_alarms(status, status.all_alarms, colorize), *(f"  {note}" for note in notes)]
+
+
+def _format_quorum(status: ClusterStatus) -> str:
+    quorum = status.quorum
+    if quorum.quorate and not quorum.has_majority:
+        return format_message("show-quorum-forced" if quorum.forced else "show-quorum-presumed")
+    return format_message("show-quorum-yes" if quorum.quorate else "show-quorum-no")
+
+
+def _format_fencing(status: ClusterStatus) -> str:
+    """Return how many nodes have a fence device that is not failing. Pacemaker's devices are not tied to nodes."""
+    if status.fence_devices:
+        working = sum(_get_fencing_state(status, node) in ("ok", "unknown") for node in status.nodes)
+        return f"{working}/{len(status.nodes)}"
+    has_device = any(group.kind == "fencing" and group.state == "started" for group in status.groups)
+    return format_message("show-fencing-on" if has_device and status.protection.level != "none" else "show-fencing-off")
+
+
+def _format_alarms(status: ClusterStatus, alarms: Iterable[Alarm], colorize: Colorizer) -> list[str]:
+    names = status.display_names
+    rows = [
+        (
+            StateLabel(alarm.severity),
+            format_duration(status.at - alarm.since),
+            names.get(alarm.subject, alarm.subject),
+            alarm.text,
+            format_acknowledgment(ack) if (ack := find_acknowledgment(alarm, [status])) is not None else "",
+        )
+        for alarm in alarms
+    ]
+    return format_table(rows, colorize)
+
+
+def _format_risks(status: ClusterStatus) -> list[str]:
+    """Return one line about the failures that the cluster is not protected against, or nothing if there are none."""
+    short_codes = {gap.code: f"risk-{gap.code}" for gap in status.protection.gaps if f"risk-{gap.code}" in CATALOG}
+    risks = [
+        format_message(short_codes[gap.code]) if gap.code in short_codes else first_sentence(gap.text).rstrip(".")
+        for gap in status.protection.gaps
+    ]
+    unfenced = [node.name for node in status.nodes if _get_fencing_state(status, node) == "none"]
+    risks += [format_message("show-risk-unfenced", node=node) for node in unfenced]
+    if manual := evaluate_health(status).manual_failover:
+        risks.append(format_message("health-manual", groups=", ".join(manual)))
+    return ["", format_message("show-risks", count=len(risks), risks="; ".join(risks))] if risks else []
+
+
+# -- Tables ------------------------------------------------------------------------------------------------------------
+
+
+def format_groups(status: ClusterStatus, groups: Sequence[GroupStatus], colorize: Colorizer) -> list[str]:
+    """Return a table with a row for each group, and below it whatever is unusual about that group."""
+    if not groups:
+        return [format_message("show-no-groups")]
+    rows = [
+        (
+            group.display_name,
+            StateLabel(group.state),
+            ",".join(group.nodes),
+            _format_addresses(group),
+            _get_check_state(status, group),
+            _format_age(group.since, status) if group.state == "started" else "",
+        )
+        for group in groups
+    ]
+    titles = _("GROUP"), _("STATE"), _("NODE"), _("VIP"), _("CHECK"), _("UPTIME")
+    return _format_noted_table(titles, rows, (_list_group_notes(status, group) for group in groups), colorize)
+
+
+def _format_addresses(group: GroupStatus) -> str:
+    addresses = [resource.name for resource in group.resources if resource.agent == "address"]
+    return f"{addresses[0]},+{len(addresses) - 1}" if len(addresses) > 2 else ",".join(addresses)
+
+
+def _get_check_state(status: ClusterStatus, group: GroupStatus) -> str:
+    """Return the worst state of the group's health checks where it runs, or "" if it has none there."""
+    states = {check.state for check in status.list_group_checks(group) if check.node in group.nodes}
+    return next((StateLabel(state) for state in ("failing", "unknown", "passing") if state in states), "")
+
+
+def _list_group_notes(status: ClusterStatus, group: GroupStatus) -> Iterator[str]:
+    yield from _list_group_reasons(status, group)
+    for resource in group.resources:
+        if resource.failcount or resource.state in ("failed", "blocked"):
+            parts = _(resource.state), _format_failures(resource.failcount), resource.detail
+            yield f"{resource.name}: {', '.join(filter(None, parts))}"
+    for check in status.list_group_checks(group):
+        if check.state == "failing":
+            name = check.name or check.resource or format_message("show-check-all")
+            text = format_message("show-check-failing", check=name, node=check.node)
+            yield f"{text}: {check.output}" if check.output else text
+    for override in status.location_overrides:
+        if override.group == group.name:
+            yield "  ".join(filter(None, (_(override.kind), *_build_override_row(override, status)[2:])))
+
+
+def format_nodes(
+    status: ClusterStatus, nodes: Sequence[NodeStatus], colorize: Colorizer, *, with_groups: bool = False
+) -> list[str]:
+    """Return a table with a row for each node, and below it whatever is unusual about that node."""
+    rows = [
+        (
+            node.name,
+            StateLabel(node.state),
+            _count_links(status, node),
+            _get_fencing_state(status, node),
+            node.version if with_groups else "",
+            ",".join(group.display_name for group in status.groups if with_groups and node.name in group.nodes),
+        )
+        for node in nodes
+    ]
+    titles = _("NODE"), _("STATE"), _("LINKS"), _("FENCING"), _("VERSION"), _("GROUPS")
+    return _format_noted_table(titles, rows, (_list_node_notes(status, node) for node in nodes), colorize)
+
+
+def _count_links(status: ClusterStatus, node: NodeStatus) -> str:
+    """Return the links to a node as UP/ALL. A link of the responding node is up if it reaches any peer."""
+    links = _list_links(status, node)
+    names = {link.name for link in links}
+    return f"{len({link.name for link in links if link.state == 'up'})}/{len(names)}" if names else ""
+
+
+def _list_links(status: ClusterStatus, node: NodeStatus) -> list[LinkStatus]:
+    return [link for link in status.links if node.name in (link.peer, status.node)]
+
+
+def _list_fence_devices(status: ClusterStatus, node: NodeStatus) -> list[FenceDeviceStatus]:
+    return [device for device in status.fence_devices if device.node == node.name]
+
+
+def _get_fencing_state(status: ClusterStatus, node: NodeStatus) -> str:
+    """Return the state of the node's fence devices, or "" if the status lists none for any node."""
+    devices = _list_fence_devices(status, node)
+    if not devices:
+        return StateLabel("none") if status.fence_devices else ""
+    if any(device.error for device in devices):
+        return StateLabel("failed")
+    return StateLabel("ok" if all(device.checked_at for device in devices) else "unknown")
+
+
+def _list_node_notes(status: ClusterStatus, node: NodeStatus) -> Iterator[str]:
+    yield from (reason.text for reason in node.reasons)
+    if node.failures:
+        yield _format_failures(node.failures)
+    if node.connectivity not in ("ok", "none"):
+        yield _format_connectivity(node.connectivity)
+    yield from (f"{link.name}: {link.reason}" for link in status.links if link.peer == node.name and link.reason)
+    yield from (f"{device.agent}: {device.error}" for device in _list_fence_devices(status, node) if device.error)
+
+
+def format_resources(status: ClusterStatus, groups: Sequence[GroupStatus], colorize: Colorizer) -> list[str]:
+    """Return a table with a row for each resource of these groups, in start order."""
+    members = [(group, resource) for group in groups for resource in group.resources]
+    rows = [
+        (
+            item.name,
+            group.display_name,
+            StateLabel(item.state),
+            item.node or "",
+            item.agent,
+            str(item.failcount or ""),
+            _format_age(item.since, status),
+            item.detail,
+        )
+        for group, item in members
+    ]
+    titles = _("RESOURCE"), _("GROUP"), _("STATE"), _("NODE"), _("AGENT"), _("FAILURES"), _("SINCE"), _("DETAIL")
+    notes = ([reason.text for reason in item.reasons] for __, item in members)
+    return _format_noted_table(titles, rows, notes, colorize)
+
+
+def _format_noted_table(
+    titles: Row, rows: Sequence[Row], notes: Iterable[Iterable[str]], colorize: Colorizer
+) -> list[str]:
+    header, *table = format_titled_table(titles, rows, colorize)
+    lines = [header]
+    for line, row_notes in zip(table, notes, strict=True):
+        lines += [line, *(f"  {note}" for note in row_notes)]
+    return lines
+
+
+# -- Details -----------------------------------------------------------------------------------------------------------
+
+
+def format_node_details(status: ClusterStatus, node: NodeStatus, colorize: Colorizer) -> list[str]:
+    """Return the lines of `hbctl node show`."""
+    own_alarms = status.alarms if node.name == status.node else node.alarms
+    alarms = [alarm for alarm in status.all_alarms if alarm.subject == node.name or alarm in own_alarms]
+    return [
+        *format_nodes(status, [node], colorize, with_groups=True),
+        *_format_section("show-alarms", _format_alarms(status, alarms, colorize)),
+        *_format_links(_list_links(status, node), colorize),
+        *_format_fence_devices(status, _list_fence_devices(status, node), colorize),
+    ]
+
+
+def format_group_details(status: ClusterStatus, group: GroupStatus, colorize: Colorizer) -> list[str]:
+    """Return the lines of `hbctl group show`."""
+    alarms = [alarm for alarm in status.all_alarms if alarm.subject == group.name]
+    notes = filter(None, (_format_preference(group), _format_exclusivity(group)))
+    return [
+        *format_groups(status, [group], colorize),
+        *(f"  {note}" for note in notes),
+        "",
+        *format_resources(status, [group], colorize),
+        *_format_section("show-alarms", _format_alarms(status, alarms, colorize)),
+        *format_checks(status, [(group, check) for check in status.list_group_checks(group)], colorize),
+        *_format_gaps(group.protection.gaps, colorize),
+    ]
+
+
+def _format_details(status: ClusterStatus, colorize: Colorizer, age_s: float | None) -> Iterator[str]:
+    """Yield what `hbctl status --wide` shows below the verdict."""
+    age = format_message("show-age", age=format_duration(age_s)) if age_s is not None else format_time(status.at)
+    yield format_message("show-cluster", cluster=status.cluster, node=status.node, age=age, software=status.software)
+    level = format_message(f"level-{status.protection.level}")
+    yield format_message("show-quorum", votes=status.quorum.votes, expected=status.quorum.expected, level=level)
+    if manual := evaluate_health(status).manual_failover:
+        yield format_message("health-manual", groups=", ".join(manual))
+    yield from _format_section("show-groups", _format_groups_with_resources(status, colorize))
+    checks = [(group, check) for group in status.groups for check in status.list_group_checks(group)]
+    yield from format_checks(status, checks, colorize)
+    overrides = [_build_override_row(override, status) for override in status.location_overrides]
+    yield from _format_section("show-overrides", format_table(overrides, colorize))
+    nodes = [
+        (
+            node.name,
+            StateLabel(node.state),
+            StateLabel(node.contact),
+            _format_connectivity(node.connectivity),
+            _format_failures(node.failures),
+        )
+        for node in status.nodes
+    ]
+    reasons = (_format_reasons(node.reasons) for node in status.nodes)
+    yield from _format_section("show-nodes", add_notes(format_table(nodes, colorize), reasons))
+    yield from _format_links(status.links, colorize)
+    pings = [(ping.name, StateLabel(ping.state), format_ms(ping.rtt_ms)) for ping in status.pings]
+    yield from _format_section("show-pings", format_table(pings, colorize))
+    yield from _format_fence_devices(status, status.fence_devices, colorize)
+    yield from _format_gaps(status.protection.gaps, colorize)
+    defaults = [
+        (
+            item.option,
+            item.value,
+            format_message("show-profile", name=item.profile) if item.profile else "",
+            format_message("show-heartbeat-default", value=item.heartbeat_default) if item.heartbeat_default else "",
+        )
+        for item in status.settings
+        if item.source == "default"
+    ]
+    yield from _format_section("show-defaults", format_table(defaults, colorize))
+
+
+def _format_section(code: str, lines: list[str]) -> list[str]:
+    """Return `lines` under the heading with the message code `code`, or nothing if there are no lines."""
+    return [format_message(code), *lines] if lines else []
+
+
+def _format_links(links: Sequence[LinkStatus], colorize: Colorizer) -> list[str]:
+    rows = [
+        (
+            link.name,
+            link.media,
+            link.peer,
+            StateLabel(link.state),
+            format_ms(link.rtt_ms),
+            "" if link.age_ms is None else format_message("show-last-heartbeat", age=format_ms(link.age_ms)),
+        )
+        for link in links
+    ]
+    return _format_section("show-links", add_notes(format_table(rows, colorize), (link.reason for link in links)))
+
+
+def _format_fence_devices(
+    status: ClusterStatus, devices: Sequence[FenceDeviceStatus], colorize: Colorizer
+) -> list[str]:
+    rows = [(device.node, device.agent, _format_last_check(device.checked_at, status)) for device in devices]
+    errors = (device.error for device in devices)
+    return _format_section("show-fence-devices", add_notes(format_table(rows, colorize), errors))
+
+
+def _format_gaps(gaps: Iterable[Message], colorize: Colorizer) -> list[str]:
+    return _format_section("show-gaps", format_table([(gap.code, gap.text) for gap in gaps], colorize))
+
+
+def _format_groups_with_resources(status: ClusterStatus, colorize: Colorizer) -> list[str]:
+    """Format each group followed by its resources, with the columns aligned across all groups."""
+    headers = format_table([_build_group_row(group, status) for group in status.groups], colorize)
+    rows = [_build_resource_rows(group.resources, status) for group in status.groups]
+    resource_lines = iter(format_table(itertools.chain(*rows), colorize, "    "))
+    lines = []
+    for header, group, group_rows in zip(headers, status.groups, rows, strict=True):
+        lines += [header, *itertools.islice(resource_lines, len(group_rows))]
+        notes = [*_list_group_reasons(status, group), _format_exclusivity(group)]
+        # Cluster-wide protection gaps have their own section.
+        notes += [
+            format_message("show-gap", code=gap.code, text=gap.text)
+            for gap in group.protection.gaps
+            if gap not in status.protection.gaps
+        ]
+        lines += [f"    {note}" for note in notes if note]
+    return lines
+
+
+def _list_group_reasons(status: ClusterStatus, group: GroupStatus) -> Iterator[str]:
+    """Yield the explanations of a group's state and of its resources' states, except those shown as alarms."""
+    if group.target_state == "stopped" and not any("stopped-by-operator" in reason.code for reason in group.reasons):
+        yield format_message("show-stopped-by-operator")
+    alarms = {alarm.text for alarm in status.alarms if alarm.subject == group.name}
+    yield from (format_message("show-why", text=reason.text) for reason in group.reasons if reason.text not in alarms)
+    yield from (f"{item.name}: {_format_reasons(item.reasons)}" for item in group.resources if item.reasons)
+
+
+def format_checks(
+    status: ClusterStatus, checks: Sequence[tuple[GroupStatus, CheckStatus]], colorize: Colorizer
+) -> list[str]:
+    """Format health checks under a heading, each followed by its last output."""
+    rows = [
+        (
+            f"{group.display_name}/{check.resource}" if check.resource else group.display_name,
+            check.name or format_message("show-check-all"),
+            check.node,
+            StateLabel(check.state),
+            _format_age(check.since, status),
+            _format_last_check(check.checked_at, status) if check.name else "",
+        )
+        for group, check in checks
+    ]
+    outputs = (check.output for __, check in checks)
+    return _format_section("show-checks", add_notes(format_table(rows, colorize), outputs))
+
+
+def _build_override_row(override: LocationOverride, status: ClusterStatus) -> Row:
+    return (
+        status.display_names.get(override.group, override.group),
+        StateLabel(override.kind),
+        override.node,
+        format_message("show-by", user=override.by) if override.by else "",
+        format_message("show-until", time=format_iso_datetime(override.expires)) if override.expires else "",
+        override.reason or "",
+    )
+
+
+def _build_group_row(group: GroupStatus, status: ClusterStatus) -> Row:
+    location = format_message("show-on", node=", ".join(group.nodes)) if group.nodes else ""
+    age = _format_age(group.since, status)
+    return group.display_name, StateLabel(group.state), location, age, _format_preference(group)
+
+
+def _build_resource_rows(items: Sequence[ResourceStatus], status: ClusterStatus) -> list[Row]:
+    """Return one row per resource, but collapse long runs of addresses with the same state and no problems."""
+    rows: list[Row] = []
+    for state, members in itertools.groupby(
+        items, lambda r: r.state if r.agent == "address" and not r.reasons else None
+    ):
+        batch = list(members)
+        if state is None or len(batch) < MIN_COLLAPSED_ADDRESSES or any(item.failcount for item in batch):
+            rows += [_build_resource_row(item, status) for item in batch]
+            continue
+        names = format_range(item.name for item in batch)
+        since = _format_age(min(item.since or 0.0 for item in batch), status)
+        rows.append((names, StateLabel(state), format_address_count(len(batch)), "", since))
+    return rows
+
+
+def _build_resource_row(item: ResourceStatus, status: ClusterStatus) -> Row:
+    age, failures = _format_age(item.since, status), _format_failures(item.failcount)
+    return item.name, StateLabel(item.state), item.agent, item.detail, age, failures
+
+
+def _format_preference(group: GroupStatus) -> str:
+    nodes = format_message("show-preferred-separator").join(group.prefer)
+    return format_message("show-preferred", nodes=nodes) if nodes else ""
+
+
+def _format_exclusivity(group: GroupStatus) -> str:
+    if group.exclusive_reason is None:
+        return ""
+    exclusivity = format_exclusivity(group.exclusive)
+    return format_message("show-exclusivity", exclusivity=exclusivity, text=group.exclusive_reason.text)
+
+
+def _format_last_check(at: float | None, status: ClusterStatus) -> str:
+    if at is None:
+        return format_message("show-fence-unchecked")
+    return format_message("show-fence-checked", age=format_duration(max(0.0, status.at - at)))
+
+
+def _format_age(at: float | None, status: ClusterStatus) -> str:
+    return format_duration(status.at - at) if at else ""
+
+
+def _format_reasons(reasons: list[Message]) -> str:
+    return "; ".join(reason.text for reason in reasons)
+
+
+def _format_connectivity(state: str) -> str:
+    return format_message(f"show-control-{state}") if state != "none" else ""
+
+
+def _format_failures(count: int) -> str:
+    return format_message("show-failures", count=count) if count else ""

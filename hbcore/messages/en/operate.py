@@ -1,0 +1,176 @@
+"""Messages of the hbctl commands that inspect and operate a running cluster."""
+
+from hbcore.messages.plural import Plural
+
+MESSAGES: dict[str, str] = {
+    # Status and events
+    "help-status": "Show the health of the cluster, its groups and nodes. The first line is the verdict: OK, WARNING, "
+    "CRITICAL or UNKNOWN. Alarms and failures follow. The exit code is 0 in any state; scripts can use `hbctl "
+    "health`.",
+    "example-status": "hbctl status\nhbctl status --wide\nhbctl status --watch --host admin@node1",
+    "help-wide": "also show every resource, link, check, protection gap and default",
+    "help-status-watch": "refresh the status until interrupted",
+    "help-events": "Show the event log of all nodes, oldest first.",
+    "example-events": "hbctl events --since 2h\nhbctl events -f",
+    "help-follow": "keep printing events and state changes as they occur",
+    "help-limit": "show only the last N events (default 100, or 10 with --follow)",
+    "help-health": "Check the cluster's health, as a Nagios plugin. It prints one line, and exits with 0 (OK), 1 "
+    "(warning), 2 (critical) or 3 (unknown).",
+    "example-health": "hbctl health\nhbctl health --host nagios@node1",
+    "help-monitor-health": "Check the cluster's health, as a Nagios plugin. It prints one line, and exits with 0 "
+    "(OK), 1 (warning), 2 (critical) or 3 (unknown).",
+    "example-monitor-health": "hbctl monitor health",
+    "help-monitor-metrics": "Print, write or serve Prometheus metrics.",
+    "example-monitor-metrics": "hbctl monitor metrics\nhbctl monitor metrics --listen 127.0.0.1:9694",
+    "help-report": "Summarize recent faults and their impact. The report is built from the history of all nodes, with "
+    "passwords masked.",
+    "example-report": "hbctl report\nhbctl report --since 3d --output incident.txt",
+    "help-alert-ack": "Acknowledge alarms. No further alerts are sent for them unless a service stops. They remain in "
+    "the status until their cause is fixed.",
+    "example-alert-ack": 'hbctl alert ack\nhbctl alert ack node2 --reason "disk ordered"',
+    "help-lb-status": "Show the load balancer's real servers. Each node reports their health, weight and open "
+    "connections.",
+    "example-lb-status": "hbctl lb status",
+    # Nodes
+    "help-node-list": "List the nodes, with their state and groups.",
+    "example-node-list": "hbctl node list",
+    "help-node-show": "Show a node's alarms, links and fence devices.",
+    "example-node-show": "hbctl node show node2",
+    "help-standby": "Move all groups off a node, and keep them off. The node stays in standby, even across reboots, "
+    "until `hbctl online`. With a SCOPE, the node stays online and only those groups move.",
+    "example-standby": 'hbctl standby node1 --dry-run\nhbctl standby node1 --reason "kernel update"',
+    "help-node-standby": "Move all groups off a node, and keep them off. The node stays in standby, even across "
+    "reboots, until `hbctl online`. With a SCOPE, the node stays online and only those groups move.",
+    "example-node-standby": "hbctl node standby node1",
+    "help-online": "Bring a node back from standby. Groups with automatic failback then return to it, which briefly "
+    "interrupts them.",
+    "example-online": "hbctl online node1",
+    "help-node-online": "Bring a node back from standby. Groups with automatic failback then return to it, which "
+    "briefly interrupts them.",
+    "example-node-online": "hbctl node online node1",
+    "help-takeover": "Move all groups to one node. They stay pinned there until `hbctl group unpin`.",
+    "example-takeover": "hbctl takeover node2\nhbctl takeover node1 local",
+    "help-node-takeover": "Move all groups to one node. They stay pinned there until `hbctl group unpin`.",
+    "example-node-takeover": "hbctl node takeover node2",
+    "help-scope": "the groups to move: all (default), local (those that prefer the node), foreign (those that prefer "
+    "another node) or failback (those not on their preferred node)",
+    "help-compat": "behave like hb_standby: show no progress, and fail if nothing changes",
+    "help-node-fence": "Power off a node through its fence device. Its groups then start on other nodes. Unsaved data "
+    "on the node is lost.",
+    "example-node-fence": "hbctl node fence node2 --dry-run\nhbctl node fence node2",
+    "help-fence-confirm": "Confirm that an unreachable node is powered off. Its groups then fail over without "
+    "fencing. Verify it first: if the node is in fact running, shared data can be corrupted.",
+    "example-fence-confirm": "hbctl fence confirm node2",
+    "help-cluster-force-quorum": "Let one node run groups without a majority. Use it only in an emergency, when most "
+    "nodes are down for good, and run it on the surviving node.",
+    "example-cluster-force-quorum": "hbctl cluster force-quorum --dry-run",
+    "help-simulate-node-loss": "Predict what happens if nodes fail now. It shows where the groups would go and "
+    "whether quorum would remain, and changes nothing.",
+    "example-simulate-node-loss": "hbctl simulate node-loss node1\nhbctl simulate node-loss node2 node3",
+    "help-lost-nodes": "the nodes that fail or become unreachable",
+    # Maintenance
+    "help-maintenance": "Pause or resume the management of services. In maintenance, services keep running, but the "
+    "cluster does not start, stop, recover or move them, so you can upgrade them in place.",
+    "example-maintenance": "hbctl maintenance on\nhbctl maintenance on --group web\nhbctl maintenance off",
+    "help-cluster-maintenance": "Pause or resume the management of all groups. Services keep running, but the cluster "
+    "does not start, stop, recover or move them.",
+    "example-cluster-maintenance": "hbctl cluster maintenance on\nhbctl cluster maintenance off",
+    "help-node-maintenance": "Pause or resume the management of a node's groups. They keep running there. To move "
+    "them away instead, use `hbctl standby`.",
+    "example-node-maintenance": "hbctl node maintenance node1 on\nhbctl node maintenance node1 off",
+    "help-group-maintenance": "Pause or resume the management of a group. It keeps running, but the cluster does not "
+    "start, stop, recover or move it.",
+    "example-group-maintenance": "hbctl group maintenance web on\nhbctl group maintenance web off",
+    "help-node-and-mode": "the node (default: the connected node), and on or off",
+    "help-group-and-mode": "the group, and on or off",
+    # Groups
+    "help-group-list": "List the groups, with their state and node.",
+    "example-group-list": "hbctl group list",
+    "help-group-show": "Show a group's resources, checks and risks.",
+    "example-group-show": "hbctl group show web",
+    "help-group-start": "Start a group that is stopped or has failed.",
+    "example-group-start": "hbctl group start web",
+    "help-group-stop": "Stop a group, and keep it stopped. Its services are down until `hbctl group start`.",
+    "example-group-stop": 'hbctl group stop web --reason "data migration"',
+    "help-group-restart": "Restart a group's services on their current node. Its virtual IPs stay up.",
+    "example-group-restart": "hbctl group restart web",
+    "help-group-move": "Move a group to another node. It stays pinned there until `hbctl group unpin`, but still "
+    "fails over if that node is lost.",
+    "example-group-move": "hbctl group move web node2\nhbctl group move web node2 --for 2h",
+    "help-for": "let the pin or ban expire after this time, such as 2h; the group may then move back unattended "
+    "(default: keep it until `hbctl group unpin`)",
+    "help-group-unpin": "Let a moved group return to its preferred node. This removes the pin that a move or takeover "
+    "left, and any ban. With automatic failback, the group moves back now.",
+    "example-group-unpin": "hbctl group unpin web",
+    "help-group-cleanup": "Clear a group's failures, so that it is tried again. Run it after you have fixed the "
+    "cause. A pin is kept.",
+    "example-group-cleanup": "hbctl group cleanup web",
+    "help-group-clear": "Remove a group's pin and clear its failures. This combines `hbctl group unpin` and `hbctl "
+    "group cleanup`.",
+    "example-group-clear": "hbctl group clear web",
+    "help-group-ban": "Keep a group off a node (Pacemaker). The ban lasts until `hbctl group unpin`.",
+    "example-group-ban": "hbctl group ban web node2",
+    "help-banned-node": "the node on which the group must not run",
+    "help-group-promote": "Promote a clone on a node (Pacemaker).",
+    "example-group-promote": "hbctl group promote database node2",
+    "help-promoted-node": "the node whose instance is promoted",
+    "help-group-unmanage": "Stop managing a group, but monitor it (Pacemaker).",
+    "example-group-unmanage": "hbctl group unmanage web",
+    "help-group-manage": "Resume managing a group (Pacemaker).",
+    "example-group-manage": "hbctl group manage web",
+    # Resources and agents
+    "help-resource-list": "List the resources of all groups, in start order.",
+    "example-resource-list": "hbctl resource list\nhbctl resource list web",
+    "help-listed-group": "list only the resources of this group",
+    "help-resource-show": "Show a resource's state, failures and check.",
+    "example-resource-show": "hbctl resource show apache2",
+    "help-resource-restart": "Restart a resource on its current node. The resources that follow it in its group "
+    "restart too.",
+    "example-resource-restart": "hbctl resource restart apache2",
+    "help-resource-cleanup": "Clear a resource's failures on all nodes. Run it after you have fixed the cause, so "
+    "that its group is tried again.",
+    "example-resource-cleanup": "hbctl resource cleanup apache2",
+    "help-resource-logs": "Show the output of a resource's last operations. Each node keeps 64 KiB of its last start, "
+    "stop and status.",
+    "example-resource-logs": "hbctl resource logs apache2\nhbctl resource logs apache2 --operation start",
+    "help-agent-list": "List the installed resource agents and services. The names can be used in `hbctl group add`.",
+    "example-agent-list": "hbctl agent list sql\nhbctl agent list --class systemd",
+    "help-agent-pattern": "list only names that contain this text, in any case; * and ? are wildcards",
+    "help-agent-show": "Show an agent's description and parameters.",
+    "example-agent-show": "hbctl agent show ocf:heartbeat:Filesystem",
+    "help-agent-name": "ocf:PROVIDER:TYPE, systemd:UNIT, lsb:SCRIPT, or a script's name",
+    # Errors and progress
+    "usage-name-and-mode": "expected a name and on or off, as in `hbctl group maintenance web on`",
+    "usage-output-or-listen": "use --output or --listen, not both",
+    "agents-no-match": "No agent's name contains {pattern}.",
+    "output-unsupported": "Pacemaker does not store the output of agents. See `hbctl events` and the system log.",
+    "action-waiting": "waiting ({seconds} s): {text}",
+    "action-not-in-effect": "The command was already given, but has not taken effect:",
+    "show-unchanged": "no changes: {text}",
+    # The summary of `hbctl status`
+    "show-verdict": "Cluster {cluster}: {state}   {online}/{nodes} nodes online   {quorum}   fencing {fencing}",
+    "show-disconnected": "Cluster state: UNKNOWN. {error} Reconnecting...",
+    "show-quorum-yes": "quorum yes",
+    "show-quorum-no": "quorum NO",
+    "show-quorum-forced": "quorum forced",
+    "show-quorum-presumed": "quorum without majority",
+    "show-fencing-on": "on",
+    "show-fencing-off": "off",
+    "show-no-groups": "No groups are configured. Add one with `hbctl group add`.",
+    "show-check-failing": "check {check} is failing on {node}",
+    "show-risk-unfenced": "{node} has no fence device",
+    "show-risks": Plural(
+        "{count} risk: {risks}. Details: `hbctl status --wide`",
+        "{count} risks: {risks}. Details: `hbctl status --wide`",
+    ),
+    # Short names of the protection gaps, which the "gap-" messages explain
+    "risk-H1": "no fencing",
+    "risk-H2": "split brain if all links fail",
+    "risk-H3": "no ping node",
+    "risk-H4": "a hung node may keep writing",
+    "risk-H5": "a paused VM may resume",
+    "risk-H6": "no guard",
+    "risk-H7": "weak key",
+    "risk-blind": "unanswered address probes",
+    "risk-suspended": "ping node unreachable",
+}
