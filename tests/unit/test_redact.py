@@ -16,6 +16,7 @@ from hbcore.redact import KNOWN_SECRETS, find_secrets, mask_config_line, mask_se
         "GRANT ALL TO app IDENTIFIED BY 'SECRET'",
         "https://operator:SECRET@host/hook",
         "api_token=SECRET",
+        "/etc/app/db.password: SECRET",
         "1 sha256 6b1f0c9a7e2d4f58b3a1c0d9e8f70615",
         "snmp community = SECRET",
     ],
@@ -30,6 +31,7 @@ def test_secrets_are_masked(text: str) -> None:
     [
         "passbolt::web did not start",
         "token::a::b",
+        "cannot read /etc/ha.d/ipmi.secret: No such file or directory",
         "node1 is lost",
         "hb1 has no carrier: is its cable plugged in?",
         "MAC 02:68:62:00:00:01 answers",

@@ -17,9 +17,9 @@ from hbcore.api.analysis.health import evaluate_health as evaluate_cluster_healt
 from hbcore.api.client.public import ApiClient, ControlError, add_split_brain_alarms
 from hbcore.api.schema import ClusterStatus
 from hbcore.cli.command import Invocation, command
-from hbcore.cli.hbctl import EXIT_CODES, EXIT_NO_DAEMON
+from hbcore.cli.hbctl import EXIT_CODES
 from hbcore.cli.operate.metrics import query_as_viewer
-from hbcore.cli.output import print_json
+from hbcore.cli.output import EXIT_NO_DAEMON, print_json
 from hbcore.messages import format_message
 
 OK, WARNING, CRITICAL, UNKNOWN = range(4)

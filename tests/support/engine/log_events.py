@@ -88,6 +88,8 @@ asked-group-stop        info     other    verb about scope
 asked-group-unpin       info     other    verb about scope
 asked-group-clear       info     other    verb about scope
 asked-cleanup           info     other    verb about scope
+asked-maintenance-on    info     other    verb about scope
+asked-maintenance-off   info     other    verb about scope
 """
 EVENT_SPECS = {
     code: (severity, kind, names) for code, severity, kind, *names in map(str.split, EVENT_TABLE.split("\n")[1:-1])
