@@ -115,7 +115,7 @@ def assert_valid_event(event: LogEvent, node_name: str, config: ClusterConfig) -
         "row": {row.name for row in (*OWNER_ROWS, *NON_OWNER_ROWS)},
         "verb": {event.code.removeprefix("asked-")},
         "scope": {"all", "foreign", "local", "failback", ""},
-        "about": {*groups, *config.nodes},
+        "about": {*groups, *config.nodes, config.cluster},
         "resource": {resource.name for group in config.groups for resource in group.resources},
         "why": {code.removeprefix("cause-") for code in CATALOG if code.startswith("cause-")},
     }
