@@ -126,7 +126,7 @@ def assert_valid_event(event: LogEvent, node_name: str, config: ClusterConfig) -
         assert re.fullmatch(pattern, value), (name, event)
     subject = args.get("group") or args.get("about") or args.get("device")
     assert subject in (None, event.about), event
-    assert event.about in {*groups, *config.nodes, *devices, ""}, event
+    assert event.about in {*groups, *config.nodes, *devices, config.cluster, ""}, event
     assert (event.actor is None) == (event.code[:6] != "asked-"), event
     placeholders = {field for _, field, _, _ in string.Formatter().parse(CATALOG[event.code]) if field} - {"node"}
     assert placeholders <= set(args), event
