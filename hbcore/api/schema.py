@@ -471,6 +471,39 @@ class EffectiveSetting(ApiStruct, frozen=True, kw_only=True):
     profile: str | None = None
 
 
+class ConfiguredLink(ApiStruct, frozen=True, kw_only=True):
+    """A heartbeat link in a node's ha.cf.
+
+    Attributes:
+        name: As in `LinkStatus.name`.
+        directive: Its line in ha.cf, such as "ucast eth1 10.0.0.2".
+        port: Its UDP port; 0 for a serial link.
+        baud: The speed of a serial link; otherwise 0.
+    """
+
+    name: str
+    directive: str
+    port: int = 0
+    baud: int = 0
+
+
+class LocalSettings(ApiStruct, frozen=True, kw_only=True):
+    """The timers of one node's configuration, and the settings that may differ between nodes.
+
+    Attributes:
+        digest: A digest of all settings that `NodeStatus.config_digest` does not cover.
+        timers: The timers in nanoseconds, by names such as "deadtime_ns".
+        pings: The addresses of the ping nodes and the names of the ping groups.
+        watchdog: The watchdog device; "" for none.
+    """
+
+    digest: str = ""
+    timers: dict[str, int] = {}
+    links: list[ConfiguredLink] = []
+    pings: list[str] = []
+    watchdog: str = ""
+
+
 class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     """A snapshot of the cluster, as seen by one node.
 
@@ -498,6 +531,8 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
             "bad-signature".
         pending: The number of accepted commands that have not finished. With Pacemaker, the number of running resource
             operations.
+        local_settings: The settings that the responding node has loaded. Null with Pacemaker.
+        versioned: The responding node has a history of configuration versions.
     """
 
     api: str
@@ -522,6 +557,8 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     checks: list[CheckStatus] = []
     counters: dict[str, int] = {}
     pending: int = 0
+    local_settings: LocalSettings | None = None
+    versioned: bool = False
 
     @property
     def display_names(self) -> dict[str, str]:
@@ -1047,6 +1084,35 @@ class NodeChange(ApiStruct, frozen=True, kw_only=True):
     removed_addresses: list[str] = []
 
 
+class DirectiveEdit(ApiStruct, frozen=True, kw_only=True):
+    """Directives to remove from and add to ha.cf, each written as its words with single spaces.
+
+    Attributes:
+        node: The only node that makes this edit; "" for all.
+        remove: The first words of the directives to remove, such as "deadtime" or "ucast eth1".
+        add: The directives to add, unless they exist.
+    """
+
+    node: str = ""
+    remove: list[str] = []
+    add: list[str] = []
+
+
+class HaCfChange(ApiStruct, frozen=True, kw_only=True):
+    """A change that each node applies to its own ha.cf.
+
+    Attributes:
+        revert: The IDs of earlier versions, newest first. Each node first reverts what they did to its links and other
+            node-specific directives.
+        edits: The edits to make afterward, in order.
+        continues: The previous version is an intermediate step of the same command; both are undone together.
+    """
+
+    revert: list[str] = []
+    edits: list[DirectiveEdit] = []
+    continues: bool = False
+
+
 class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
     """One version of the replicated configuration files: haresources, hbcore.yaml and ldirectord.cf.
 
@@ -1059,7 +1125,8 @@ class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
         reason: The operator's comment, if any.
         files: The contents by file name, in base64; null for a file that does not exist. Empty in the result of
             "versions". "install-config" also takes the secret files that they refer to, as "secrets/NAME".
-        nodes: The change that the version makes to each node's ha.cf; null if there is none.
+        nodes: The change that the version makes to the node list in each node's ha.cf; null if there is none.
+        ha_cf: Its other changes to ha.cf; null if there are none. Empty in the result of "versions".
     """
 
     id: str
@@ -1070,10 +1137,14 @@ class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
     reason: str = ""
     files: dict[str, bytes | None] = {}
     nodes: NodeChange | None = None
+    ha_cf: HaCfChange | None = None
 
 
 class ConfigVersionParams(ApiStruct, frozen=True, kw_only=True):
-    """Parameters of "version", which returns the configuration version `id` with its files."""
+    """Parameters of "version", which returns the configuration version `id` with its files.
+
+    The ID "" returns the current files, including ha.cf.
+    """
 
     id: str
 
@@ -1105,11 +1176,13 @@ class ValidateConfigParams(ApiStruct, frozen=True, kw_only=True):
 
     Attributes:
         files: The files to check in place of the node's own, as in `ConfigVersionInfo.files`.
-        nodes: A proposed change to the node's ha.cf, if any.
+        nodes: A proposed change to the node list in the node's ha.cf, if any.
+        ha_cf: Other proposed changes to that file, if any.
     """
 
     files: dict[str, bytes | None]
     nodes: NodeChange | None = None
+    ha_cf: HaCfChange | None = None
 
 
 class ForecastParams(ApiStruct, frozen=True, kw_only=True):
@@ -1153,11 +1226,19 @@ class ValidateConfigResult(ApiStruct, frozen=True, kw_only=True):
             keep the node from starting.
         config_digest: The node's `NodeStatus.config_digest` once it has loaded the files; "" if they cannot be loaded.
         base: The digest of the node's current files, for `InstallConfigParams.base`.
+        ha_cf_base: The digest of its current ha.cf, for `InstallConfigParams.ha_cf_base`.
+        ha_cf_diff: The lines of a unified diff of its ha.cf.
+        settings: The node's `ClusterStatus.local_settings` once it has loaded the files; null if they cannot be loaded.
+        subnets: The subnets of each of the node's interfaces.
     """
 
     findings: list[ConfigFinding]
     config_digest: str = ""
     base: str = ""
+    ha_cf_base: str = ""
+    ha_cf_diff: list[str] = []
+    settings: LocalSettings | None = None
+    subnets: dict[str, list[str]] = {}
 
 
 class InstallConfigParams(ApiStruct, frozen=True, kw_only=True):
@@ -1166,10 +1247,12 @@ class InstallConfigParams(ApiStruct, frozen=True, kw_only=True):
     Attributes:
         version: The version to install, including its files.
         base: The expected digest of the node's current files. If they differ, the request is refused.
+        ha_cf_base: The same for its ha.cf; "" to accept any.
     """
 
     version: ConfigVersionInfo
     base: str
+    ha_cf_base: str = ""
 
 
 class InstallConfigResult(ApiStruct, frozen=True, kw_only=True):

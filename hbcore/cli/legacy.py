@@ -106,9 +106,12 @@ def _dispatch(args: argparse.Namespace) -> int:
             case "lvs" if args.act in parser.LVS_EDITS:
                 raise NotImplementedError
             case "config":
-                from hbcore.cli.configure import config
+                from pathlib import Path
 
-                return config.run_config(args)
+                from hbcore.cli.configure import config_copy
+                from hbcore.config.load import CONFIG_FILES
+
+                return config_copy.copy_config(args, Path(args.config), CONFIG_FILES)
             case "node":
                 from hbcore.cli.configure import node
 
@@ -130,9 +133,7 @@ def _dispatch(args: argparse.Namespace) -> int:
             case "health":
                 raise NotImplementedError
             case "check":
-                from hbcore.cli.operate import status
-
-                return status.run_check(args)
+                raise NotImplementedError
             case "init":
                 from hbcore.cli.configure import init
 

@@ -92,6 +92,7 @@ COMMANDS = {
     "config check": "configure.config:check",
     "config diff": "configure.config:diff",
     "config apply": "configure.config:apply",
+    "config export": "configure.config:export",
     "config history": "configure.config:history",
     "config rollback": "configure.config:rollback",
     "config undo": "configure.config:undo",

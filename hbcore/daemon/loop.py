@@ -219,7 +219,12 @@ class DaemonLoop:
             log=self._log,
         )
         self._config_worker = ConfigWorkerClient(
-            Path(hello.config_dir), self._runtime, hello.node, f"{config.digest():08x}", self._secrets.answer
+            Path(hello.config_dir),
+            self._runtime,
+            hello.node,
+            f"{config.digest():08x}",
+            self._secrets.answer,
+            local_digest=f"{config.local_digest():08x}",
         )
         backend = DaemonBackend(
             self._engine,
@@ -458,9 +463,10 @@ class DaemonLoop:
     def _on_peer_reachable(self, node: str) -> None:
         """Copy the configuration of `node` in the background if it is newer than this node's.
 
-        This is checked only if the configurations differ, or if hbctl has ever changed the local one.
+        This is checked only if the configurations differ, or if hbctl has ever changed that of either node.
         """
-        if self._peers.are_trusted and (self._engine.state.config_sync.mismatch or self._config_worker.versioned):
+        is_versioned = self._config_worker.versioned or self._peers.versioned.get(node, False)
+        if self._peers.are_trusted and (self._engine.state.config_sync.mismatch or is_versioned):
             self._tasks.spawn(self._config_worker.catch_up(node, self._log))
 
     def _on_remote_event(self, event: ClusterEvent) -> None:
@@ -601,6 +607,7 @@ class DaemonLoop:
 
     def _build_status(self) -> ClusterStatus:
         self._refresh_status_inputs()
+        self._inputs.versioned = self._config_worker.versioned
         return build_status(self._engine, self._inputs, clock.now_ns())
 
     def _publish(self, *, force: bool = False) -> None:

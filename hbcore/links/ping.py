@@ -70,6 +70,11 @@ class PingerSet:
         for pinger in self._pingers:
             self._ensure_open(pinger)
 
+    def close(self) -> None:
+        for pinger in self._pingers:
+            pinger.close()
+        self._poll.close()
+
     def _ensure_open(self, pinger: Pinger) -> bool:
         if not pinger.closed:
             return True

@@ -127,6 +127,12 @@ class LinkConfig(Struct, frozen=True):
     def is_multicast(self) -> bool:
         return self.media in (Media.MCAST, Media.MCAST6)
 
+    @property
+    def directive(self) -> str:
+        """The line that defines this link in ha.cf, apart from `udpport` and `baud`."""
+        options = f"{self.port} {self.ttl} {self.loop:d}" if self.is_multicast else ""
+        return f"{self.media} {self.device} {self.target} {options}".rstrip()
+
 
 class Address(Struct, frozen=True):
     """A virtual IP address as configured. Fields that are None are derived from the interface on its subnet.
@@ -640,6 +646,19 @@ class ClusterConfig(Struct, frozen=True):
                 "lease-max-ns": timing.max_lease_ns,
                 "grace-ns": timing.grace_ns,
                 "stop-allowance-ns": timing.stop_allowance_ns,
+            }
+        )
+
+    def local_digest(self) -> int:
+        """Return a 32-bit digest of the settings that `digest` omits because they may differ between nodes."""
+        return _digest(
+            {
+                "links": [(link.directive, link.port, link.baud) for link in self.links],
+                "pings": [(ping, self.ping_addresses(ping)) for ping in self.pings],
+                "logs": (self.logfile, self.debugfile, self.logfacility),
+                "respawn": [(program.user, program.argv) for program in self.respawn],
+                "watchdog": self.watchdog,
+                "alerts": [target.to for target in self.alerts],
             }
         )
 

@@ -79,6 +79,20 @@ def compute_lease_timing(timing: Timing) -> LeaseTiming:
     return LeaseTiming(length, token, keepalive, slack, deadtime, max(timing.grace_ns, deadtime))
 
 
+def can_coexist(first: Timing, second: Timing) -> bool:
+    """True if two nodes with these timings keep their leases as reliably as nodes with equal timing do.
+
+    The evidence for a lease can be as old as the heartbeat intervals of both nodes together. The node with the shorter
+    interval must therefore have at least the other's lease, or a third of its own to spare.
+    """
+    faster, slower = sorted(map(compute_lease_timing, (first, second)), key=lambda lease: lease.keepalive_ns)
+    return (
+        faster.keepalive_ns == slower.keepalive_ns
+        or faster.lease_ns >= slower.lease_ns
+        or 3 * (faster.keepalive_ns + slower.keepalive_ns) <= 2 * faster.lease_ns
+    )
+
+
 def unfenced_takeover_ns(lease: LeaseTiming, grace_ns: int, stop_allowance_ns: int) -> int:
     """Return how long to wait, in two-node mode, before taking over an exclusive group without fencing its owner.
 

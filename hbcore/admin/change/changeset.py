@@ -19,9 +19,10 @@ from msgspec import Struct
 from hbcore.admin.change import shared_secrets
 from hbcore.admin.change.rollout import NodeWentDownError, Rollout, node_change_to_api
 from hbcore.admin.change.staging import validate_files
+from hbcore.admin.change.transition import NodeTransition, Transition
 from hbcore.admin.diff import format_config_diff
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import ConfigFinding, ConfigVersionInfo, PlannedEffect, ValidateConfigResult
+from hbcore.api.schema import ConfigFinding, ConfigVersionInfo, HaCfChange, PlannedEffect, ValidateConfigResult
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.load import parse_draft
 from hbcore.engine.operator.config_forecast import ProposedGroups
@@ -36,7 +37,7 @@ from hbcore.host.storage.config_versions import (
     generate_version_id,
 )
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import Resource
+from hbcore.model.config import Resource, Voters
 
 
 class Changeset(Struct, frozen=True):
@@ -51,6 +52,10 @@ class Changeset(Struct, frozen=True):
         node_change: The edit of the node list that each node applies to its own ha.cf, if any.
         needs_quorum: Whether the change is refused without quorum; see `prepare`.
         effects: The stops, moves and starts that the change causes; see `add_forecast`.
+        ha_cf: The other edits that each peer applies to its own ha.cf, if any.
+        edited: This node's current files, if they have manual edits that are part of the change. `before` is then the
+            configuration without them.
+        transition: How the running nodes switch to new timers or local settings; None if the change affects neither.
     """
 
     store: VersionStore
@@ -61,11 +66,20 @@ class Changeset(Struct, frozen=True):
     node_change: NodeEdit | None = None
     needs_quorum: bool = True
     effects: tuple[PlannedEffect, ...] = ()
+    ha_cf: HaCfChange | None = None
+    edited: FileContents | None = None
+    transition: Transition | None = None
 
     @property
     def changed_files(self) -> list[str]:
-        """The names of the files that change."""
-        return [name for name in VERSIONED_FILES if self.before[name] != self.after[name]]
+        """The names of the files that change on any node."""
+        current = self.edited or self.before
+        return [
+            name
+            for name in VERSIONED_FILES
+            if not self.before[name] == current[name] == self.after[name]
+            or (name == "ha.cf" and any(result.ha_cf_diff for result in self.validations.values()))
+        ]
 
     @property
     def has_errors(self) -> bool:
@@ -129,11 +143,20 @@ class Changeset(Struct, frozen=True):
         return msgspec.structs.replace(self, effects=tuple(effects))
 
     def diff_files(self) -> dict[str, list[str]]:
-        """Return the unified diff of each changed file, without the header lines."""
-        return {
-            name: format_config_diff(self.before[name] or b"", self.after[name] or b"", name, name)[2:]
-            for name in self.changed_files
-        }
+        """Return the unified diff of each changed file, without the header lines.
+
+        If the lines that change in a peer's ha.cf are not the same as here, its diff follows as "ha.cf (NODE)".
+        """
+        diffs = {}
+        for name in self.changed_files:
+            old = self.before[name] if self.before[name] != self.after[name] else (self.edited or self.before)[name]
+            if old != self.after[name]:
+                diffs[name] = format_config_diff(old or b"", self.after[name] or b"", name, name)[2:]
+        for node in self.rollout.peers if self.rollout else ():
+            lines = self.validations[node].ha_cf_diff
+            if lines and _select_changed_lines(lines) != _select_changed_lines(diffs.get("ha.cf", [])):
+                diffs[f"ha.cf ({node})"] = lines
+        return diffs
 
     def write(self, command: str, reason: str = "", author: str = "") -> int:
         """Stop the removed groups, and write the new files on every node that is up.
@@ -163,6 +186,7 @@ class Changeset(Struct, frozen=True):
             reason=reason,
             files=files,
             nodes=node_change_to_api(self.node_change),
+            ha_cf=self.ha_cf if "ha.cf" in self.changed_files or (self.ha_cf and self.ha_cf.continues) else None,
         )
         if rollout is None:
             return self._write_locally(version)
@@ -206,8 +230,9 @@ class Changeset(Struct, frozen=True):
         """
         try:
             files = _select_files(self.store.config_dir, self.after, node)
+            ha_cf_base = self.validations[node].ha_cf_base if self.ha_cf else ""
             rollout.push_version(
-                node, msgspec.structs.replace(version, files=files), compute_shared_digest(self.before)
+                node, msgspec.structs.replace(version, files=files), compute_shared_digest(self.before), ha_cf_base
             )
         except NodeWentDownError:
             if self.node_change is None:
@@ -218,7 +243,7 @@ class Changeset(Struct, frozen=True):
         try:
             shared_secrets.install(self.store.config_dir, self.after, self.rollout.local_node if self.rollout else "")
             committed = self.store.commit(
-                self.before,
+                self.edited or self.before,
                 self.after,
                 id=version.id,
                 at=version.at,
@@ -226,6 +251,8 @@ class Changeset(Struct, frozen=True):
                 command=version.command,
                 reason=version.reason,
                 nodes=msgspec.to_builtins(version.nodes),
+                ha_cf=msgspec.to_builtins(version.ha_cf),
+                baseline=self.before if self.edited else None,
             )
             return committed.number
         except ConcurrentChangeError as name:
@@ -239,13 +266,17 @@ class Changeset(Struct, frozen=True):
         Raises:
             ControlError: A node did not load it.
         """
-        if self.rollout is not None:
-            self.rollout.reload(
-                {node: result.config_digest for node, result in self.validations.items()}, simultaneous=simultaneous
-            )
+        if self.rollout is None:
+            return
+        digests, local_digests = {node: result.config_digest for node, result in self.validations.items()}, None
+        if self.transition is not None:
+            local_digests = {name: node.new.digest for name, node in self.transition.nodes.items()}
+            # If only the new ping node answers, a node that has it would take the groups from one that does not.
+            simultaneous = simultaneous or self.transition.changes_pings
+        self.rollout.reload(digests, simultaneous=simultaneous, local_digests=local_digests)
 
     def verify(self, report_progress: Callable[[str], object]) -> None:
-        """Wait until the loaded change has taken effect: load balancers have applied it, and new groups run.
+        """Wait until the loaded change has taken effect: links work, load balancers have it, and new groups run.
 
         `report_progress` receives a line of text now and then while a group is starting.
 
@@ -254,6 +285,8 @@ class Changeset(Struct, frozen=True):
         """
         if self.rollout is None:
             return
+        if self.transition is not None:
+            self.rollout.await_links(self.transition)
         if LDIRECTORD_CF in self.changed_files:
             self.rollout.await_directors(LDIRECTORD_CF)
         for name, old_name in self.renamed_groups.items():
@@ -270,6 +303,8 @@ def prepare(
     local_only: bool = False,
     node_change: NodeEdit | None = None,
     needs_quorum: bool = True,
+    ha_cf: HaCfChange | None = None,
+    edited: FileContents | None = None,
 ) -> Changeset:
     """Create a changeset and validate it on every node that is up.
 
@@ -283,18 +318,22 @@ def prepare(
         local_only: Change only this node's files, even if the cluster is running.
         node_change: The edit of the node list, if any.
         needs_quorum: False only to finish or roll back a change of the node list whose first step had quorum.
+        ha_cf: The edits that give each peer's ha.cf the changes that `after` has here, if any.
+        edited: See `Changeset.edited`.
 
     Raises:
         ControlError: A node cannot take part or has a different configuration, a resource still runs under another
-            group, a changed group is in maintenance, or there is no quorum (`Rollout.require_quorum`).
+            group, a changed group is in maintenance, or there is no quorum (`Rollout.require_quorum`). Or the running
+            nodes cannot switch to the new settings (`Transition.require_safe`).
     """
-    has_changes = node_change is not None or any(before[name] != after[name] for name in VERSIONED_FILES)
+    edits_ha_cf = node_change is not None or ha_cf is not None
+    has_changes = edits_ha_cf or any(before[name] != after[name] for name in VERSIONED_FILES)
     rollout = Rollout.from_config_dir(config_dir) if has_changes and not local_only else None
     running_digest = rollout.config_digest if rollout else ""
     validations = {rollout.local_node if rollout else "": validate_files(config_dir, after, running_digest)}
     if rollout is not None:
         validations |= rollout.validate_on_peers(
-            {node: _select_files(config_dir, after, node) for node in rollout.peers}, node_change
+            {node: _select_files(config_dir, after, node) for node in rollout.peers}, node_change, ha_cf
         )
         for node in rollout.peers:
             if validations[node].base != compute_shared_digest(before):
@@ -315,9 +354,34 @@ def prepare(
                 )
         old_groups = _parse_groups(before)
         rollout.require_managed([name for name in rollout.groups if old_groups.get(name) != new_groups.get(name)])
-    draft = Changeset(store, before, after, rollout, validations, node_change, needs_quorum)
-    draft.require_quorum()
-    return draft
+    draft = Changeset(store, before, after, rollout, validations, node_change, needs_quorum, ha_cf=ha_cf, edited=edited)
+    if draft.changed_files or node_change is not None:
+        draft.require_quorum()
+    if rollout is None or node_change is not None or draft.has_errors:
+        return draft
+    return msgspec.structs.replace(draft, transition=_plan_transition(draft, rollout))
+
+
+def _plan_transition(draft: Changeset, rollout: Rollout) -> Transition | None:
+    """Return the value for `Changeset.transition`. Raise ControlError if a reload cannot make the change safely."""
+    status, config = rollout.status, parse_draft(draft.after)
+    if config.cluster != status.cluster:
+        raise ControlError("change-cluster-name", name=status.cluster)
+    running_voters = Voters(tuple(sorted(rollout.nodes)), status.quorum.mode == "majority")
+    if config.voters != running_voters:
+        raise ControlError("change-voters", nodes=", ".join(rollout.nodes))
+    if draft.ha_cf is None and draft.validations[rollout.local_node].settings == status.local_settings:
+        return None
+    names = (rollout.local_node, *rollout.peers)
+    transition = Transition(
+        {name: NodeTransition(rollout.fetch_status(name), draft.validations[name]) for name in names}
+    )
+    transition.require_safe(rollout.down_nodes)
+    return transition
+
+
+def _select_changed_lines(diff: list[str]) -> list[str]:
+    return sorted(line for line in diff if line.startswith(("+", "-")))
 
 
 def _select_files(config_dir: Path, files: FileContents, node: str) -> dict[str, bytes | None]:

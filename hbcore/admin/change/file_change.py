@@ -2,34 +2,74 @@
 
 from __future__ import annotations
 
+import msgspec
+
 from hbcore.admin.change import changeset
 from hbcore.admin.change.changeset import Changeset
+from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.schema import ApplyResult, DraftResult, Message
+from hbcore.api.schema import ApplyResult, DraftResult, HaCfChange, Message
+from hbcore.config.edit.settings_edit import SettingsEditor
+from hbcore.config.parsers.ha_cf_directives import TIMERS
+from hbcore.config.syntax.values import format_time
 from hbcore.host.storage.config_versions import FileContents, compute_shared_digest
 
 
-def plan_file_change(context: AdminContext, before: FileContents, after: FileContents) -> ChangePlan:
+def plan_file_change(
+    context: AdminContext,
+    before: FileContents,
+    after: FileContents,
+    *,
+    ha_cf: HaCfChange | None = None,
+    edited: FileContents | None = None,
+) -> ChangePlan:
     """Validate a change of the configuration files on every node, and return its plan.
 
     Args:
         context: The request's context.
-        before: The result of `AdminContext.read_files`.
+        before: The result of `AdminContext.read_files`, unless `edited` is given.
         after: The new contents by file name, including any new secret files.
+        ha_cf: How the peers change their own ha.cf. It is required if `after` changes that file.
+        edited: See `Changeset.edited`.
 
     Raises:
         ControlError: See `changeset.prepare`.
     """
-    draft = changeset.prepare(
-        context.config_dir, context.store, before, after, local_only=context.local_only
-    ).add_forecast()
-    return ChangePlan(build_preview(draft, context), lambda on_progress: _apply(draft, context, on_progress))
+
+    def prepare(files: FileContents, change: HaCfChange | None) -> Changeset:
+        return changeset.prepare(
+            context.config_dir, context.store, before, files, local_only=context.local_only, ha_cf=change, edited=edited
+        )
+
+    draft = prepare(after, ha_cf).add_forecast()
+    preview = build_preview(draft, context)
+    timing = draft.transition.find_intermediate_timing() if draft.transition else None
+    if timing is None:
+        return ChangePlan(preview, lambda on_progress: _apply(draft, context, on_progress))
+    editor = SettingsEditor(decode_file(after), decode_file(after, "hbcore.yaml"))
+    editor.force_timing(timing.keepalive_ns, timing.deadtime_ns)
+    edits = [*(ha_cf.edits if ha_cf else ()), build_sync_edit(editor.ha_cf, TIMERS)]
+    first_step = prepare(apply_settings(after, editor), msgspec.structs.replace(ha_cf or HaCfChange(), edits=edits))
+    timers = {"keepalive": format_time(timing.keepalive_ns), "deadtime": format_time(timing.deadtime_ns)}
+    if first_step.has_errors:
+        findings = (finding for result in first_step.validations.values() for finding in result.findings)
+        reason = next(finding.coded for finding in findings if finding.severity == "error")
+        raise ControlError("change-timing-no-path", reason=reason, **timers)
+    preview = msgspec.structs.replace(preview, steps=[*preview.steps, make_message("review-timing-steps", **timers)])
+    return ChangePlan(preview, lambda on_progress: _apply_in_two_steps(first_step, after, context, on_progress))
+
+
+def apply_settings(files: FileContents, editor: SettingsEditor) -> FileContents:
+    """Return the files with the editor's texts."""
+    return {**files, "ha.cf": encode_text(editor.ha_cf), "hbcore.yaml": encode_text(editor.yaml) or None}
 
 
 def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:
     """Return the diff, findings and effects of a changeset."""
     groups = draft.rollout.groups if draft.rollout else {}
+    stale_nodes = draft.transition.stale_nodes if draft.transition and not draft.changed_files else []
+    ha_cf_bases = [result.ha_cf_base for result in draft.validations.values()] if draft.ha_cf else []
     return DraftResult(
         command=context.command,
         files=draft.diff_files(),
@@ -39,13 +79,37 @@ def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:
         down=draft.down_nodes,
         effects=list(draft.effects),
         display_names={name: group.display_name for name, group in groups.items()},
-        base=compute_shared_digest(draft.before),
+        steps=[make_message("review-reload", node=node) for node in stale_nodes],
+        base=compute_shared_digest(draft.edited or draft.before) + "".join(ha_cf_bases),
     )
 
 
+def _apply_in_two_steps(
+    first_step: Changeset, after: FileContents, context: AdminContext, on_progress: ProgressCallback
+) -> ApplyResult:
+    """Apply a change with an intermediate timing, and then the requested timing, which is in `after`."""
+    on_progress(make_message("review-timing-first"))
+    result = _apply(first_step, context, on_progress)
+    try:
+        if result.refusal is not None:
+            raise ControlError(result.refusal.code, result.refusal.coded)
+        on_progress(make_message("review-timing-second"))
+        change = HaCfChange(edits=[build_sync_edit(decode_file(after), TIMERS)], continues=True)
+        last_step = changeset.prepare(context.config_dir, context.store, first_step.after, after, ha_cf=change)
+        if last_step.has_errors:
+            raise ControlError("review-refused")
+        if last_step.transition and last_step.transition.find_intermediate_timing():  # a node has missed the first step
+            raise ControlError("review-changed", name="ha.cf")
+        return _apply(last_step, context, on_progress)
+    except ControlError as error:
+        return msgspec.structs.replace(result, refusal=make_message("change-timing-incomplete", reason=error.coded))
+
+
 def _apply(draft: Changeset, context: AdminContext, on_progress: ProgressCallback) -> ApplyResult:
-    version = draft.write(context.command, context.reason, context.user)
-    messages = [make_message("review-written", version=version, names=", ".join(draft.changed_files))]
+    version, messages = 0, []
+    if draft.changed_files:  # otherwise the files only need to be loaded
+        version = draft.write(context.command, context.reason, context.user)
+        messages.append(make_message("review-written", version=version, names=", ".join(draft.changed_files)))
     if (rollout := draft.rollout) is None:
         return ApplyResult(changed=True, version=version, messages=[*messages, make_message("review-next")])
     refusal = None

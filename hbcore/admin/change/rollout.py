@@ -18,6 +18,7 @@ from typing import TypeVar
 import msgspec
 
 from hbcore.admin import local_daemon, service
+from hbcore.admin.change.transition import Transition
 from hbcore.api.client.public import RELOAD_TIMEOUT_S, ApiClient, ConnectionTarget, ControlError, connect
 from hbcore.api.schema import (
     Action,
@@ -26,6 +27,7 @@ from hbcore.api.schema import (
     ConfigVersionInfo,
     ForecastParams,
     GroupStatus,
+    HaCfChange,
     LvsDirector,
     NodeChange,
     NodeInventory,
@@ -35,6 +37,7 @@ from hbcore.api.schema import (
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.engine.operator.config_forecast import ProposedGroups
 from hbcore.messages.coded_text import coded, join_sentences
+from hbcore.model.config import SECOND
 from hbcore.tunnel.protocol import node_socket_path
 
 TRANSITION_TIMEOUT_S = 300.0  # a database may take minutes to stop
@@ -42,6 +45,7 @@ REQUEST_TIMEOUT_S = 10.0  # long enough for a tunnel to reconnect
 POLL_INTERVAL_S = 0.1
 EFFECT_TIMEOUT_S = 60.0  # limit for a change to take effect, unless a resource is starting
 PROGRESS_DELAY_S, PROGRESS_INTERVAL_S = 2.0, 10.0  # when a wait is first reported, and how often after that
+LINK_TIMEOUT_S = 10.0  # for the first heartbeat on a link; allows for ARP and multicast snooping
 RECENT_EVENTS = 200
 EFFECT_ORDER = ("stop", "move", "start", "blocked")
 INACTIVE_STATES = ("stopped", "failed")  # a group is stopped after a failed start
@@ -74,6 +78,7 @@ class Rollout:
     Attributes:
         local_node: This node's name.
         config_digest: The digest of the configuration that the local daemon uses.
+        status: The local daemon's status.
         nodes: All nodes of that configuration.
         peers: The other nodes that are up.
         down_nodes: The nodes that will receive the change when they return.
@@ -84,6 +89,7 @@ class Rollout:
     """
 
     def __init__(self, runtime_dir: Path, status: ClusterStatus) -> None:
+        self.status = status
         self.local_node = status.node
         self.config_digest = next(node.config_digest for node in status.nodes if node.name == status.node)
         self.down_nodes = [node.name for node in status.nodes if node.state == "offline" or node.contact == "never"]
@@ -307,7 +313,7 @@ class Rollout:
             raise ControlError(refusal.code, refusal.coded)
 
     def validate_on_peers(
-        self, files: Mapping[str, FileContents], node_change: NodeEdit | None = None
+        self, files: Mapping[str, FileContents], node_change: NodeEdit | None = None, ha_cf: HaCfChange | None = None
     ) -> dict[str, ValidateConfigResult]:
         """Validate each peer's new `files` there, and return the results by node. Peers that go down are skipped.
 
@@ -318,7 +324,10 @@ class Rollout:
         for node in list(self.peers):
             with contextlib.suppress(NodeWentDownError):
                 results[node] = self._call_peer(
-                    node, partial(ApiClient.validate_config, files=files[node], nodes=node_change_to_api(node_change))
+                    node,
+                    partial(
+                        ApiClient.validate_config, files=files[node], nodes=node_change_to_api(node_change), ha_cf=ha_cf
+                    ),
                 )
         return results
 
@@ -342,53 +351,86 @@ class Rollout:
         """Return a peer's current configuration version, without file contents. Raises ControlError on failure."""
         return self._call_peer(node, lambda client: client.list_config_versions())[0]
 
-    def push_version(self, node: str, version: ConfigVersionInfo, base_digest: str) -> None:
+    def fetch_files(self, node: str) -> FileContents:
+        """Return a peer's current configuration files. Raises ControlError on failure."""
+        return self._call_peer(node, lambda client: client.get_config_version("")).files
+
+    def fetch_status(self, node: str) -> ClusterStatus:
+        """Return the status as this node or a peer sees it. Raises ControlError on failure."""
+        return local_daemon.get_status() if node == self.local_node else self._call_peer(node, ApiClient.get_status)
+
+    def await_links(self, transition: Transition) -> None:
+        """After a reload, wait until heartbeats arrive on all new links and on those that worked before.
+
+        Raises:
+            ControlError: A link stays silent.
+        """
+        keepalive_s = transition.nodes[self.local_node].new.timers["keepalive_ns"] / SECOND
+        deadline = time.monotonic() + LINK_TIMEOUT_S + 2 * keepalive_s
+        for node in transition.nodes:
+            with contextlib.suppress(NodeWentDownError):
+                while silent := next(transition.find_silent_links(self.fetch_status(node)), None):
+                    link, state = silent
+                    if time.monotonic() > deadline:
+                        raise ControlError("link-silent", node=node, link=link.directive, peer=state.peer)
+                    time.sleep(POLL_INTERVAL_S)
+
+    def push_version(self, node: str, version: ConfigVersionInfo, base_digest: str, ha_cf_base: str = "") -> None:
         """Write a configuration version on a peer, unless the peer's configuration has changed in the meantime.
 
         `base_digest` is the digest that the peer's replicated files (haresources, hbcore.yaml and ldirectord.cf) must
-        still have.
+        still have. `ha_cf_base`, if given, is that of its ha.cf.
 
         Raises:
             NodeWentDownError: The peer went down.
             ControlError: The peer refused the version or is unreachable.
         """
-        refusal = self._call_peer(node, lambda client: client.install_config(version, base_digest)).refusal
+        refusal = self._call_peer(node, lambda client: client.install_config(version, base_digest, ha_cf_base)).refusal
         if refusal is not None:
             raise ControlError(refusal.code, refusal.coded)
 
-    def reload(self, digests: Mapping[str, str], *, simultaneous: bool = False) -> None:
+    def reload(
+        self, digests: Mapping[str, str], *, simultaneous: bool = False, local_digests: Mapping[str, str] | None = None
+    ) -> None:
         """Make every node that is up load its new configuration, this node last.
 
         Args:
             digests: The expected configuration digest of each node, from `ValidateConfigResult.config_digest`.
             simultaneous: Start all reloads before waiting for any, for changes in which the nodes wait for each other.
+            local_digests: The expected `LocalSettings.digest` of each node, if the change affects those settings.
 
         Raises:
             ControlError: A node did not load the configuration.
         """
+
+        def is_loaded(node: str) -> bool:
+            if self._fetch_config_digest(node) != digests[node]:
+                return False
+            return local_digests is None or self._fetch_local_digest(node) == local_digests[node]
+
         if simultaneous:
-            self._reload_simultaneously(digests)
+            self._reload_simultaneously(is_loaded)
             return
         for node in (*self.peers, self.local_node):
-            if self._fetch_config_digest(node) == digests[node]:
+            if is_loaded(node):
                 continue
             with contextlib.suppress(NodeWentDownError):
                 if node == self.local_node:
                     service.hot_restart(self._runtime_dir)
                 else:
                     self._call_peer(node, lambda client: client.reload_config())
-                self._await_reloaded(node, digests[node])
+                self._await_reloaded(node, is_loaded)
 
-    def _reload_simultaneously(self, digests: Mapping[str, str]) -> None:
+    def _reload_simultaneously(self, is_loaded: Callable[[str], bool]) -> None:
         for node in self.peers:
             self._call_peer(node, lambda client: client.reload_config())
         service.hot_restart(self._runtime_dir)
         for node in self.peers:
-            self._await_reloaded(node, digests[node])
+            self._await_reloaded(node, is_loaded)
 
-    def _await_reloaded(self, node: str, digest: str) -> None:
+    def _await_reloaded(self, node: str, is_loaded: Callable[[str], bool]) -> None:
         deadline = time.monotonic() + RELOAD_TIMEOUT_S
-        while self._fetch_config_digest(node) != digest:
+        while not is_loaded(node):
             self._raise_if_down(node)
             if time.monotonic() > deadline:
                 raise ControlError("config-load-timeout", node=node, seconds=f"{RELOAD_TIMEOUT_S:g}")
@@ -410,6 +452,14 @@ class Rollout:
             return next(node.config_digest for node in local_daemon.get_status().nodes if node.name == name)
         except ControlError:
             return ""
+
+    def _fetch_local_digest(self, node: str) -> str:
+        """Return the digest of the local settings that a node uses, or "" if its status is unavailable."""
+        try:
+            settings = self.fetch_status(node).local_settings
+        except ControlError:
+            return ""
+        return settings.digest if settings else ""
 
     def _call_peer(self, node: str, request: Callable[[ApiClient], Awaitable[T]]) -> T:
         """Make an API call on a peer, retrying for up to REQUEST_TIMEOUT_S after connection errors.

@@ -19,12 +19,15 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from hbcore.admin.change import shared_secrets
+from hbcore.admin.change import ha_cf_change, shared_secrets
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
 from hbcore.admin.check.preflight import run_preflight
+from hbcore.admin.diff import format_config_diff
 from hbcore.api.errors import ControlError
+from hbcore.api.local_settings import build_local_settings
 from hbcore.api.schema import ConfigFinding, ValidateConfigResult
 from hbcore.config.load import CONFIG_FILES, get_size_limit
+from hbcore.host.net.procfs_net import PROC, list_connected_subnets
 from hbcore.host.storage.config_versions import VersionStore, compute_shared_digest
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import SECRETS_DIR, Problem, is_shared_secret
@@ -122,6 +125,11 @@ def validate_files(
                 from hbcore.alerts.delivery import check_alert_targets  # slow to load
 
                 agent_problems += check_alert_targets(targets)
+            old_pings = current.config.pings if current.config else ()
+            if running_digest and (pings := [ping for ping in result.config.pings if ping not in old_pings]):
+                from hbcore.admin.check.ping import find_silent_targets
+
+                agent_problems += find_silent_targets(result.config, pings)
     problems = [_restore_paths(item, staging_dir, config_dir) for item in (*result.problems, *agent_problems)]
     findings = [
         problem_to_api(item)
@@ -135,10 +143,20 @@ def validate_files(
             )
         )
     config_digest = f"{result.config.digest():08x}" if result.config else ""
+    on_disk = VersionStore(config_dir).read_files()
+    old_ha_cf, new_ha_cf = on_disk["ha.cf"] or b"", files.get("ha.cf", on_disk["ha.cf"]) or b""
+    subnets: dict[str, list[str]] = {}
+    for subnet, device in list_connected_subnets(PROC) if "ha.cf" in files else ():
+        if not subnet.is_link_local:  # every interface has this subnet
+            subnets.setdefault(device, []).append(str(subnet))
     return ValidateConfigResult(
         findings=findings,
         config_digest=config_digest,
-        base=compute_shared_digest(VersionStore(config_dir).read_files()),
+        base=compute_shared_digest(on_disk),
+        ha_cf_base=ha_cf_change.compute_digest(old_ha_cf),
+        ha_cf_diff=format_config_diff(old_ha_cf, new_ha_cf, "", "")[2:],
+        settings=build_local_settings(result.config) if result.config else None,
+        subnets=subnets,
     )
 
 

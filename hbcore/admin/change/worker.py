@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from hbcore.admin import inventory
-from hbcore.admin.change import changeset, shared_secrets
+from hbcore.admin.change import changeset, ha_cf_change, shared_secrets
 from hbcore.admin.change.rollout import Rollout
 from hbcore.admin.change.staging import validate_files
 from hbcore.admin.dispatch import AdminContext
@@ -27,6 +27,7 @@ from hbcore.api.schema import (
     ConfigVersionInfo,
     ConfigVersionParams,
     GroupConfigParams,
+    HaCfChange,
     InstallConfigParams,
     InstallConfigResult,
     InventoryParams,
@@ -35,7 +36,6 @@ from hbcore.api.schema import (
     NodeInventory,
     ValidateConfigParams,
 )
-from hbcore.config.edit import node_edit
 from hbcore.daemon.api.config_worker import CatchUpResult
 from hbcore.host.storage import config_versions
 from hbcore.host.storage.config_versions import (
@@ -88,21 +88,24 @@ def _handle_request(store: VersionStore, config_dir: Path, params: Any) -> Any:
             return read_group_definition(AdminContext(config_dir=config_dir), name)
         case InventoryParams(local_only=local_only):
             return survey_nodes(config_dir, local_only=local_only)
+        case ConfigVersionParams(id=""):
+            current = store.read_files()
+            return ConfigVersionInfo(id="", digest=config_versions.compute_shared_digest(current), files=current)
         case ConfigVersionParams(id=id):
             stored = next((candidate for candidate in store.list_versions() if candidate.id == id), None)
             if stored is None:
                 raise ControlError("no-version", number=id, path=config_dir)
             return version_to_api(stored, with_files=True)
-        case ValidateConfigParams(files=files, nodes=nodes):
+        case ValidateConfigParams(files=files):
             running_digest = os.environ.get("HBCORE_RUNNING", "")
             return validate_files(
                 config_dir,
                 {name: files.get(name) for name in (*SHARED_FILES, *filter(is_shared_secret, files))}
-                | apply_node_change(store, nodes),
+                | _edit_ha_cf(store, params),
                 running_digest,
             )
-        case InstallConfigParams(version=version, base=base_digest):
-            return accept_version(store, version, base_digest)
+        case InstallConfigParams(version=version, base=base_digest, ha_cf_base=ha_cf_base):
+            return accept_version(store, version, base_digest, ha_cf_base)
         case _:
             return list_versions(store)
 
@@ -134,25 +137,21 @@ def version_to_api(version: config_versions.StoredVersion, *, with_files: bool =
         reason=version.reason,
         files=texts,
         nodes=msgspec.convert(version.nodes, NodeChange | None),
+        ha_cf=None if version.ha_cf is None else msgspec.convert(version.ha_cf if with_files else {}, HaCfChange),
     )
 
 
-def apply_node_change(store: VersionStore, node_change: NodeChange | None) -> dict[str, bytes | None]:
-    """Return {"ha.cf": contents} with the node list edited, or {} if `node_change` is None. Nothing is written."""
-    if node_change is None:
-        return {}
-    edit = node_edit.NodeEdit(
-        node_change.add, node_change.remove, tuple(node_change.ucast), tuple(node_change.removed_addresses)
-    )
-    text = (store.read_files()["ha.cf"] or b"").decode("utf-8", "surrogateescape")
-    return {"ha.cf": node_edit.edit_ha_cf(text, edit).encode("utf-8", "surrogateescape")}
+def _edit_ha_cf(store: VersionStore, change: ConfigVersionInfo | ValidateConfigParams) -> dict[str, bytes | None]:
+    return ha_cf_change.edit_local_file(store, os.environ.get("HBCORE_NODE", ""), change.nodes, change.ha_cf)
 
 
-def accept_version(store: VersionStore, version: ConfigVersionInfo, base_digest: str) -> InstallConfigResult:
+def accept_version(
+    store: VersionStore, version: ConfigVersionInfo, base_digest: str, ha_cf_base: str = ""
+) -> InstallConfigResult:
     """Write a configuration version received from another node, or return why it is refused.
 
     It is refused unless this node's replicated files (haresources, hbcore.yaml and ldirectord.cf) still have the digest
-    `base_digest`.
+    `base_digest`, and its ha.cf the digest `ha_cf_base`, if that is given.
     """
     stored = config_versions.StoredVersion(
         number=0,
@@ -163,10 +162,13 @@ def accept_version(store: VersionStore, version: ConfigVersionInfo, base_digest:
         reason=version.reason,
         files=version.files,
         nodes=msgspec.to_builtins(version.nodes),
+        ha_cf=msgspec.to_builtins(version.ha_cf),
     )
     try:
-        local_files = apply_node_change(store, version.nodes)
-        files = {**store.read_files(), **version.files, **local_files}
+        current, local_files = store.read_files(), _edit_ha_cf(store, version)
+        if ha_cf_base not in ("", ha_cf_change.compute_digest(current["ha.cf"])):
+            base_digest = ""  # matches nothing, so the version is refused unless this node has it already
+        files = {**current, **version.files, **local_files}
         shared_secrets.install(store.config_dir, files, os.environ.get("HBCORE_NODE", ""))
         store.apply_remote(stored, base_digest, local_files)
     except ConcurrentChangeError:
@@ -201,19 +203,21 @@ async def catch_up(config_dir: Path, runtime_dir: Path, node: str) -> CatchUpRes
                     local_refs, [VersionRef(version.id, version.digest) for version in peer_versions]
                 )
             ]
-            # Versions do not contain ha.cf, so every missed change of the node list must be replayed.
-            node_changes = [version for version in missed if version.nodes is not None]
+            # Versions do not contain ha.cf, so every missed change of it must be replayed.
+            replays = [version for version in missed if version.nodes is not None or version.ha_cf is not None]
             if (
                 relation is VersionRelation.SAME
-                and not node_changes
+                and not replays
                 and local_refs[0].id
                 and store.read_files() == store.list_versions()[0].files
             ):
                 # ha.cf was not edited either
-                return CatchUpResult(config_digest=validate_files(config_dir, {}).config_digest)
-            if relation is not VersionRelation.BEHIND and not node_changes:
+                result = validate_files(config_dir, {})
+                local_digest = result.settings.digest if result.settings else ""
+                return CatchUpResult(config_digest=result.config_digest, local_digest=local_digest)
+            if relation is not VersionRelation.BEHIND and not replays:
                 return CatchUpResult()
-            to_fetch = [*reversed(node_changes), *([] if peer_versions[0] in node_changes else peer_versions[:1])]
+            to_fetch = [*reversed(replays), *([] if peer_versions[0] in replays else peer_versions[:1])]
             fetched = [await client.get_config_version(version.id) for version in to_fetch]
             newest = {**store.read_files(), **fetched[-1].files}
             if needed := shared_secrets.list_needed(newest, os.environ.get("HBCORE_NODE", "")):
@@ -231,7 +235,10 @@ async def catch_up(config_dir: Path, runtime_dir: Path, node: str) -> CatchUpRes
 
 def _validate_and_accept(store: VersionStore, config_dir: Path, version: ConfigVersionInfo) -> str:
     """Validate and write a peer's version. Return the reason for refusing it, or "" on success."""
-    findings = validate_files(config_dir, {**version.files, **apply_node_change(store, version.nodes)}).findings
+    try:
+        findings = validate_files(config_dir, {**version.files, **_edit_ha_cf(store, version)}).findings
+    except ControlError as error:
+        return error.coded
     if errors := [finding for finding in findings if finding.severity == "error"]:
         return errors[0].coded
     refusal = accept_version(store, version, store.list_refs()[0].digest).refusal

@@ -1,12 +1,135 @@
-"""Show, check, replace and restore the configuration as a whole."""
+"""Show, check, replace and restore the configuration as a whole, and change its top-level settings."""
 
 from __future__ import annotations
 
-from hbcore.admin.change.file_change import plan_file_change
-from hbcore.admin.dispatch import AdminContext, ChangePlan, plan_change
+import contextlib
+import hashlib
+from collections.abc import Mapping
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from hbcore.admin.change import ha_cf_change, manual_edits
+from hbcore.admin.change.file_change import apply_settings, plan_file_change
+from hbcore.admin.change.ha_cf_change import build_edits, build_sync_edit, decode_file
+from hbcore.admin.change.staging import problem_to_api
+from hbcore.admin.check.preflight import get_local_node_name
+from hbcore.admin.check.report import check_path
+from hbcore.admin.diff import format_config_diff
+from hbcore.admin.dispatch import AdminContext, ChangePlan, answer_query, plan_change
 from hbcore.api.errors import ControlError
-from hbcore.api.requests.config import RollBack, UndoChange
-from hbcore.host.storage.config_versions import SHARED_FILES, StoredVersion, compute_shared_digest
+from hbcore.api.requests.config import (
+    ApplyFiles,
+    CheckConfig,
+    CheckResult,
+    ConfigDiff,
+    ConfigFiles,
+    ConfigHistory,
+    DiffConfig,
+    EditFiles,
+    FileName,
+    ListVersions,
+    RollBack,
+    SetSetting,
+    ShowConfig,
+    UndoChange,
+    VersionSummary,
+)
+from hbcore.api.schema import ConfigFinding, HaCfChange
+from hbcore.config.edit import ha_cf_edit, settings_edit
+from hbcore.config.parsers import hbcore_yaml
+from hbcore.config.syntax.lines import find_closest
+from hbcore.host.storage.config_versions import (
+    SHARED_FILES,
+    VERSIONED_FILES,
+    FileContents,
+    StoredVersion,
+    compute_shared_digest,
+)
+from hbcore.messages.coded_text import coded
+from hbcore.model.config import Severity, is_shared_secret
+from hbcore.redact import MASK, mask_config_line
+
+# -- Queries -----------------------------------------------------------------------------------------------------------
+
+
+@answer_query.register
+def show_config(request: ShowConfig, context: AdminContext) -> ConfigFiles:
+    files, number = _read_files(context), request.version
+    if number is not None:
+        files = _get_version(context, number).files
+    else:
+        with contextlib.suppress(PermissionError):  # only the history is private
+            number = next(
+                (version.number for version in context.store.list_versions()[:1] if version.files == files), None
+            )
+    present = {name: data for name in VERSIONED_FILES if (data := files[name]) is not None}
+    if not present:
+        raise ControlError("config-no-files", path=context.config_dir)
+    return ConfigFiles(
+        version=number, files={name: _mask_file(data) if request.masked else data for name, data in present.items()}
+    )
+
+
+@answer_query.register
+def diff_config(request: DiffConfig, context: AdminContext) -> ConfigDiff:
+    current, history = _read_files(context), context.store.list_versions()
+    if request.version is None and not history:
+        raise ControlError("version-none", path=context.config_dir)
+    if request.version is None and history[0].files != current:
+        return ConfigDiff(version=None, files=_diff_files(history[0].files, current, f" {history[0].number}", ""))
+    version = _get_version(context, request.version or history[0].number)
+    parent = next((other.files for other in history if other.number == version.parent_number), {})
+    diffs = _diff_files(parent, version.files, f" {version.parent_number}", f" {version.number}")
+    return ConfigDiff(version=version.number, files=diffs)
+
+
+@answer_query.register
+def list_versions(request: ListVersions, context: AdminContext) -> ConfigHistory:
+    current, history = _read_files(context), context.store.list_versions()
+    return ConfigHistory(
+        path=str(context.config_dir),
+        versions=[
+            VersionSummary(number=v.number, at=v.at, by=v.by, command=v.command, reason=v.reason) for v in history
+        ],
+        is_current=bool(history) and history[0].files == current,
+    )
+
+
+@answer_query.register
+def check_config(request: CheckConfig, context: AdminContext) -> CheckResult:
+    path = Path(request.path) if request.path else context.config_dir
+    return CheckResult(path=str(path), findings=list(map(problem_to_api, check_path(path, request.node))))
+
+
+def _read_files(context: AdminContext) -> FileContents:
+    if context.is_pacemaker:
+        raise ControlError("pcmk-unsupported-command")
+    with contextlib.suppress(PermissionError):  # only root can complete an interrupted change
+        context.store.complete_pending()
+    return context.store.read_files()
+
+
+def _get_version(context: AdminContext, number: int) -> StoredVersion:
+    match = next((version for version in context.store.list_versions() if version.number == number), None)
+    if match is None:
+        raise ControlError("no-version", number=number, path=context.config_dir)
+    return match
+
+
+def _mask_file(data: bytes) -> bytes:
+    return "\n".join(map(mask_config_line, data.decode("utf-8", "replace").split("\n"))).encode()
+
+
+def _diff_files(old: FileContents, new: FileContents, old_suffix: str, new_suffix: str) -> dict[str, list[str]]:
+    return {
+        name: lines
+        for name in VERSIONED_FILES
+        if (lines := format_config_diff(old.get(name) or b"", new[name] or b"", name + old_suffix, name + new_suffix))
+    }
+
+
+# -- Earlier versions --------------------------------------------------------------------------------------------------
 
 
 @plan_change.register
@@ -17,18 +140,95 @@ def plan_undo(request: UndoChange, context: AdminContext) -> ChangePlan:
         raise ControlError("undo-nothing", path=context.config_dir)
     if compute_shared_digest(newest.files) != compute_shared_digest(current):
         raise ControlError("undo-changed", version=newest.number)
-    return plan_rollback(RollBack(version=newest.number - 1), context)
+    return plan_rollback(RollBack(version=newest.parent_number), context)
 
 
 @plan_change.register
 def plan_rollback(request: RollBack, context: AdminContext) -> ChangePlan:
+    current, target = context.read_files(), _get_version(context, request.version)
+    after = {**current, **{name: target.files[name] for name in SHARED_FILES}}
+    reverted = [v.id for v in context.store.list_versions() if v.number > target.number and v.ha_cf is not None]
+    if not reverted:
+        return plan_file_change(context, current, after)
+    change = HaCfChange(revert=reverted, edits=[build_sync_edit(decode_file(target.files))])
+    after |= ha_cf_change.edit_local_file(context.store, get_local_node_name(), None, change)
+    return plan_file_change(context, current, after, ha_cf=change)
+
+
+# -- Settings ----------------------------------------------------------------------------------------------------------
+
+
+@plan_change.register
+def plan_setting(request: SetSetting, context: AdminContext) -> ChangePlan:
+    key, keys = request.key, settings_edit.KEYS
+    if key not in keys:
+        raise ControlError("setting-unknown", key=key, closest=find_closest(key, keys, 0.0), keys=", ".join(keys))
+    if request.unset is bool(request.values) or (len(request.values) > 1 and key != "ping"):
+        raise ControlError("setting-value-count", key=key)
+    before = context.read_files()
+    if before["ha.cf"] is None:
+        raise ControlError("config-no-files", path=context.config_dir)
+    editor = settings_edit.SettingsEditor(decode_file(before), decode_file(before, "hbcore.yaml"))
+    for problem in hbcore_yaml.parse(editor.yaml)[1] if editor.yaml else ():
+        if problem.severity is Severity.ERROR:
+            finding = problem_to_api(problem)
+            raise ControlError("setting-yaml-invalid", location=finding.location, reason=finding.coded)
+    editor.set_values(key, request.values)
+    change = HaCfChange(edits=build_edits(editor.edits))
+    return plan_file_change(context, before, apply_settings(before, editor), ha_cf=change)
+
+
+# -- Whole files -------------------------------------------------------------------------------------------------------
+
+
+@plan_change.register
+def plan_apply(request: ApplyFiles, context: AdminContext) -> ChangePlan:
+    for path, data in request.secrets.items():
+        if not is_shared_secret(path):
+            raise ControlError("apply-secret-name", path=path)
+        with contextlib.suppress(FileNotFoundError):
+            if (context.config_dir / path).read_bytes().splitlines()[:1] != data.splitlines()[:1]:
+                raise ControlError("apply-secret-differs", path=path)
+    plan = _plan_replacement(context, context.read_files(), request.files, request.secrets)
+    authkeys = context.config_dir / "authkeys"
+    if not request.authkeys_digest or (authkeys.exists() and _hash(authkeys.read_bytes()) == request.authkeys_digest):
+        return plan
+    warning = ConfigFinding(
+        severity="warning", code="apply-authkeys", text=coded("apply-authkeys"), location="authkeys"
+    )
+    findings = {node: [*existing, warning] for node, existing in plan.preview.findings.items()}
+    return replace(plan, preview=replace(plan.preview, findings=findings))
+
+
+@plan_change.register
+def plan_edit(request: EditFiles, context: AdminContext) -> ChangePlan:
     current = context.read_files()
-    target = _get_version(context, request.version)
-    return plan_file_change(context, current, {**current, **{name: target.files[name] for name in SHARED_FILES}})
+    for name in request.files:
+        if request.originals.get(name) != _hash(current[name] or b""):
+            raise ControlError("review-changed", name=name)
+    return _plan_replacement(context, current, request.files, {})
 
 
-def _get_version(context: AdminContext, number: int) -> StoredVersion:
-    match = next((version for version in context.store.list_versions() if version.number == number), None)
-    if match is None:
-        raise ControlError("no-version", number=number, path=context.config_dir)
-    return match
+def _plan_replacement(
+    context: AdminContext, current: FileContents, files: Mapping[FileName, bytes], secrets: Mapping[str, bytes]
+) -> ChangePlan:
+    """Plan to replace some files, and to distribute any manual edits of the others."""
+    for name, data in files.items():
+        if MASK.encode() in data and _find_masked_lines(data) - _find_masked_lines(current[name] or b""):
+            raise ControlError("apply-masked", name=name)
+    before = manual_edits.find_baseline(context, current)
+    after: dict[str, bytes | None] = {**current, **{str(name): data for name, data in files.items()}, **secrets}
+    old, new = decode_file(before), decode_file(after)
+    edits = [*build_edits([ha_cf_edit.diff_directives(old, new, ha_cf_edit.is_node_specific)]), build_sync_edit(new)]
+    edited = None if before == current else current
+    return plan_file_change(context, before, after, ha_cf=HaCfChange(edits=edits), edited=edited)
+
+
+def _find_masked_lines(data: bytes) -> set[str]:
+    """Return the lines in which a password reads as the mask, as in the output of `hbctl config show`."""
+    lines = data.decode("utf-8", "replace").splitlines()
+    return {line for line in lines if MASK in line and mask_config_line(line.replace(MASK, "x")) == line}
+
+
+def _hash(data: bytes) -> bytes:
+    return hashlib.sha256(data).digest()

@@ -51,6 +51,7 @@ from hbcore.api.schema import (
     ForecastParams,
     GroupConfigInfo,
     GroupConfigParams,
+    HaCfChange,
     HelloParams,
     HistoryParams,
     HistorySegment,
@@ -229,11 +230,13 @@ class ApiClient:
         """Return one configuration version, including its file contents."""
         return await self._call("version", ConfigVersionParams(id=version_id), ConfigVersionInfo, CONFIG_TIMEOUT_S)
 
-    async def validate_config(self, files: FileContents, nodes: NodeChange | None = None) -> ValidateConfigResult:
+    async def validate_config(
+        self, files: FileContents, nodes: NodeChange | None = None, ha_cf: HaCfChange | None = None
+    ) -> ValidateConfigResult:
         """Check proposed configuration files on the node, without installing them."""
         return await self._call(
             "validate-config",
-            ValidateConfigParams(files=dict(files), nodes=nodes),
+            ValidateConfigParams(files=dict(files), nodes=nodes, ha_cf=ha_cf),
             ValidateConfigResult,
             CONFIG_TIMEOUT_S,
         )
@@ -242,11 +245,10 @@ class ApiClient:
         """Return what new group definitions would stop, move and start, without loading them."""
         return await self._call("forecast-config", params, list[PlannedEffect], CONFIG_TIMEOUT_S)
 
-    async def install_config(self, version: ConfigVersionInfo, base: str) -> InstallConfigResult:
+    async def install_config(self, version: ConfigVersionInfo, base: str, ha_cf_base: str = "") -> InstallConfigResult:
         """Install a configuration version on the node, if its current files have the digest `base`."""
-        return await self._call(
-            "install-config", InstallConfigParams(version=version, base=base), InstallConfigResult, CONFIG_TIMEOUT_S
-        )
+        params = InstallConfigParams(version=version, base=base, ha_cf_base=ha_cf_base)
+        return await self._call("install-config", params, InstallConfigResult, CONFIG_TIMEOUT_S)
 
     async def get_secrets(self, files: Sequence[str]) -> SecretsResult:
         """Return the digests of the node's secrets, and the contents of those shared `files` that it has."""

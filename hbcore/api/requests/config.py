@@ -1,14 +1,108 @@
-"""Requests that show, check and change the configuration as a whole."""
+"""Requests that show, check and change the configuration as a whole, and its top-level settings."""
 
 from __future__ import annotations
 
-from typing import Annotated
+from collections.abc import Iterator
+from typing import Annotated, Any, Literal
 
 from msgspec import Meta
 
-from hbcore.api.requests.base import ChangeRequest
+from hbcore.api.requests.base import ChangeRequest, QueryRequest
+from hbcore.api.schema import ApiStruct, ConfigFinding
 
 VersionNumber = Annotated[int, Meta(ge=1, le=2**31)]
+FileName = Literal["ha.cf", "haresources", "hbcore.yaml", "ldirectord.cf"]
+FileData = Annotated[bytes, Meta(max_length=256 * 1024)]
+Word = Annotated[str, Meta(pattern=r"^[^\s#]+$", max_length=255)]
+
+
+class ConfigFiles(ApiStruct, frozen=True, kw_only=True):
+    """The configuration files of one node, without authkeys and secret files.
+
+    Attributes:
+        version: The number of their version; null if they were created or edited by hand since the last one.
+        files: The contents of the files that exist, by name.
+    """
+
+    version: int | None
+    files: dict[str, bytes]
+
+
+class ShowConfig(QueryRequest[ConfigFiles], frozen=True, kw_only=True):
+    """Return the configuration files.
+
+    Attributes:
+        version: The number of a version; null for the current files.
+        masked: Mask the passwords that are written in the files.
+    """
+
+    version: VersionNumber | None = None
+    masked: bool = True
+
+
+class ConfigDiff(ApiStruct, frozen=True, kw_only=True):
+    """The changes in a version.
+
+    Attributes:
+        version: Its number; null for manual edits since the last version.
+        files: The lines of a unified diff, by file name. Passwords are masked.
+    """
+
+    version: int | None
+    files: dict[str, list[str]]
+
+
+class DiffConfig(QueryRequest[ConfigDiff], frozen=True, kw_only=True):
+    """Return the changes in a version, or by default the latest changes, whether made by hand or with hbctl."""
+
+    version: VersionNumber | None = None
+
+
+class VersionSummary(ApiStruct, frozen=True, kw_only=True):
+    """One entry in a node's history. See `hbcore.api.schema.ConfigVersionInfo` for the fields other than its number."""
+
+    number: int
+    at: float
+    by: str
+    command: str
+    reason: str
+
+
+class ConfigHistory(ApiStruct, frozen=True, kw_only=True):
+    """A node's configuration versions.
+
+    Attributes:
+        path: The configuration directory.
+        versions: Newest first.
+        is_current: The newest version is equal to the files.
+    """
+
+    path: str
+    versions: list[VersionSummary]
+    is_current: bool
+
+
+class ListVersions(QueryRequest[ConfigHistory], frozen=True, kw_only=True):
+    """Return the history of the configuration."""
+
+
+class CheckResult(ApiStruct, frozen=True, kw_only=True):
+    """The directory or file that was checked, and its problems: errors first, then warnings, then notes."""
+
+    path: str
+    findings: list[ConfigFinding]
+
+
+class CheckConfig(QueryRequest[CheckResult], frozen=True, kw_only=True):
+    """Validate a configuration on the host that handles the request.
+
+    Attributes:
+        path: A configuration directory or one of its files; "" for the host's configuration.
+        node: Check as this node; "" for the host itself.
+    """
+
+    path: str = ""
+    node: str = ""
 
 
 class UndoChange(ChangeRequest, frozen=True, kw_only=True):
@@ -18,7 +112,7 @@ class UndoChange(ChangeRequest, frozen=True, kw_only=True):
 
 
 class RollBack(ChangeRequest, frozen=True, kw_only=True):
-    """Restore an earlier version of the configuration, as a new version.
+    """Restore an earlier version of the configuration, as a new version. The node list is kept.
 
     Attributes:
         version: Its number in the history of the node that handles the request.
@@ -28,3 +122,61 @@ class RollBack(ChangeRequest, frozen=True, kw_only=True):
     ARGUMENTS = ("version",)
 
     version: VersionNumber
+
+
+class SetSetting(ChangeRequest, frozen=True, kw_only=True):
+    """Set a top-level setting of ha.cf or hbcore.yaml on all nodes.
+
+    Attributes:
+        key: The name of the setting, such as "deadtime".
+        values: Its value. Only "ping" takes several.
+        unset: Restore its default. `values` must then be empty.
+    """
+
+    COMMAND = "config set"
+    ARGUMENTS = ("key", "values")
+
+    key: str
+    values: Annotated[list[Word], Meta(max_length=16)] = []
+    unset: bool = False
+
+
+class ApplyFiles(ChangeRequest, frozen=True, kw_only=True):
+    """Replace configuration files on all nodes. The peers receive the differences in ha.cf as edits of their own copy.
+
+    Attributes:
+        directory: Where the client read the files. It is only recorded in the history.
+        files: The new contents by name. A file that is omitted stays as it is.
+        secrets: Secret files by their path, "secrets/NAME". One that exists with other contents is an error.
+        authkeys_digest: The SHA-256 of the client's authkeys, if it has that file. It is never installed, but a
+            difference causes a warning.
+    """
+
+    COMMAND = "config apply"
+    ARGUMENTS = ("directory",)
+
+    directory: str
+    files: dict[FileName, FileData]
+    secrets: Annotated[dict[str, FileData], Meta(max_length=256)] = {}
+    authkeys_digest: Annotated[bytes, Meta(max_length=32)] = b""
+
+    def format_field(self, name: str, value: Any) -> Iterator[str]:
+        return super().format_field(name, value) if name == "directory" else iter(())
+
+
+class EditFiles(ChangeRequest, frozen=True, kw_only=True):
+    """Like `ApplyFiles`, for files that were read with `ShowConfig` and then edited.
+
+    Attributes:
+        files: The new contents by name.
+        originals: The SHA-256 of each file as it was read. The request is refused if one has changed since.
+    """
+
+    COMMAND = "config edit"
+    ARGUMENTS = ("files",)
+
+    files: dict[FileName, FileData]
+    originals: dict[FileName, Annotated[bytes, Meta(max_length=32)]]
+
+    def format_field(self, name: str, value: Any) -> Iterator[str]:
+        return iter(value if name == "files" else ())

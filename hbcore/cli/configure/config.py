@@ -1,125 +1,174 @@
-"""`hbctl config history | show | diff | rollback`: inspect and restore versions of the configuration.
-
-`hbcore.host.storage.config_versions` stores the versions. `hbctl config copy` is delegated to `config_copy`.
-"""
+"""`hbctl check` and `hbctl config`: inspect, change and restore the configuration."""
 
 from __future__ import annotations
 
-import argparse
 import sys
 from pathlib import Path
+from typing import get_args
 
-from hbcore.admin.diff import format_config_diff
+import click
+
 from hbcore.api.errors import ControlError
-from hbcore.cli import confirm, render
-from hbcore.cli.configure import config_copy
-from hbcore.cli.output import print_json, print_lines
-from hbcore.config.load import CONFIG_FILES
-from hbcore.host.storage.config_versions import (
-    SHARED_FILES,
-    VERSIONED_FILES,
-    FileContents,
-    StoredVersion,
-    VersionStore,
-    compute_shared_digest,
+from hbcore.api.requests.config import (
+    CheckConfig,
+    DiffConfig,
+    FileName,
+    ListVersions,
+    RollBack,
+    SetSetting,
+    ShowConfig,
+    UndoChange,
 )
+from hbcore.api.schema import ConfigFinding
+from hbcore.cli import render
+from hbcore.cli.changes import run_change, run_query
+from hbcore.cli.command import Invocation, argument, command, config_option, edit_options, local_command, option
+from hbcore.cli.configure import config_directory
+from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, print_json, print_lines
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_datetime
-from hbcore.redact import mask_config_line
+
+_VERSION = click.IntRange(1, 2**31)
 
 
-def run_config(args: argparse.Namespace) -> int:
-    """Run a subcommand of `hbctl config` and return the exit code.
+@command
+@argument("path", required=False, default="", type=click.Path(readable=False), help="help-path")
+@option("--node", metavar="NODE", default="", help="help-check-node")
+def check(invocation: Invocation, path: str, node: str) -> int:
+    result = run_query(invocation, CheckConfig(path=path, node=node))
+    is_valid = all(finding.severity != "error" for finding in result.findings)
+    if invocation.json:
+        for finding in result.findings:
+            print_json(_finding_to_json(finding))
+    else:
+        shown = [finding for finding in result.findings if is_valid or finding.severity != "note"]
+        print_lines(f"{item.location}: {format_message(f'severity-{item.severity}')}: {item.text}" for item in shown)
+        print_lines([format_message("check-valid", path=result.path)] if is_valid else [])
+    return EXIT_OK if is_valid else EXIT_FAILURE
 
-    Raises:
-        ControlError: The version does not exist, or a rollback fails.
-    """
-    config_dir = Path(args.config).absolute()
-    versions = VersionStore(config_dir)
-    versions.complete_pending()
-    if args.act == "copy":
-        return config_copy.copy_config(args, Path(args.config), CONFIG_FILES)
-    if args.act == "rollback":
-        return confirm.review_and_apply(
-            args, versions, *_prepare_rollback(versions, get_version(config_dir, versions, args.version))
+
+def _finding_to_json(finding: ConfigFinding) -> dict[str, object]:
+    file, _, line = finding.location.rpartition(":")
+    location = {"file": file, "line": int(line)} if file and line.isdecimal() else {"file": finding.location, "line": 0}
+    return {**location, "severity": finding.severity, "code": finding.code, "text": str(finding.text)}
+
+
+@command
+@argument("version", required=False, type=_VERSION, help="help-config-show-version")
+@config_option
+def show(invocation: Invocation, version: int | None) -> int:
+    from hbcore.api.sanitize import sanitize_text
+
+    result = run_query(invocation, ShowConfig(version=version))
+    texts = {name: data.decode("utf-8", "replace") for name, data in result.files.items()}
+    if invocation.json:
+        print_json({"version": result.version, "files": texts})
+    else:
+        lines = [line for name, text in texts.items() for line in (f"==> {name} <==", *text.splitlines(), "")]
+        print_lines(sanitize_text(line.expandtabs()) for line in lines[:-1])
+    return EXIT_OK
+
+
+@command
+@argument("version", required=False, type=_VERSION, help="help-config-diff-version")
+@config_option
+def diff(invocation: Invocation, version: int | None) -> int:
+    result = run_query(invocation, DiffConfig(version=version))
+    if invocation.json:
+        print_json(result)
+    else:
+        print_lines([line for lines in result.files.values() for line in lines] or [format_message("show-nothing")])
+    return EXIT_OK
+
+
+@command
+@config_option
+def history(invocation: Invocation) -> int:
+    result = run_query(invocation, ListVersions())
+    if invocation.json:
+        print_json(result.versions)
+        return EXIT_OK
+    if result.versions:
+        external = format_message("version-external")
+        rows = [
+            (
+                str(version.number),
+                format_datetime(version.at),
+                version.by or "-",
+                version.command or external,
+                version.reason,
+            )
+            for version in result.versions
+        ]
+        header = format_message("version-columns").split()
+        print_lines(render.format_table([header, *rows], render.Colorizer(sys.stdout), ""))
+    if not result.is_current:
+        print_lines(
+            [format_message("version-edited-manually" if result.versions else "version-none", path=result.path)]
         )
-    history = versions.list_versions()
-    if args.act == "history":
-        _print_history(args, history, versions)
-        return 0
-    version = get_version(config_dir, versions, args.version)
-    previous = (
-        next((stored for stored in history if stored.number == args.version - 1), None) if args.act == "diff" else None
-    )
-    texts = {name: _mask_file(data) for name in VERSIONED_FILES if (data := version.files[name])}
-    if args.act == "show":
-        print_json({"version": version.number, "files": texts}) if args.json else print_lines(_format_files(texts))
-        return 0
-    diffs = {name: _diff_file(name, previous, version) for name in VERSIONED_FILES}
-    diffs = {name: lines for name, lines in diffs.items() if lines}
-    print_json({"version": version.number, "files": diffs}) if args.json else print_lines(
-        [line for lines in diffs.values() for line in lines] or [format_message("show-nothing")]
-    )
-    return 0
+    return EXIT_OK
 
 
-def get_version(config_dir: Path, versions: VersionStore, number: int) -> StoredVersion:
-    """Return the stored version with this number. Raise ControlError if there is none."""
-    match = next((version for version in versions.list_versions() if version.number == number), None)
-    if match is None:
-        raise ControlError("no-version", number=number, path=config_dir)
-    return match
+@command
+@argument("version", type=_VERSION, help="help-config-rollback-version")
+@edit_options
+def rollback(invocation: Invocation, version: int) -> int:
+    return run_change(invocation, RollBack(version=version))
 
 
-def prepare_undo(config_dir: Path, versions: VersionStore) -> tuple[FileContents, FileContents]:
-    """Return the current file contents, and the contents that undo the last change made with hbctl.
-
-    Raises:
-        ControlError: There is no such change, or the configuration has since been edited by hand.
-    """
-    newest = next(iter(versions.list_versions()), None)
-    if newest is None or not newest.command:
-        raise ControlError("undo-nothing", path=config_dir)
-    if compute_shared_digest(newest.files) != compute_shared_digest(versions.read_files()):
-        raise ControlError("undo-changed", version=newest.number)
-    return _prepare_rollback(versions, get_version(config_dir, versions, newest.number - 1))
+@command
+@edit_options
+def undo(invocation: Invocation) -> int:
+    return run_change(invocation, UndoChange())
 
 
-def _prepare_rollback(versions: VersionStore, target: StoredVersion) -> tuple[FileContents, FileContents]:
-    """Return the file contents before and after a rollback. ha.cf is node-specific, so it is kept."""
-    current = versions.read_files()
-    return current, {**current, **{name: target.files[name] for name in SHARED_FILES}}
+@command
+@argument("key", help="help-config-set-key")
+@argument("values", metavar="[VALUE]...", nargs=-1, help="help-config-set-value")
+@option("--unset", is_flag=True, help="help-config-set-unset")
+@edit_options
+def set_setting(invocation: Invocation, key: str, values: tuple[str, ...], unset: bool) -> int:
+    if "=" in key and not values:  # as in `pcs property set`
+        key, _, value = key.partition("=")
+        values = (value,)
+    words = [word for value in values for word in value.replace(",", " " if key == "ping" else ",").split()]
+    return run_change(invocation, SetSetting(key=key, values=words, unset=unset))
 
 
-def _print_history(args: argparse.Namespace, history: list[StoredVersion], versions: VersionStore) -> None:
-    if args.json:
-        print_json(
-            [{"number": v.number, "at": v.at, "by": v.by, "command": v.command, "reason": v.reason} for v in history]
-        )
-        return
-    rows = [
-        (
-            str(version.number),
-            format_datetime(version.at),
-            version.by or "-",
-            version.command or format_message("version-external"),
-            version.reason,
-        )
-        for version in history
-    ]
-    print_lines(render.format_table(rows, render.Colorizer(sys.stdout), ""))
-    if not history or history[0].files != versions.read_files():
-        print_lines([format_message("version-edited-manually" if history else "version-none", path=args.config)])
+@command
+@argument("directory", metavar="DIR", type=click.Path(path_type=Path), help="help-config-apply-dir")
+@edit_options
+def apply(invocation: Invocation, directory: Path) -> int:
+    return run_change(invocation, config_directory.read_directory(directory))
 
 
-def _mask_file(data: bytes) -> str:
-    return "\n".join(map(mask_config_line, data.decode("utf-8", "replace").split("\n")))
+@command
+@argument("directory", metavar="DIR", type=click.Path(path_type=Path), help="help-config-export-dir")
+@option("--force", is_flag=True, help="help-config-export-force")
+@config_option
+def export(invocation: Invocation, directory: Path, force: bool) -> int:
+    files = run_query(invocation, ShowConfig(masked=False)).files
+    differing = config_directory.list_differing(directory, files)
+    if not force and (existing := [name for name in differing if (directory / name).exists()]):
+        raise ControlError("export-exists", path=directory / existing[0])
+    config_directory.write_directory(directory, {name: files[name] for name in differing})
+    if invocation.json:
+        print_json({"changed": bool(differing), "directory": str(directory), "files": list(files)})
+    else:
+        print_lines([format_message("export-done", names=", ".join(files), path=directory)])
+    return EXIT_OK
 
 
-def _format_files(texts: dict[str, str]) -> list[str]:
-    return [line for name, text in texts.items() for line in (f"==> {name} <==", *text.splitlines(), "")][:-1]
+@command
+@argument("files", metavar="[FILE]...", nargs=-1, type=click.Choice(get_args(FileName)), help="help-config-edit-file")
+@edit_options
+def edit(invocation: Invocation, files: tuple[FileName, ...]) -> int:
+    return config_directory.edit_files(invocation, files or ("hbcore.yaml",))
 
 
-def _diff_file(name: str, before: StoredVersion | None, after: StoredVersion) -> list[str]:
-    old = (before.files[name] if before else None) or b""
-    return format_config_diff(old, after.files[name] or b"", f"{name} {after.number - 1}", f"{name} {after.number}")
+@local_command
+def schema(invocation: Invocation) -> int:
+    from hbcore.config.yaml_schema import format_schema
+
+    sys.stdout.write(format_schema())
+    return EXIT_OK

@@ -6,11 +6,9 @@ module imports what only other commands need on demand.
 
 from __future__ import annotations
 
-import os
 import sys
 import time
 from collections.abc import Iterator, Sequence
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
@@ -25,8 +23,6 @@ from hbcore.messages import format_message
 from hbcore.messages.time_format import format_datetime, parse_timestamp
 
 if TYPE_CHECKING:
-    import argparse
-
     from hbcore.api.client.connection import ApiClient
 
 REFRESH_S = 1.0
@@ -236,53 +232,3 @@ def _collect_states(current: ClusterStatus) -> dict[tuple[str, str], str]:
         states["group", group.name] = f"{group.state} {' '.join(group.nodes)}".strip()
         states |= {("resource", f"{group.name}/{r.name}"): f"{r.state} {r.node or ''}".strip() for r in group.resources}
     return states | {("alarm", f"{a.code} {a.subject}".strip()): a.text for a in current.all_alarms}
-
-
-def run_check(args: argparse.Namespace) -> int:
-    """Validate a configuration directory or one of its files, and print the problems.
-
-    Returns:
-        1 if there is an error, otherwise 0. Warnings and notes do not affect the exit code.
-    """
-    from hbcore.admin.check.ocf_validate import validate_ocf_resources
-    from hbcore.admin.check.preflight import (
-        format_problems,
-        get_local_node_name,
-        has_errors,
-        location_sort_key,
-        problems_to_json,
-        run_preflight,
-    )
-    from hbcore.admin.check.removed_groups import check_removed_groups
-    from hbcore.alerts.delivery import check_alert_targets
-    from hbcore.config.load import CONFIG_FILES
-
-    path = Path(args.path)
-    if not path.exists():
-        raise ControlError("no-such-path", path=path)
-    if path.is_file() and path.name not in CONFIG_FILES:
-        raise ControlError("not-a-config-file", path=path, names=", ".join(CONFIG_FILES))
-    config_dir = path.parent if path.is_file() else path
-    in_use = config_dir.resolve() == Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d")).resolve()
-    # another node's interfaces cannot be checked on this host
-    is_local = args.node in (None, os.uname().nodename.lower())
-    node = args.node or (get_local_node_name() if in_use else None)  # hbcored on this host starts with these files
-    checked = run_preflight(config_dir, node, check_host=is_local)
-    problems = checked.problems
-    if is_local and checked.draft is not None:
-        # If haresources has errors, a group that seems to have been removed may only be misspelled.
-        haresources_ok = not has_errors(candidate for candidate in problems if candidate.location.file == "haresources")
-        extra = (
-            *validate_ocf_resources(checked.draft, config_dir),
-            *check_alert_targets(checked.draft.alerts),
-            *(check_removed_groups(checked.draft) if in_use and haresources_ok else ()),
-        )
-        problems = tuple(sorted((*problems, *extra), key=location_sort_key))
-    if path.is_file():
-        problems = tuple(problem for problem in problems if problem.location.file == path.name)
-    if args.json:
-        for item in problems_to_json(problems):
-            print_json(item)
-    else:
-        print_lines(format_problems(problems) or [format_message("check-good", path=path)])
-    return 1 if has_errors(problems) else 0

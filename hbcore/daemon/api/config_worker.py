@@ -43,6 +43,7 @@ class CatchUpResult(msgspec.Struct, frozen=True):
         code: The code of a message to log, or "" if there was nothing to do.
         args: The arguments of that message.
         config_digest: The digest, in hexadecimal, of a version that both nodes have on disk; otherwise "".
+        local_digest: The digest of this node's local settings in that version.
         error_ref: The message reference for the argument "error".
     """
 
@@ -50,6 +51,7 @@ class CatchUpResult(msgspec.Struct, frozen=True):
     code: str = ""
     args: dict[str, str] = {}
     config_digest: str = ""
+    local_digest: str = ""
     error_ref: MessageRef | None = None
 
 
@@ -67,10 +69,12 @@ class ConfigWorkerClient:
         node: str,
         active_digest: str,
         answer_secrets: Callable[[SecretsParams], SecretsResult],
+        *,
+        local_digest: str = "",
     ) -> None:
-        """Set up the client. `active_digest` is the hexadecimal digest of the configuration in use."""
+        """Set up the client. `active_digest` and `local_digest` describe the configuration in use, in hexadecimal."""
         self.versioned = False
-        self._active_digest = active_digest
+        self._active_digests = (active_digest, local_digest)
         self._answer_secrets = answer_secrets
         self._versions_dir = config_dir / ".versions"  # hbcore.host.storage.config_versions
         self._slots = asyncio.Semaphore(MAX_WORKERS)
@@ -140,7 +144,7 @@ class ConfigWorkerClient:
         if result.code:
             ref_args = {"error": with_ref(result.args["error"], result.error_ref)} if result.error_ref else {}
             log(result.code, result.args | ref_args, "info" if result.copied else "warning")
-        if result.config_digest not in ("", self._active_digest):
+        if result.config_digest and (result.config_digest, result.local_digest) != self._active_digests:
             await asyncio.sleep(ROLLOUT_GRACE_S)  # if hbctl loads it meanwhile, this daemon exits here
             log("config-load-resumed", {}, "info")
             await self.call("reload", EmptyPayload())

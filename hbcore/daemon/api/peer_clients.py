@@ -26,6 +26,7 @@ from hbcore.api.client.public import (
     ControlError,
     Disconnected,
     EventUpdate,
+    StatusUpdate,
 )
 from hbcore.api.errors import make_message
 from hbcore.api.schema import (
@@ -66,7 +67,11 @@ T = TypeVar("T")
 
 
 class PeerClients:
-    """The tunnel process and the API sessions with all peers."""
+    """The tunnel process and the API sessions with all peers.
+
+    Attributes:
+        versioned: The `ClusterStatus.versioned` of each peer, once it is known for the current session.
+    """
 
     def __init__(
         self,
@@ -90,6 +95,7 @@ class PeerClients:
             on_connected: Called with a peer's name whenever a session with it is established.
             log: Writes to the event log.
         """
+        self.versioned: dict[str, bool] = {}
         self._node = node
         self._config = config
         self._keys = keys
@@ -317,7 +323,11 @@ class PeerClients:
             match item:
                 case Connected():
                     self._disconnected.pop(node, None)
-                    self._on_connected(node)
+                    self.versioned.pop(node, None)
+                case StatusUpdate(status):
+                    is_first, self.versioned[node] = node not in self.versioned, status.versioned
+                    if is_first:
+                        self._on_connected(node)
                 case Disconnected(code, text) if self._keys.signing_key.secret:
                     is_tunnel_error = code.startswith("tunnel-")
                     reason = (

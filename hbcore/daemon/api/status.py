@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from hbcore import __version__
 from hbcore.api import schema
 from hbcore.api.errors import make_message
+from hbcore.api.local_settings import build_local_settings
 from hbcore.api.schema import API_VERSION, Alarm, ClusterEvent, LvsDirector, Message, Protection
 from hbcore.config.mounts import Mount
 from hbcore.daemon.api import alarm_summary
@@ -93,6 +94,7 @@ class StatusInputs(Struct):
     uptimes: Uptimes = field(default_factory=Uptimes)
     unreachable: Mapping[str, Message] = field(default_factory=dict)  # PeerClients.unreachable
     acks: Mapping[str, ClusterEvent] = field(default_factory=dict)  # EventLog.acks
+    versioned: bool = False  # ConfigWorkerClient.versioned
 
 
 def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.ClusterStatus:
@@ -142,6 +144,8 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.Cl
         "checks": inputs.checks,
         "counters": dict(inputs.counters),
         "pending": sum(1 for t in engine.pending_commands.values() if not t.finished_ns),
+        "local_settings": build_local_settings(state.config),
+        "versioned": inputs.versioned,
     }
     return msgspec.convert(fields, schema.ClusterStatus)
 

@@ -55,6 +55,8 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True, rename={"command"
         files: The contents by file name; None for a missing file.
         nodes: The accompanying change to the node list in each node's own ha.cf, in the form of
             `hbcore.api.schema.NodeChange`.
+        ha_cf: The other changes to each node's ha.cf, in the form of `hbcore.api.schema.HaCfChange`.
+        parent: The number of the version that undoing this one restores, if that is not the previous one; otherwise 0.
     """
 
     number: int
@@ -65,6 +67,12 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True, rename={"command"
     reason: str = ""
     files: dict[str, bytes | None]
     nodes: dict[str, Any] | None = None
+    ha_cf: dict[str, Any] | None = None
+    parent: int = 0
+
+    @property
+    def parent_number(self) -> int:
+        return self.parent or self.number - 1
 
 
 class VersionRef(msgspec.Struct, frozen=True):
@@ -177,8 +185,10 @@ class VersionStore:
         reason: str = "",
         id: str = "",
         nodes: dict[str, Any] | None = None,
+        ha_cf: dict[str, Any] | None = None,
+        baseline: FileContents | None = None,
     ) -> StoredVersion:
-        """Replace the configuration files and record the result as a new version.
+        """Replace the configuration files and record the result as a new version, unless `id` is the current one.
 
         Args:
             before: The contents on which the change is based.
@@ -189,20 +199,24 @@ class VersionStore:
             reason: The reason that the user gave.
             id: The ID of the new version; by default a random one.
             nodes: The change to the node list, if any (see `StoredVersion`).
+            ha_cf: The other changes to ha.cf, if any.
+            baseline: The contents that undoing the change restores, if `before` has manual edits that belong to it.
 
         Raises:
             ConcurrentChangeError: The files no longer match `before`.
             OSError: A write failed. The files are restored to their previous contents.
         """
         with self._lock():
+            parent = self._record(baseline, at).number if baseline is not None else 0
             current = self._record_current(at)
+            if current.id == id:  # it has already been fetched from a peer
+                return current
             for name in VERSIONED_FILES:
                 if current.files[name] != before.get(name):
                     raise ConcurrentChangeError(name)
-            metadata = {"at": at, "by": by, "command": command, "reason": reason, "nodes": nodes}
-            return self._write_version(
-                current, id or generate_version_id(), {name: after.get(name) for name in VERSIONED_FILES}, metadata
-            )
+            metadata = {"at": at, "by": by, "command": command, "reason": reason, "nodes": nodes, "ha_cf": ha_cf}
+            files = {name: after.get(name) for name in VERSIONED_FILES}
+            return self._write_version(current, id or generate_version_id(), files, metadata, parent)
 
     def apply_remote(
         self, version: StoredVersion, base_digest: str, local_files: FileContents | None = None
@@ -224,7 +238,7 @@ class VersionStore:
                 return current
             if compute_shared_digest(current.files) != base_digest:
                 raise ConcurrentChangeError(SHARED_FILES[0])
-            metadata = {name: getattr(version, name) for name in ("at", "by", "command", "reason", "nodes")}
+            metadata = {name: getattr(version, name) for name in ("at", "by", "command", "reason", "nodes", "ha_cf")}
             shared = {name: version.files.get(name) for name in SHARED_FILES}
             return self._write_version(
                 current, version.id, {**current.files, **shared, **(local_files or {})}, metadata
@@ -233,7 +247,12 @@ class VersionStore:
     def _record_current(self, at: float) -> StoredVersion:
         """Return the version that matches the configuration on disk, recording a new one after a manual edit."""
         self._apply_pending()
-        files = self.read_files()
+        return self._record(self.read_files(), at)
+
+    def _record(self, contents: FileContents, at: float) -> StoredVersion:
+        """Return the newest version if it has these contents. Otherwise record them as a version without a command."""
+        self._apply_pending()
+        files = {name: contents.get(name) for name in VERSIONED_FILES}
         newest = next(iter(self.list_versions()), None)
         if newest is not None and newest.files == files:
             return newest
@@ -244,9 +263,11 @@ class VersionStore:
         return version
 
     def _write_version(
-        self, current: StoredVersion, id: str, after: dict[str, bytes | None], metadata: dict[str, Any]
+        self, current: StoredVersion, id: str, after: dict[str, bytes | None], metadata: dict[str, Any], parent: int = 0
     ) -> StoredVersion:
-        version = StoredVersion(number=current.number + 1, id=id, files=after, **metadata)
+        if current.command and (metadata["ha_cf"] or {}).get("continues"):
+            parent = current.parent_number
+        version = StoredVersion(number=current.number + 1, id=id, files=after, parent=parent, **metadata)
         atomic_file.write(self._versions_dir / _PENDING_FILE, FORMAT, version)
         try:
             self._apply_pending()

@@ -225,7 +225,6 @@ def test_output_and_agents_commands_print_text_and_json(served: ServerThread) ->
         (["status", "--host=-oProxyCommand=x"], 2, "is not a valid target"),
         (["check", "/no/where"], 2, "/no/where does not exist"),
         (["check", "/etc/hostname"], 2, "/etc/hostname is not a configuration file"),
-        (["--host", "node2", "check", "/etc"], 2, "check works only on the local host"),
         ([], 2, "COMMAND"),
     ],
 )

@@ -30,7 +30,7 @@ def run_check(directory: Path, host_setup: str = "") -> list[str]:
     script = f'PATH="$PATH:/usr/sbin:/sbin"\n{setup}{host_setup}exec "$@"'
     argv = ["unshare", "-Urn", "--uts", "sh", "-ec", script, "sh", *CHECK, str(directory)]
     result = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=30, check=False)
-    lines = [line for line in result.stdout.splitlines() if ": note: " not in line]
+    lines = [line for line in result.stdout.splitlines() if ": error: " in line or ": warning: " in line]
     assert result.returncode == any(": warning: " not in line for line in lines), result
     return [line.removeprefix("haresources:1: ").removeprefix("error: ") for line in lines]
 

@@ -45,7 +45,9 @@ def run_as_node1(module: str, *arguments: str, net: bool = False) -> subprocess.
 def run_check(directory: Path, *arguments: str, net: bool = False) -> tuple[int, list[str]]:
     result = run_as_node1("hbcore.cli.hbctl", "check", str(directory), *arguments, net=net)
     assert result.stderr == ""
-    return result.returncode, [line for line in result.stdout.splitlines() if ": note: " not in line]
+    return result.returncode, [
+        line for line in result.stdout.splitlines() if ": error: " in line or ": warning: " in line
+    ]
 
 
 def run_hbcored(base_dir: Path, files: dict[str, str]) -> tuple[int, str, list[str]]:

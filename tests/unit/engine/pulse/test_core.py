@@ -45,14 +45,14 @@ WEB_LEASE = HeldLease("web", 7, "gw", alone=False, removable=True)
 REPORT = NodeReport(NodeMode.ONLINE, groups=(GroupReport(7, OwnershipState.HOLDS, 5, ready=True),))
 
 
-def new_core(now: int = START, *, resumed: bool = False, guard: str = "none") -> PulseCore:
+def new_core(now: int = START, *, resumed: bool = False, guard: str = "none", profile: str = "standard") -> PulseCore:
     return PulseCore(
         node_index=0,
         cluster=CLUSTER_ID,
         incarnation=10,
         generation=0,
         nonce=NONCE,
-        timing=Timing(),
+        timing=PROFILES[profile],
         ping_targets=("gw",),
         now_ns=now,
         resumed=resumed,
@@ -258,6 +258,26 @@ def test_newer_of_two_hosts_with_the_same_name_refuses_to_join(after_ms: int) ->
     else:
         successor.receive_heartbeat("eth0", at, duplicate_name_heartbeat())
         assert successor.duplicate_detector.refused
+
+
+@pytest.mark.parametrize(("old", "new"), [("standard", "vm"), ("vm", "standard")])
+def test_heartbeats_advertise_a_deadtime_that_covers_the_lease_after_a_change_of_timing(old: str, new: str) -> None:
+    old_ms, new_ms = (PROFILES[name].deadtime_ns // MS for name in (old, new))
+    core = new_core(profile=old)
+    for at in (START - SECOND, START):
+        core.handle_daemon_message(at, PublishReport(replace(REPORT, deadtime_ms=old_ms, grace_ms=5000)))
+    core.handle_daemon_message(START, SetLeases((replace(WEB_LEASE, ping_target=""),)))
+    core.on_timer(START)
+    successor = new_core(profile=new)
+    successor.restore_state(core.export_state(), START)
+    advertised = []
+    for at in range(START, START + 3 * SECOND, 10 * MS):
+        if at == START + 500 * MS:  # the new daemon has started
+            successor.handle_daemon_message(at, PublishReport(replace(REPORT, deadtime_ms=new_ms, grace_ms=5000)))
+        for _, heartbeat in sent_heartbeats([(at, effect) for effect in successor.on_timer(at)]):
+            advertised.append(heartbeat.report.deadtime_ms)
+            assert at < successor.leases.by_group["web"].until_ns < at + advertised[-1] * MS
+    assert advertised[-1] == new_ms
 
 
 @pytest.mark.parametrize(("holds", "since_ms"), [(True, 10), (False, 500)])

@@ -1,0 +1,50 @@
+"""Collect everything that `hbctl check` reports."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from hbcore.admin.check.ocf_validate import validate_ocf_resources
+from hbcore.admin.check.preflight import get_local_node_name, has_errors, location_sort_key, run_preflight
+from hbcore.admin.check.removed_groups import check_removed_groups
+from hbcore.api.errors import ControlError
+from hbcore.config.load import CONFIG_FILES
+from hbcore.model.config import Problem, Severity
+from hbcore.paths import get_config_dir
+
+_SEVERITY_ORDER = (Severity.ERROR, Severity.WARNING, Severity.NOTE)
+
+
+def check_path(path: Path, node: str = "") -> list[Problem]:
+    """Return the problems of a configuration directory or of one of its files, by severity and then by location.
+
+    Args:
+        path: The directory or file.
+        node: The node for which the configuration is meant; "" for this host.
+
+    Raises:
+        ControlError: The path does not exist, or is not a configuration file.
+    """
+    if not path.exists():
+        raise ControlError("no-such-path", path=path)
+    if path.is_file() and path.name not in CONFIG_FILES:
+        raise ControlError("not-a-config-file", path=path, names=", ".join(CONFIG_FILES))
+    config_dir = path.parent if path.is_file() else path
+    in_use = config_dir.resolve() == Path(get_config_dir()).resolve()  # hbcored on this host starts with these files
+    is_local = node in ("", os.uname().nodename.lower())  # another node's interfaces cannot be checked on this host
+    checked = run_preflight(config_dir, node or (get_local_node_name() if in_use else None), check_host=is_local)
+    problems = list(checked.problems)
+    if is_local and checked.draft is not None:
+        # If haresources has errors, a group that seems to have been removed may only be misspelled.
+        haresources_ok = not has_errors(problem for problem in problems if problem.location.file == "haresources")
+        problems += validate_ocf_resources(checked.draft, config_dir)
+        problems += check_removed_groups(checked.draft) if in_use and haresources_ok else ()
+        if checked.draft.alerts:
+            from hbcore.alerts.delivery import check_alert_targets  # slow to load
+
+            problems += check_alert_targets(checked.draft.alerts)
+    return sorted(
+        (problem for problem in problems if not path.is_file() or problem.location.file == path.name),
+        key=lambda problem: (_SEVERITY_ORDER.index(problem.severity), location_sort_key(problem)),
+    )

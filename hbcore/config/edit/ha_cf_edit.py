@@ -1,0 +1,126 @@
+"""Add, remove and compare directives in the text of ha.cf. All other text is preserved.
+
+A directive is written as its words, separated by single spaces. A line with a list of values, such as `ping A B`,
+counts as one directive for each value. The edits are idempotent.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import NamedTuple
+
+from hbcore.config.parsers import ha_cf
+from hbcore.config.parsers.ha_cf_directives import TIMERS
+from hbcore.config.parsers.ha_cf_links import split_values
+from hbcore.config.syntax.lines import ProblemReport, iter_lines
+from hbcore.model.config import Media
+
+CLUSTER_WIDE = (*TIMERS, "auto_failback", "nice_failback")  # these must be equal on all nodes
+MEMBERSHIP = ("node", "cluster")
+_LINKS = (*Media, "udp")
+_LINK_SETTINGS = ("udpport", "baud")  # these apply only to the links below them
+_LISTS = ("node", "ping", "ping6", "bcast", "udp", "serial")
+_REPEATABLE = (*_LISTS, *_LINKS, "ping_group", "respawn", "apiauth", "env")
+
+
+class _Entry(NamedTuple):
+    """A directive in a file. `resolved` is its form with host names replaced by addresses."""
+
+    line: int
+    text: str
+    resolved: str
+
+    def matches(self, prefix: str) -> bool:
+        return any(f"{form} ".startswith(f"{prefix} ") for form in (self.text, self.resolved))
+
+
+def get_keyword(directive: str) -> str:
+    return directive.partition(" ")[0]
+
+
+def is_node_specific(directive: str) -> bool:
+    """True for a directive that may differ between nodes, such as a link or a log file."""
+    return get_keyword(directive) not in (*CLUSTER_WIDE, *MEMBERSHIP)
+
+
+def list_directives(text: str, keywords: Sequence[str] | None = None) -> list[str]:
+    """Return the directives in file order: all of them, or those with one of the `keywords`."""
+    return [entry.text for entry in _iter_entries(text) if keywords is None or get_keyword(entry.text) in keywords]
+
+
+def diff_directives(old: str, new: str, is_wanted: Callable[[str], bool]) -> tuple[list[str], list[str]]:
+    """Return the `remove` and `add` arguments of `edit` that turn the wanted directives of `old` into those of `new`.
+
+    A new value of a directive that can occur only once replaces any other value, even one that `old` lacks.
+    """
+    before, after = (list(filter(is_wanted, list_directives(text))) for text in (old, new))
+    add = [directive for directive in after if directive not in before]
+    remove = [directive for directive in before if directive not in after]
+    single = [keyword for keyword in map(get_keyword, add) if keyword not in _REPEATABLE]
+    return [*remove, *single], add
+
+
+def edit(text: str, remove: Sequence[str], add: Sequence[str]) -> str:
+    """Remove and add directives.
+
+    Args:
+        text: The contents of ha.cf.
+        remove: The first words of the directives to remove: "deadtime" matches any deadtime, and "ucast eth1" all
+            unicast links on that interface. A directive that is also in `add` stays.
+        add: The directives to add, unless they exist. Each takes the place and the comment of a removed line with the
+            same keyword, or else follows its relatives.
+    """
+    entries = list(_iter_entries(text))
+    removed = [
+        entry
+        for entry in entries
+        if any(map(entry.matches, remove)) and entry.text not in add and entry.resolved not in add
+    ]
+    kept = [entry for entry in entries if entry not in removed]
+    existing = {form for entry in kept for form in (entry.text, entry.resolved)}
+    missing = [directive for directive in dict.fromkeys(add) if directive not in existing]
+    if not removed and not missing:
+        return text
+    line_end = "\r" if "\r\n" in text else ""
+    lines = [
+        [],
+        *([line] for line in text.removesuffix("\n").split("\n") if text),
+    ]  # by number; each may become several
+    for number, keyword in {entry.line: get_keyword(entry.text) for entry in removed}.items():
+        values = [entry.text.partition(" ")[2] for entry in kept if entry.line == number]
+        successor = next((directive for directive in missing if get_keyword(directive) == keyword), "")
+        if values:
+            lines[number] = [_replace_body(lines[number][0], " ".join([keyword, *values]))]
+        elif successor:
+            missing.remove(successor)
+            lines[number] = [_replace_body(lines[number][0], successor)]
+        else:
+            lines[number] = []
+    for directive in sorted(missing, key=lambda directive: get_keyword(directive) not in _LINK_SETTINGS):
+        lines[_find_position(entries, get_keyword(directive), len(lines) - 1)].append(directive + line_end)
+    return "".join(f"{line}\n" for group in lines for line in group)
+
+
+def _iter_entries(text: str) -> Iterator[_Entry]:
+    links = {link.location.line: link.directive for link in ha_cf.parse(text)[0].links}
+    for line in iter_lines(text, ProblemReport("ha.cf")):
+        keyword, *values = line.words or [""]
+        if keyword in _LISTS and values:
+            yield from (_Entry(line.number, *[f"{keyword} {value}"] * 2) for value in split_values(values))
+        elif keyword:
+            directive = " ".join(line.words)
+            yield _Entry(line.number, directive, links.get(line.number, directive))
+
+
+def _replace_body(line: str, directive: str) -> str:
+    body = line.partition("#")[0].strip()
+    return line.replace(body, directive, 1)
+
+
+def _find_position(entries: Sequence[_Entry], keyword: str, last_line: int) -> int:
+    """Return the number of the line after which a new directive belongs."""
+    if keyword in _LINK_SETTINGS:
+        return min((entry.line - 1 for entry in entries if get_keyword(entry.text) in _LINKS), default=last_line)
+    families = ((*_LINKS, *_LINK_SETTINGS), TIMERS, (keyword,))
+    family = next(family for family in families if keyword in family)
+    return max((entry.line for entry in entries if get_keyword(entry.text) in family), default=last_line)

@@ -1,0 +1,99 @@
+"""Set the top-level settings of ha.cf and hbcore.yaml, wherever they are written."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from msgspec import Struct
+
+from hbcore.config.edit import ha_cf_edit, yaml_edit
+from hbcore.config.parsers import ha_cf, hbcore_yaml
+from hbcore.config.parsers.ha_cf_directives import TIMERS
+from hbcore.config.parsers.hbcore_yaml import TIMING_KEYS
+from hbcore.config.syntax.values import format_config_time, parse_long_time_ns, parse_time_ns
+from hbcore.model.timing import PROFILES
+
+KEYS = (
+    "profile",
+    *TIMING_KEYS,
+    "auto_failback",
+    "ping",
+    "guard",
+    "watchdog",
+    "logfile",
+    "debugfile",
+    "logfacility",
+    "udpport",
+    "baud",
+)
+_PROFILE_TIMERS = ("keepalive", "deadtime")  # a profile fixes these
+
+
+class SettingsEditor(Struct):
+    """The texts of both files, and the edits of ha.cf that have been made to them.
+
+    Attributes:
+        ha_cf: The text of ha.cf.
+        yaml: The text of hbcore.yaml, which must be valid or empty.
+        edits: The `remove` and `add` arguments of each `ha_cf_edit.edit`, for the other nodes to repeat.
+    """
+
+    ha_cf: str
+    yaml: str
+    edits: list[tuple[list[str], list[str]]] = []
+
+    def set_values(self, key: str, values: Sequence[str]) -> None:
+        """Set one of `KEYS`, or restore its default if `values` is empty. The values are not validated."""
+        value = " ".join(values)
+        if key in TIMING_KEYS:
+            self._set_timer(key, _normalize_time(value))
+        elif key in ("profile", "guard"):
+            self._set_yaml((key,), value)
+            for timer in _PROFILE_TIMERS if key == "profile" and value else ():
+                self._write_timer(timer, "")
+        elif key == "ping":
+            self._edit_ha_cf(["ping", "ping6"], [f"{'ping6' if ':' in host else 'ping'} {host}" for host in values])
+        else:
+            replaced = [key, "nice_failback"] if key == "auto_failback" else [key]
+            self._edit_ha_cf(replaced, [f"{key} {value}"] if value else [])
+
+    def force_timing(self, keepalive_ns: int, deadtime_ns: int) -> None:
+        """Set keepalive and deadtime, and raise the timers that must not be shorter than the deadtime."""
+        times = ha_cf.parse(self.ha_cf)[0].times | hbcore_yaml.parse(self.yaml)[0].times
+        self._set_yaml(("profile",), "")
+        self._write_timer("keepalive", format_config_time(keepalive_ns))
+        too_short = [key for key in ("initdead", "grace") if key in times and times[key][0] < deadtime_ns]
+        for key in ("deadtime", *too_short):
+            self._write_timer(key, format_config_time(deadtime_ns))
+
+    def _set_timer(self, key: str, value: str) -> None:
+        """Set a timer. If that contradicts the profile, replace the profile with its individual timers."""
+        profile = PROFILES.get(hbcore_yaml.parse(self.yaml)[0].profile)
+        if value and profile is not None and key in _PROFILE_TIMERS:
+            if parse_time_ns(value) == getattr(profile, f"{key}_ns"):
+                return
+            self.force_timing(profile.keepalive_ns, profile.deadtime_ns)
+        self._write_timer(key, value)
+
+    def _write_timer(self, key: str, value: str) -> None:
+        if key in TIMERS and not yaml_edit.has_key(self.yaml, ("timing", key)):
+            self._edit_ha_cf([key], [f"{key} {value}"] if value else [])
+        else:
+            self._set_yaml(("timing", key), value)
+
+    def _set_yaml(self, path: tuple[str, ...], value: str) -> None:
+        self.yaml = yaml_edit.set_data(self.yaml, path, value) if value else yaml_edit.remove_key(self.yaml, path)
+
+    def _edit_ha_cf(self, remove: list[str], add: list[str]) -> None:
+        self.ha_cf = ha_cf_edit.edit(self.ha_cf, remove, add)
+        self.edits.append((remove, add))
+
+
+def _normalize_time(word: str) -> str:
+    """Convert a duration such as "1.5s" or "2m" to the units that the files accept. Leave any other text unchanged."""
+    if re.fullmatch(r"[0-9.]+s", word):
+        return word.removesuffix("s")
+    if not isinstance(parse_time_ns(word), int) and isinstance(ns := parse_long_time_ns(word), int):
+        return format_config_time(ns)
+    return word

@@ -1,0 +1,185 @@
+"""Build the JSON Schema of hbcore.yaml, which is published as docs/reference/hbcore.yaml.schema.json.
+
+Keys, choices, patterns and limits come from the parsers' tables. The schema accepts every valid file. It cannot find
+all errors, because many depend on the other files, on the host, or on several settings together.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable
+from typing import Any
+
+from hbcore.config.parsers import alert_targets, checks, fence_devices, hbcore_yaml, hooks, params
+from hbcore.config.syntax.values import FALSE_WORDS, TRUE_WORDS
+from hbcore.model.config import RELATIONS
+from hbcore.model.timing import PROFILES
+
+Schema = dict[str, Any]
+
+_NUMBER = r"([0-9]+\.?[0-9]*|\.[0-9]+)"
+_NULL: Schema = {"type": "null"}
+# hbcored reads every scalar as text, but other YAML parsers turn some into numbers and booleans.
+_SCALAR: Schema = {"type": ["string", "number", "boolean"]}
+_DURATION: Schema = {
+    "description": "Seconds, or milliseconds as in 500ms",
+    "type": ["number", "string"],
+    "exclusiveMinimum": 0,
+    "pattern": rf"^{_NUMBER}([MmUu][Ss]([Ee][Cc])?)?$",
+}
+_LONG_DURATION = rf"{_NUMBER}[A-Za-z]*"
+
+
+def format_schema() -> str:
+    return json.dumps(build_schema(), indent=2) + "\n"
+
+
+def build_schema() -> Schema:
+    """Return the schema. Raise ValueError if it does not describe exactly the keys that the parsers accept."""
+    root = _record(
+        hbcore_yaml.TOP_LEVEL_KEYS,
+        required=["schema"],
+        schema={"enum": [int(hbcore_yaml.SCHEMA_VERSION), hbcore_yaml.SCHEMA_VERSION]},
+        profile=_choice(PROFILES),
+        timing=_nullable(_record(hbcore_yaml.TIMING_KEYS, **dict.fromkeys(hbcore_yaml.TIMING_KEYS, _ref("duration")))),
+        guard=_choice(hbcore_yaml.GUARD_CHOICES),
+        witness=_ref("nodes"),
+        quorum=_choice(hbcore_yaml.QUORUM_CHOICES),
+        fencing=_mapping(_one_or_list(_ref("fence_entry"))),
+        alerts=_record(
+            alert_targets.ALERT_KEYS,
+            required=["to"],
+            to=_one_or_list(
+                {"type": "string", "pattern": f"^(/|{alert_targets.URL.pattern}$)"}, alert_targets.MAX_TARGETS
+            ),
+        ),
+        checks=_mapping(_ref("check"), checks.NAME_PATTERN) | {"maxProperties": checks.MAX_CHECKS},
+        groups=_mapping(_ref("group")),
+    )
+    batch = _record(
+        [fence_devices.TOGETHER],
+        required=[fence_devices.TOGETHER],
+        **{fence_devices.TOGETHER: {"type": "array", "items": _ref("fence_device")}},
+    )
+    definitions = {
+        "duration": _DURATION,
+        "nodes": {"type": ["array", "null"], "items": _SCALAR, "uniqueItems": True},
+        "group": _build_group(),
+        "resource": _build_resource(),
+        "check": _build_check(),
+        "hook": _build_hook(),
+        "fence_entry": {"anyOf": [_ref("fence_device"), batch]},
+        "fence_device": _build_fence_device(),
+    }
+    header = {"$schema": "http://json-schema.org/draft-07/schema#", "title": "hbcore.yaml"}
+    return {**header, **root, "definitions": definitions}
+
+
+def _build_group() -> Schema:
+    events = dict.fromkeys(hooks.EVENT_KEYS, _one_or_list(_ref("hook"), hooks.MAX_HOOKS_PER_EVENT))
+    words = sorted(spelling for word in TRUE_WORDS | FALSE_WORDS for spelling in {word, word.title(), word.upper()})
+    return _record(
+        hbcore_yaml.GROUP_KEYS,
+        name=_text(hbcore_yaml.TITLE_PATTERN),
+        prefer=_ref("nodes"),
+        takeover=_choice_or_delay(hbcore_yaml.TAKEOVER_CHOICES),
+        failback=_choice_or_delay(hbcore_yaml.FAILBACK_CHOICES),
+        **dict.fromkeys(RELATIONS, _one_or_list(_SCALAR)),
+        exclusive={"anyOf": [{"type": "boolean"}, {"enum": [0, 1, *words]}]},
+        guard=_choice(hbcore_yaml.GUARD_CHOICES),
+        checks={"anyOf": [_NULL, *_one_or_list(_SCALAR)["anyOf"]]},
+        all_fail=_choice(hbcore_yaml.ALL_FAIL_CHOICES),
+        hooks=_nullable(_record(hooks.EVENT_KEYS, **events)),
+        resources=_mapping(_ref("resource")),
+    )
+
+
+def _build_resource() -> Schema:
+    times = dict.fromkeys(hbcore_yaml.POLICY_TIME_KEYS, _ref("duration"))
+    times["monitor"] = {"anyOf": [_ref("duration"), {"const": hbcore_yaml.MONITOR_NEVER}]}
+    return _record(
+        hbcore_yaml.POLICY_KEYS,
+        **times,
+        restarts=_integer(0, hbcore_yaml.MAX_RESTARTS),
+        on_fail=_choice(hbcore_yaml.ON_FAIL_CHOICES),
+        check={"anyOf": [_NULL, _SCALAR, _ref("check")]},
+        params=_mapping(_SCALAR, params.PARAMETER_NAME),
+    )
+
+
+def _build_check() -> Schema:
+    targets = dict.fromkeys(checks.KINDS, _SCALAR | {"minLength": 1, "maxLength": checks.MAX_TARGET_CHARS})
+    record = _record(
+        checks.CHECK_KEYS,
+        **targets,
+        interval=_ref("duration"),
+        timeout=_ref("duration"),
+        rise=_integer(1, checks.MAX_THRESHOLD),
+        fall=_integer(1, checks.MAX_THRESHOLD),
+        user=_text(checks.USER_PATTERN),
+    )
+    return record | {"oneOf": [{"required": [kind]} for kind in checks.KINDS]}
+
+
+def _build_hook() -> Schema:
+    command = _SCALAR | {"minLength": 1, "maxLength": hooks.MAX_COMMAND_CHARS}
+    timeout = {"type": ["number", "string"], "exclusiveMinimum": 0, "pattern": f"^{_LONG_DURATION}$"}
+    record = _record(hooks.HOOK_KEYS, required=["run"], run=command, timeout=timeout, user=_text(hooks.USER_NAME))
+    return {"anyOf": [command, record]}
+
+
+def _build_fence_device() -> Schema:
+    record = _record(
+        fence_devices.DEVICE_KEYS,
+        required=["agent"],
+        agent=_text(fence_devices.AGENT_NAME) | {"type": "string"},
+        action=_choice(fence_devices.ACTIONS),
+        timeout={key: value for key, value in _DURATION.items() if key != "exclusiveMinimum"},
+    )
+    return record | {"additionalProperties": _SCALAR}  # the options of the agent
+
+
+def _record(keys: Iterable[str], /, **properties: Any) -> Schema:
+    """Return a mapping with exactly the parser's `keys`. The argument `required` lists those that must be present."""
+    required = properties.pop("required", [])
+    if mismatched := sorted(set(keys) ^ set(properties)):
+        raise ValueError(f"accepted but not in the schema, or the reverse: {', '.join(mismatched)}")
+    schema = {"type": "object", "properties": properties, "additionalProperties": False}
+    return schema | {"required": required} if required else schema
+
+
+def _mapping(values: Schema, names: re.Pattern[str] | None = None) -> Schema:
+    """Return a mapping with keys that the user chooses."""
+    schema = {"type": ["object", "null"], "additionalProperties": values}
+    return schema | {"propertyNames": {"pattern": f"^({names.pattern})$"}} if names else schema
+
+
+def _nullable(record: Schema) -> Schema:
+    return record | {"type": ["object", "null"]}
+
+
+def _one_or_list(item: Schema, limit: int = 0) -> Schema:
+    return {"anyOf": [item, {"type": "array", "items": item, **({"maxItems": limit} if limit else {})}]}
+
+
+def _choice(words: Iterable[str]) -> Schema:
+    choices: list[str | bool] = list(words)
+    return {"enum": [*choices, False] if "off" in choices else choices}  # YAML 1.1 reads `off` as false
+
+
+def _choice_or_delay(words: Iterable[str]) -> Schema:
+    delay = {"type": "string", "pattern": f"^after +{_LONG_DURATION}$"}
+    return {"anyOf": [_choice(word for word in words if not word.startswith("after ")), delay]}
+
+
+def _integer(low: int, high: int) -> Schema:
+    return {"type": ["integer", "string"], "minimum": low, "maximum": high, "pattern": "^[0-9]+$"}
+
+
+def _text(pattern: re.Pattern[str]) -> Schema:
+    return _SCALAR | {"pattern": f"^({pattern.pattern})$"}
+
+
+def _ref(name: str) -> Schema:
+    return {"$ref": f"#/definitions/{name}"}

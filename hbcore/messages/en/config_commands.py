@@ -1,0 +1,144 @@
+"""Messages of `hbctl check`, `hbctl config` and `hbctl link`, and of changes to ha.cf in a running cluster."""
+
+MESSAGES: dict[str, str] = {
+    # Help: check and config
+    "help-check": "Validate the configuration. Errors are listed first, and the exit code is 1 if there are any. "
+    "Nothing is changed.",
+    "example-check": "hbctl check\nhbctl check ./ha.d --node node2",
+    "help-config-check": "Validate the configuration. This is the same as `hbctl check`.",
+    "example-config-check": "hbctl config check\nhbctl --host root@node1 config check",
+    "help-path": "A configuration directory or one of its files (default: /etc/ha.d). With --host, the path is on "
+    "that host.",
+    "help-check-node": "Check as this node (default: the host that runs the check).",
+    "help-config-show": "Show the configuration files. Passwords are masked, and authkeys is not shown.",
+    "example-config-show": "hbctl config show\nhbctl config show 7",
+    "help-config-show-version": "A version number from `hbctl config history` (default: the current files).",
+    "help-config-diff": "Show what a version changed.",
+    "example-config-diff": "hbctl config diff\nhbctl config diff 7",
+    "help-config-diff-version": "A version number from `hbctl config history` (default: any manual edits since the "
+    "last version, or else that version).",
+    "help-config-history": "List who changed the configuration, and when. The last 50 versions are kept.",
+    "example-config-history": "hbctl config history",
+    "help-config-rollback": "Restore an earlier version on all nodes. The result is saved as a new version. The node "
+    "list and authkeys are not restored.",
+    "example-config-rollback": "hbctl config rollback 7 --dry-run\nhbctl config rollback 7",
+    "help-config-rollback-version": "A version number from `hbctl config history`.",
+    "help-config-undo": "Undo the last configuration change on all nodes. Run it again to redo the change.",
+    "example-config-undo": "hbctl config undo",
+    "help-config-set": "Change timing, failback or another setting. The change is validated, written and loaded on "
+    "all nodes while the groups keep running. If the old and the new timing cannot be in use together, the nodes load "
+    "an intermediate timing first.",
+    "example-config-set": "hbctl config set profile vm\n"
+    "hbctl config set auto_failback off\n"
+    "hbctl config set deadtime --unset",
+    "help-config-set-key": "profile (standard, fast, vm or wan); the timers keepalive, warntime, deadtime, initdead, "
+    "deadping, grace and stop_allowance; auto_failback (on or off); ping; guard (auto, required or off); watchdog; "
+    "logfile; debugfile; logfacility; udpport; or baud.",
+    "help-config-set-value": "The new value. Write a timer as 2s or 500ms. For ping, list the addresses of all ping "
+    "nodes.",
+    "help-config-set-unset": "Remove the setting, so that its default applies.",
+    "help-config-edit": "Edit a configuration file and apply it on all nodes. It opens in $VISUAL or $EDITOR on this "
+    "machine, also with --host. If the result is invalid, you can edit it again. Edits that are not applied are kept "
+    "in a temporary directory.",
+    "example-config-edit": "hbctl config edit\nhbctl --host root@node1 config edit haresources hbcore.yaml",
+    "help-config-edit-file": "hbcore.yaml (the default), haresources, ha.cf or ldirectord.cf.",
+    "help-config-apply": "Apply the files in a directory on all nodes. They are validated, previewed, copied and "
+    "loaded in one step. A file that the directory lacks stays as it is. Each node keeps its own ha.cf, and receives "
+    "only the directives that change. New files in DIR/secrets are installed; authkeys never is.",
+    "example-config-apply": "hbctl config apply /etc/ha.d\nhbctl --host root@node1 config apply ./ha.d --dry-run",
+    "help-config-apply-dir": "A directory on this machine with ha.cf, haresources, hbcore.yaml or ldirectord.cf. "
+    "After editing the files on a node, give /etc/ha.d.",
+    "help-config-export": "Save the configuration files in a directory. Edit them there, then run `hbctl config "
+    "apply`. authkeys and secret files are not exported.",
+    "example-config-export": "hbctl --host root@node1 config export ./ha.d",
+    "help-config-export-dir": "A directory on this machine. It is created if necessary.",
+    "help-config-export-force": "Overwrite files that have other contents.",
+    "help-config-schema": "Print the JSON Schema of hbcore.yaml. Editors and linters use it for completion and "
+    "validation.",
+    "example-config-schema": "hbctl config schema > hbcore.yaml.schema.json",
+    # Help: link
+    "help-link": "Show, add and remove heartbeat links.",
+    "help-link-list": "List the heartbeat links and their state. They are shown as one node sees them; use --host for "
+    "another node.",
+    "example-link-list": "hbctl link list",
+    "help-link-add": "Add a heartbeat link on all nodes. The command succeeds once heartbeats arrive on the new link.",
+    "example-link-add": "hbctl link add ucast eth1 node1=10.0.0.1 node2=10.0.0.2\n"
+    "hbctl link add mcast eth1 --node-device node2=ens4\n"
+    "hbctl link add serial /dev/ttyS0",
+    "help-link-remove": "Remove a heartbeat link on all nodes. This is refused unless another link between each pair "
+    "of nodes is working.",
+    "example-link-remove": "hbctl link remove ucast eth1\nhbctl link remove mcast eth1 --node-device node2=ens4",
+    "help-link-type": "ucast, mcast, bcast or serial.",
+    "help-link-device": "The network interface, or the path of the serial port.",
+    "help-link-add-address": "For ucast, NODE=ADDRESS for every node. For mcast, the multicast group (default: "
+    "225.0.0.1).",
+    "help-link-remove-address": "Remove only the links with this unicast address or multicast group (default: all on "
+    "the device).",
+    "help-link-node-device": "The name of the device on a node where it differs. Can be repeated.",
+    "help-link-port": "The UDP port of an mcast link (default: 694).",
+    "help-link-ttl": "The time to live of an mcast link (default: 1).",
+    # Results
+    "check-valid": "{path}: the configuration is valid.",
+    "version-columns": "VERSION TIME USER COMMAND REASON",
+    "link-columns": "LINK NODE PEER STATE RTT DETAILS",
+    "export-done": "Exported {names} to {path}. authkeys and secret files are not included.",
+    "export-exists": "{path} exists and has other contents. Use --force to overwrite it.",
+    "config-no-files": "There is no configuration in {path}. Create a cluster with `hbctl cluster setup`.",
+    # config set, edit and apply
+    "setting-unknown": "Unknown setting {key}; did you mean {closest}? The settings are: {keys}.",
+    "setting-value-count": "Give either one value for {key}, or --unset.",
+    "setting-yaml-invalid": "{location}: {reason}. Fix this first with `hbctl config edit`.",
+    "edit-again": "Edit again? [Y/n]",
+    "edit-kept": "Your edits are saved in {path}. To use them, run `hbctl config apply {path}`.",
+    "edit-editor-failed": "The editor ({editor}) exited with status {status}, so nothing was changed. Set EDITOR to "
+    "use another one.",
+    "apply-no-files": "{path} is not a directory that contains any of {names}.",
+    "apply-authkeys": "this file differs from the cluster's and is not applied. To change the key, run `hbctl cluster "
+    "rotate-key`",
+    "apply-masked": "{name} contains a masked password (****), as printed by `hbctl config show`. Get the real files "
+    "with `hbctl config export`.",
+    "apply-secret-name": "{path} is not a valid name for a secret file. Rename or remove it.",
+    "apply-secret-differs": "{path} exists on the cluster with another value, and is never overwritten. Save the new "
+    "value under a new name, and refer to that in hbcore.yaml.",
+    "config-edited-on-peer": "Nothing was written: the configuration on {node} was edited by hand. To keep those "
+    "edits, run `hbctl config apply /etc/ha.d` there first. To discard them, run `hbctl config copy` on a node with "
+    "the correct files.",
+    # link add and remove
+    "link-mcast-option": "--port and --ttl apply only to mcast links. Other links use the setting udpport.",
+    "link-unexpected-address": "Unexpected argument for a link of type {media}: {address}",
+    "link-bad-pair": "Expected {form}, but got {value}. The nodes are {nodes}.",
+    "link-address-missing": "A ucast link needs the address of every node. Add {node}=ADDRESS.",
+    "link-exists": "This link exists with other options: {link}. Remove it first with `hbctl link remove mcast "
+    "{device} {group}`.",
+    "link-absent": "no such link. The links are: {links}",
+    "link-not-a-node": "{node} is not one of the nodes ({nodes}). Run this command on a node, or use --host.",
+    "link-silent": "The configuration is loaded, but {node} receives no heartbeats from {peer} on `{link}`. Check the "
+    "cable, the addresses and the firewall (`hbctl doctor`), or run `hbctl config undo`.",
+    # Changes of timers and links in a running cluster
+    "ping-no-reply": "ping node {value} does not answer. A node that cannot reach its ping node gives up its groups",
+    "review-reload": "{node} will load its configuration files, which are not in use yet.",
+    "review-timing-steps": "The timing changes in two steps. All nodes first load keepalive {keepalive} and deadtime "
+    "{deadtime}, which works with both the old and the new timing.",
+    "review-timing-first": "Step 1 of 2: intermediate timing.",
+    "review-timing-second": "Step 2 of 2: new timing.",
+    "change-timing-incomplete": "The change stopped at the intermediate timing, which is safe to use. Repeat the "
+    "command, or run `hbctl config undo`. Cause: {reason}",
+    "change-timing-no-path": "This change needs the intermediate timing keepalive {keepalive} and deadtime "
+    "{deadtime}, which is not valid: {reason}. Change the links and the timing separately.",
+    "change-timing-node-down": "This change of keepalive needs all nodes to be up. Down: {nodes}. A node that returns "
+    "with the old timing could lose its leases. Start it first, or change only deadtime.",
+    "change-timers-differ": "The timers in ha.cf would differ between {node} and {other}. Run `hbctl config apply "
+    "/etc/ha.d` on the node with the correct ones first.",
+    "change-link-node-down": "A link can be removed or changed only while all nodes are up. Down: {nodes}. The "
+    "remaining links to a node that is down cannot be verified.",
+    "change-last-link": "This change would leave no heartbeat link between {node} and {other} that is known to work. "
+    "Add another one first with `hbctl link add`; see `hbctl link list`.",
+    "change-watchdog-armed": "The watchdog {device} is armed on {node}, and would reset it after a reload without "
+    "that device. Stop hbcored on one node at a time, and make the change there with --local.",
+    "change-cluster-name": "The name of a running cluster ({name}) cannot be changed. Stop all nodes first.",
+    "change-voters": "The node list or the `quorum` setting differs from that of the running cluster ({nodes}). "
+    "Change the nodes with `hbctl node add`, `remove` or `replace`, or abandon such a change with `hbctl node "
+    "cancel`.",
+    "revert-not-in-history": "{node} cannot revert its ha.cf, because the change is not in its history. Use `hbctl "
+    "config set` or `hbctl link` instead.",
+}
