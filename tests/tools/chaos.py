@@ -204,7 +204,7 @@ class Round:
 
     def edit(self, node: str) -> None:
         present = any(resource.startswith(SECOND_VIP) for resource in self.read_resources(node))
-        self.run_group_command(node, "edit", "--drop" if present else "--add", f"{SECOND_VIP}/24")
+        self.run_group_command(node, "edit", "--drop" if present else "--add", f"{SECOND_VIP}/24", "--no-wait")
 
     def rename(self, node: str) -> None:
         old = self.read_resources(node)[0]

@@ -6,8 +6,10 @@ import time
 
 from msgspec.structs import replace
 
+from hbcore.api.requests.load_balancer import AddServer
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService, Message
 from hbtui.widgets.live_table import LiveTable
+from screens.dialogs.review_change import ReviewDialog
 from tests.support.tui.memory_cluster import NODE1, NODE2
 from tests.support.tui.pilot import NARROW, WIDE, running_tui
 
@@ -37,6 +39,17 @@ async def test_active_director_is_shown_with_the_standbys_disagreement() -> None
             assert " up " in line and " 5 " in line and " 12 " in line
             await tui.press("escape")
             await tui.shows("1 Nodes")
+
+
+async def test_server_can_be_added_to_an_empty_service() -> None:
+    async with running_tui(NARROW) as tui:
+        tui.cluster.lvs_directors = [director(NODE1, True)]
+        await tui.press("b")
+        await tui.shows(WEB)
+        await tui.press("a", *"web3", "enter")
+        await tui.until(lambda: isinstance(tui.app.screen, ReviewDialog))
+        assert isinstance(dialog := tui.app.screen, ReviewDialog)
+        assert dialog.request == AddServer(server="web3", service=WEB)
 
 
 async def test_director_error_is_shown() -> None:

@@ -292,6 +292,24 @@ class Changeset(Struct, frozen=True):
         for name, old_name in self.renamed_groups.items():
             if not old_name:
                 self.rollout.await_started(name, report_progress)
+        for name, leaving in self._list_disturbed_groups().items():
+            self.rollout.await_started(name, report_progress, leaving)
+
+    def _list_disturbed_groups(self) -> dict[str, str]:
+        """Return the running groups that `effects` extend or move, each with the node that it leaves, or "".
+
+        A failback that has a delay is not included, as it may be minutes away.
+        """
+        before, groups = _parse_groups(self.before), parse_draft(self.after).groups
+        started = {effect.subject for effect in self.effects if effect.kind == "start"}
+        delayed = {group.name for group in groups if group.failback_delay_ns}
+        extended = {
+            group.name: ""
+            for group in groups
+            if group.name in before and any(r.name in started - before[group.name].keys() for r in group.resources)
+        }
+        moves = [effect for effect in self.effects if effect.kind == "move" and effect.subject not in delayed]
+        return extended | {effect.subject: effect.node or "" for effect in moves}
 
 
 def prepare(

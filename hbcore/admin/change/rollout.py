@@ -175,8 +175,10 @@ class Rollout:
         effects += local_daemon.call(lambda client: client.forecast_config(remaining))
         return sorted(effects, key=lambda effect: EFFECT_ORDER.index(effect.kind))
 
-    def await_started(self, name: str, report_progress: Callable[[str], object]) -> None:
-        """Wait until a newly loaded group has started on any node, passing a text to `report_progress` now and then.
+    def await_started(self, name: str, report_progress: Callable[[str], object], leaving: str = "") -> None:
+        """Wait until a newly loaded group has started, passing a text to `report_progress` now and then.
+
+        If the change moves the group, `leaving` is the node on which it does not count as started.
 
         The wait ends at the first failed start. The group's state would not show that reliably: the nodes retry in
         turn, so a group whose start fails slowly is always "starting" somewhere.
@@ -195,11 +197,16 @@ class Rollout:
                     group=group.display_name,
                     reason=coded("group-start-failed", node=failure.node, failure=failure.coded),
                 )
-            if group.target_state != "started" or group.state in ("started", "maintenance"):
+            has_started = group.state == "started" and (not leaving or group.node != leaving)
+            if group.target_state != "started" or group.state == "maintenance" or has_started:
                 return
             waited_s = time.monotonic() - began_s
+            if group.state == "started" and waited_s > EFFECT_TIMEOUT_S:
+                raise ControlError(
+                    "group-not-moved", group=group.display_name, node=leaving, reason=_format_reasons(group)
+                )
             if group.state == "failed" or waited_s > (
-                TRANSITION_TIMEOUT_S if group.state == "starting" else EFFECT_TIMEOUT_S
+                TRANSITION_TIMEOUT_S if group.state in ("starting", "stopping") else EFFECT_TIMEOUT_S
             ):
                 raise ControlError(
                     "group-not-started", group=group.display_name, state=group.state, reason=_format_reasons(group)

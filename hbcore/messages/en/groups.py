@@ -20,11 +20,12 @@ MESSAGES: dict[str, str] = {
     "such as 5m (hbcored only)",
     "help-group-exclusive": "whether the group must never run on two nodes at once, not even briefly (hbcored only)",
     "help-group-starts-after": "groups that must be running before this one starts, separated by commas",
-    "help-group-runs-with": "groups whose node this one follows",
+    "help-group-runs-with": "groups whose node this one follows; it does not start without them",
     "help-group-never-with": "groups that must not share its node (hbcored makes an exception if only one node is "
     "left)",
     "group-exists": "Group {group} already exists with different resources or settings. To change it, run `hbctl group "
     "edit {group}`.",
+    "group-not-moved": "The configuration is loaded, but {group} is still running on {node}. {reason}",
     "nothing-to-remove": "Nothing to remove. {reason}",
     "option-choice": "{option} must be one of: {allowed}.",
     "options-conflict": "Use only one of these options: {options}.",

@@ -25,6 +25,10 @@ SECOND, THIRD = "192.168.100.101", "192.168.100.102"
 FAILS_LATE = """#!/bin/sh
 case $1 in start) until [ -e /var/log/fail-now ]; do sleep 0.2; done; echo no license; exit 1;; esac
 """
+MARKER = """#!/bin/sh
+case $1 in start) sleep 1; touch /var/log/marker;;
+stop) rm -f /var/log/marker;; *) [ -e /var/log/marker ] || exit 3;; esac
+"""
 
 
 @pytest.fixture(scope="module")
@@ -37,6 +41,7 @@ def c() -> Iterator[Cluster]:
             write_file(config / "hbcore.yaml", "schema: 1\nprofile: vm\n")
             write_file(config / "authkeys", AUTHKEYS)
             write_file(config / "resource.d/late", FAILS_LATE, 0o755)
+            write_file(config / "resource.d/marker", MARKER, 0o755)
         cluster.start()
         until(
             lambda: all(
@@ -83,7 +88,8 @@ def test_preview_lists_the_switchover_and_the_other_group_is_adopted_silently(c:
     assert result.code == 0, result
     for effects in (json.loads(result.out)["effects"], draft["effects"]):
         assert [(e["kind"], e["subject"], e["node"], e["to"]) for e in effects] == [("move", SECOND, "node1", "node2")]
-    until(lambda: SECOND in read_addresses(c, "node2") and "group-stopped" in list_events(c, SECOND), 60)
+    assert SECOND in read_addresses(c, "node2"), "hbctl waits for the move"
+    until(lambda: "group-stopped" in list_events(c, SECOND), 60)
     until(lambda: all(find_group(c, node, VIP).get("state") == "started" for node in NODES))
     assert read_uptimes(c) == pytest.approx(uptimes, abs=0.5) and list_events(c, VIP) == events
     assert read_addresses(c, "node1")[VIP] == (24, "eth0:0")
@@ -95,6 +101,19 @@ def test_labeled_address_moves_with_its_label_and_its_uptime_restarts(c: Cluster
         assert c.hbctl(source, "group", "move", VIP, target).code == 0
         assert VIP not in read_addresses(c, source) and read_addresses(c, target)[VIP] == (24, "eth0:0")
     assert find_group(c, "node1", VIP)["since"] > since + 0.5
+
+
+def test_constraint_resource_and_check_take_effect_on_a_running_group(c: Cluster) -> None:
+    def change(*args: str) -> None:
+        result = c.hbctl("node1", *args)
+        assert result.code == 0, result
+
+    change("constraint", "add", SECOND, "runs-with", VIP)
+    assert SECOND in read_addresses(c, "node1")
+    change("resource", "add", SECOND, "marker", "--on-fail", "ignore")
+    assert (c.directory("node1", "log") / "marker").exists()
+    change("resource", "check", "marker", "--exec", "touch /var/log/checked")
+    until((c.directory("node1", "log") / "checked").exists, 30)
 
 
 def test_group_add_shows_progress_and_reports_the_first_failed_start(c: Cluster) -> None:
