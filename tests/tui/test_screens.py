@@ -81,7 +81,7 @@ async def test_undo_reverts_step_by_step_and_command_log_lists_each_command() ->
             await tui.press("escape")
             for name in (GROUP, "db"):
                 await tui.press("u")
-                await tui.shows(f"Fail back {name}")
+                await tui.shows(f"Unpin {name}")
                 await tui.press("y")
                 await tui.shows("Done after")
                 await tui.press("escape")

@@ -90,6 +90,9 @@ asked-group-clear       info     other    verb about scope
 asked-cleanup           info     other    verb about scope
 asked-maintenance-on    info     other    verb about scope
 asked-maintenance-off   info     other    verb about scope
+maintenance-began       warning  other    group
+maintenance-adopted     info     start    group
+maintenance-ended       info     other    group
 """
 EVENT_SPECS = {
     code: (severity, kind, names) for code, severity, kind, *names in map(str.split, EVENT_TABLE.split("\n")[1:-1])
