@@ -62,7 +62,7 @@ def test_unknown_command_suggests_the_closest_or_lists_all() -> None:
 @pytest.mark.parametrize(
     ("words", "usage"),
     [
-        (["install-compat", "--print"], "usage: hbctl install-compat "),
+        (["install-compat", "--print"], "usage: hbctl system install compat "),
         (["agents", "show"], "usage: hbctl agent show "),
         (["standby", "a", "b", "c"], "usage: hbctl standby "),
         (["check", "/tmp", "/usr"], "usage: hbctl check "),
