@@ -87,7 +87,7 @@ async def test_undo_reverts_step_by_step_and_command_log_lists_each_command() ->
                 await tui.press("escape")
             await tui.press("at")
             await tui.shows("Command log", f"hbctl takeover {NODE2}", "hbctl group unpin db", "done")
-            assert tui.text.index("clear db") < tui.text.index("takeover"), "the newest first"
+            assert tui.text.index("unpin db") < tui.text.index("takeover"), "the newest first"
             await tui.press("y")
             await tui.pilot.pause()
             assert tui.app.clipboard == "hbctl group unpin db"

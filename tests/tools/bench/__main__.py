@@ -54,7 +54,7 @@ def plan_measurements(seconds: float, runs: int, baseline_hbctl: str = "") -> di
         f"move, {program}: {layout}": ("move", partial(address_failover.measure, program, layout, runs))
         for program, layout in FAILOVER_CASES
     }
-    target_cases = status_command.plan_measurements(baseline_hbctl) | health_checks.plan_measurements(runs)
+    target_cases = status_command.plan_measurements(runs, baseline_hbctl) | health_checks.plan_measurements(runs)
     target_cases |= targets.plan_measurements(seconds, runs)
     return {name: ("target", measure) for name, measure in target_cases.items()} | idle_cases | failover_cases
 
