@@ -58,7 +58,7 @@ class HandoverCoordinator:
         self._engine.state.extend_steady_state(now_ns)  # otherwise peers look late, as pulse forwards no heartbeats
         if group := find_lost_exclusion(self._engine.state, request.groups, request.digest, now_ns):
             refusal = _make_refusal("reload-exclusive-resource-moved", group)
-        elif group := find_frozen_change(self._engine.state, request.groups, request.voters):
+        elif group := find_frozen_change(self._engine.state, request.groups, request.voters, now_ns):
             refusal = _make_refusal("reload-group-in-maintenance", group)
         elif path := self._find_unusable_secret(request):
             refusal = _make_refusal("reload-secret-unusable", path)

@@ -483,9 +483,9 @@ class Engine:
             return 0
         peer_suspect = state.peer.state(now_ns) is not PeerState.TWO_WAY or state.peer.is_late(now_ns)
         active_owner = group.is_owner and group.phase is not GroupPhase.IDLE
-        # A frozen peer claims nothing, and must not be confirmed off while it still answers.
+        # A peer that is frozen or has left claims nothing, and must not be confirmed off while it still answers.
         peer_report = state.peer.group_report(group.wire_id)
-        both_frozen = group.frozen and (peer_report is None or peer_report.frozen)
+        both_frozen = group.frozen and (peer_report is None or peer_report.frozen or state.peer.left)
         ineligible = not group.holds_lease and not both_frozen and not state.is_eligible(group, now_ns)
         routine = self._is_network_verified(group, now_ns) if active_owner else ineligible or not peer_suspect
         interval_ns = OWNER_PROBE_INTERVAL_NS if group.is_owner else NON_OWNER_PROBE_INTERVAL_NS

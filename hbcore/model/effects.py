@@ -101,6 +101,7 @@ class StoredGroup(Struct, frozen=True):
     hook_state: str = ""  # see GroupHooks.state; ignored after a restart of hbcored, like the next field
     failed_hooks: tuple[HookEvent, ...] = ()
     frozen: bool = False  # see Group.frozen
+    unconfirmed_resources: tuple[str, ...] = ()  # see ResourceState.unconfirmed
 
 
 class StoredConfirmation(Struct, frozen=True):

@@ -451,8 +451,6 @@ def _end_maintenance(scenario: LifecycleScenario) -> bool:
             found, group = True, state.groups[name]
             if group.phase is GroupPhase.BLOCKED:
                 machine.run_command("group-clear", "", name)
-            if group.phase is GroupPhase.FOUND and state.has_definition_mismatch(group):
-                machine.run_command("group-stop", "", name)
             if group.frozen and find_exit_obstacle(state, group, machine.now)[0] == DUPLICATE:
                 machine.kernel.services -= {
                     scenario.world.shared_services.get(r.name) for r in group.definition.resources

@@ -210,6 +210,7 @@ class Group:
             hook_state=self.hooks.stored_state,
             failed_hooks=self.hooks.failed,
             frozen=self.frozen,
+            unconfirmed_resources=tuple(entry.resource.name for entry in self.lifecycle.resources if entry.unconfirmed),
         )
 
     def restore(self, stored: StoredGroup, *, resumed: bool) -> None:
@@ -231,6 +232,8 @@ class Group:
         # Running resources must be monitored and stopped with the definition that started them.
         if (resumed or stored.frozen) and stored.active_definition is not None:
             self.use_definition(self.without_removed_names(stored.active_definition, self.configured))
+        for entry in self.lifecycle.resources:
+            entry.unconfirmed = entry.resource.name in stored.unconfirmed_resources
         if stored.frozen:
             self.lifecycle.enter_phase(GroupPhase.MAINTENANCE, 0)
         if resumed:

@@ -187,11 +187,11 @@ class GroupLifecycle:
         """The state of a frozen group according to its probes. STARTING means that only some resources run.
 
         A script that may report "running" in any case is no evidence of an instance, except on the recorded owner
-        (`resumed`). The probe after the maintenance deals with it, as at startup.
+        (`resumed`) or where the resource ran (`unconfirmed`). The probe after the maintenance deals with it.
         """
         if not self.fully_probed:
             return GroupRunState.UNKNOWN
-        if all(entry.presumed_running and not self.resumed for entry in self.running):
+        if all(entry.presumed_running and not (self.resumed or entry.unconfirmed) for entry in self.running):
             return GroupRunState.STOPPED
         return GroupRunState.STARTED if len(self.running) == len(self.resources) else GroupRunState.STARTING
 
@@ -251,10 +251,16 @@ class GroupLifecycle:
         self.enter_phase(GroupPhase.SUSPENDED if after_stop is AfterStop.SUSPEND else GroupPhase.STOPPING, now_ns)
 
     def begin_maintenance(self, now_ns: int) -> None:
-        """Stop managing the resources. The result of a monitor in progress is discarded."""
+        """Stop managing the resources. The result of a monitor in progress is discarded.
+
+        A service whose status action has never reported "running" is probed at once, before anybody stops it by hand.
+        """
+        for entry in self.running:
+            is_service = entry.resource.agent != "address" and not entry.resource.is_notifier
+            entry.unconfirmed |= is_service and not entry.status_trusted and not entry.presumed_running
         for entry in self.resources:
             entry.op = entry.retry_ns = 0
-            entry.next_monitor_ns = now_ns + MAINTENANCE_PROBE_NS
+            entry.next_monitor_ns = now_ns + (0 if entry.unconfirmed else MAINTENANCE_PROBE_NS)
         self.expired_ns, self.removing_addresses, self.has_started = 0, False, False
         self.enter_phase(GroupPhase.MAINTENANCE, now_ns)
 
@@ -486,9 +492,11 @@ class GroupLifecycle:
             else:
                 self._retry_stop(now_ns, entry)
             return
-        entry.status_trusted = entry.status_trusted or event.outcome is OperationOutcome.RUNNING
-        entry.presumed_running = event.outcome is OperationOutcome.RUNNING_UNVERIFIED and not self.resumed
-        resource_phase = PHASE_BY_STATUS.get(event.outcome, ResourcePhase.UNKNOWN)
+        outcome = entry.record_probe_result(event)
+        entry.presumed_running = outcome is OperationOutcome.RUNNING_UNVERIFIED and (
+            entry.unconfirmed or not self.resumed
+        )
+        resource_phase = PHASE_BY_STATUS.get(outcome, ResourcePhase.UNKNOWN)
         entry.set_state(resource_phase, now_ns)
         entry.retry_ns = now_ns + STATUS_RETRY_NS if resource_phase is ResourcePhase.UNKNOWN else 0
         if resource_phase is ResourcePhase.UNKNOWN:
@@ -509,12 +517,7 @@ class GroupLifecycle:
 
     def _frozen_probe_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
         """Record the status of a frozen resource. If its script cannot tell, the adopter runs its start action."""
-        outcome = event.outcome
-        entry.status_trusted = entry.status_trusted or outcome is OperationOutcome.RUNNING
-        # This script also reported "stopped" while the service ran here.
-        is_unfounded = self.resumed and entry.failed_checks and not entry.status_trusted and not event.reliable
-        if outcome is OperationOutcome.STOPPED and is_unfounded:
-            outcome = OperationOutcome.RUNNING_UNVERIFIED
+        outcome = entry.record_probe_result(event)
         entry.set_state(PHASE_BY_STATUS.get(outcome, ResourcePhase.UNKNOWN), now_ns)
         entry.presumed_running = outcome is OperationOutcome.RUNNING_UNVERIFIED
         entry.next_monitor_ns = now_ns + MAINTENANCE_PROBE_NS
@@ -543,6 +546,7 @@ class GroupLifecycle:
         entry.start_took_ns = event.duration_ns
         if event.outcome is OperationOutcome.OK:
             entry.set_state(ResourcePhase.STARTED, now_ns)
+            entry.unconfirmed = False
             return
         if event.outcome is OperationOutcome.LATE:
             # The start missed its deadline and did not run. The policy decides again with current information.
@@ -585,7 +589,7 @@ class GroupLifecycle:
         entry.set_state(ResourcePhase.STOPPED, now_ns)
         if self.phase is GroupPhase.BLOCKED and entry.stop_failures:
             self.enter_phase(GroupPhase.STOPPING, now_ns)
-        entry.stop_failures = 0
+        entry.stop_failures, entry.unconfirmed = 0, False
 
     def _skip_failed_notification(self, now_ns: int, entry: ResourceState, state: ResourcePhase, detail: str) -> None:
         """Log the failure of a notification agent, such as MailTo, and carry on as if it had succeeded.

@@ -43,6 +43,8 @@ class ResourceState(Struct):
     failure_times_ns: tuple[int, ...] = ()  # recent monitor failures that count toward the restart limit
     status_trusted: bool = False  # the status action has reported "running" at least once
     presumed_running: bool = False  # the initial probe suggested that it runs, but could not verify it
+    # It ran here when a maintenance began, and its status action has never shown that. Stored across restarts.
+    unconfirmed: bool = False
     failed_checks: int = 0  # consecutive monitor results other than "running"
     next_monitor_ns: int = 0  # 0 if no monitor is scheduled
     stop_failures: int = 0  # consecutive failed stops
@@ -76,6 +78,15 @@ class ResourceState(Struct):
         interval_ns = self.resource.policy.monitor_ns if is_monitored else 0
         delay_ns = min(interval_ns, FIRST_MONITOR_NS) if first else interval_ns
         self.next_monitor_ns = now_ns + delay_ns if interval_ns else 0
+
+    def record_probe_result(self, event: OperationFinished) -> OperationOutcome:
+        """Return what a probe shows. An unreliable "stopped" does not count while the resource is `unconfirmed`."""
+        if event.outcome is OperationOutcome.STOPPED and self.unconfirmed and not event.reliable:
+            return OperationOutcome.RUNNING_UNVERIFIED
+        if event.outcome in (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED, OperationOutcome.STOPPED):
+            self.unconfirmed = False
+        self.status_trusted = self.status_trusted or event.outcome is OperationOutcome.RUNNING
+        return event.outcome
 
     def record_monitor_result(self, now_ns: int, event: OperationFinished) -> str:
         """Evaluate a monitor result for a resource that should be running.

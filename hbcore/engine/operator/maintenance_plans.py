@@ -7,7 +7,6 @@ receives no groups.
 from __future__ import annotations
 
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import quorum
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE, encode_maintenance
 from hbcore.engine.policy import maintenance
@@ -89,13 +88,10 @@ def plan_off(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
 def find_conflict(state: EngineState, command: Command, now_ns: int) -> CommandPlan | None:
     """Return the refusal of any other command for a group in maintenance, or None.
 
-    A failed stop may be cleared, because it keeps the maintenance from beginning or ending. For the same reason,
-    resources that were found running without an owner may be stopped while it ends.
+    A failed stop may be cleared, because it keeps the maintenance from beginning or ending.
     """
     group = state.groups.get(command.group)
-    if group is None or (override := state.maintenance_of(group.name)) is None:
-        return None
-    if command.verb is CommandVerb.STOP and override.ending and group.phase is GroupPhase.FOUND and not group.is_owner:
+    if group is None or state.maintenance_of(group.name) is None:
         return None
     blocked = GroupRunState.BLOCKED in _live_states(state, group, now_ns).values()
     if command.verb in MAINTENANCE_VERBS or (blocked and command.verb in (CommandVerb.CLEAR, CommandVerb.CLEANUP)):

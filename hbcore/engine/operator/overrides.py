@@ -96,10 +96,22 @@ class OverrideSet:
             return False
         if current is None and not value:
             return False
-        override = Override(kind, subject, value, self.max_version + 1, now_s, expires_s, by[:64], reason[:MAX_REASON])
+        version = self._next_version(kind, subject, value, now_s)
+        override = Override(kind, subject, value, version, now_s, expires_s, by[:64], reason[:MAX_REASON])
         self._overrides[kind, subject] = override
         self._digest = None
         return True
+
+    def _next_version(self, kind: str, subject: str, value: str, now_s: int) -> int:
+        """Return the version for a new value, which normally outranks every override that this node has seen.
+
+        A node that returns must not end a maintenance that began in its absence. The beginning is therefore numbered by
+        the Unix time, and the end gets the lowest version that replaces it.
+        """
+        if kind not in (FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE):
+            return self.max_version + 1
+        current = self.get(kind, subject)
+        return max(current.version + 1 if current is not None else 1, now_s if value.startswith("on") else 0)
 
     def amend(self, kind: str, subject: str, value: str, *, by: str = "") -> None:
         """Change the value of an existing override, using the lowest version that replaces it.

@@ -39,7 +39,13 @@ from hbcore.model.heartbeat import MAX_NAME, CheckHealth, GroupRunState, Ownersh
 MAX_PENDING_COMMANDS = 64
 MOVE_MAY_FAIL = "move-may-fail"  # the group has an unexpired failure on the target
 # These cannot succeed without quorum.
-QUORUM_VERBS = (CommandVerb.TAKEOVER, CommandVerb.MOVE, CommandVerb.START, CommandVerb.RESTART)
+QUORUM_VERBS = (
+    CommandVerb.TAKEOVER,
+    CommandVerb.MOVE,
+    CommandVerb.START,
+    CommandVerb.RESTART,
+    CommandVerb.MAINTENANCE_OFF,
+)
 # Starting a group during a delayed takeover lifts these blockers.
 MANUAL_TAKEOVER_IGNORED_BLOCKERS = (
     Blocker.TAKEOVER_DELAYED,
@@ -686,8 +692,8 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
     if command.device:
         return _plan_power_off(state, command, now_ns)
     peer_state = state.peers[command.node].state(now_ns)
-    # Forced quorum needs a confirmation for a node that has left, too: hbcored may have been started there again.
-    if peer_state is not PeerState.LOST and not (peer_state is PeerState.LEFT and state.uses_majority):
+    # Forced quorum and the end of a maintenance need a confirmation for a node that has left, too.
+    if peer_state not in (PeerState.LOST, PeerState.LEFT):
         raise CommandRefusedError("fence-node-alive", node=command.node, contact=peer_state.value)
     for group in state.groups.values():
         if state.uses_majority and state.peers[command.node] not in state.silent_holders(group, now_ns):

@@ -10,6 +10,7 @@ from __future__ import annotations
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.policy.maintenance import find_instances
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import FORCED_QUORUM_OVERRIDE, EngineState
 from hbcore.model.config import SECOND
@@ -54,9 +55,10 @@ def find_refusal(state: EngineState, now_ns: int) -> tuple[str, dict[str, str]] 
 def nodes_to_probe(state: EngineState, group: Group, now_ns: int) -> list[PeerView]:
     """Return the lost nodes to probe on a group's network; none if this node has quorum or has voted on the group.
 
-    `find_refusal` uses the results: quorum cannot be forced while one of those nodes still answers.
+    `find_refusal` uses the results: quorum cannot be forced while one of those nodes still answers. A vote on a frozen
+    group does not count, because it outlasts a service that was stopped by hand.
     """
-    if group.election.vote or quorum.can_accept_commands(state, now_ns):
+    if (group.election.vote and not group.frozen) or quorum.can_accept_commands(state, now_ns):
         return []
     return [peer for peer in state.peers.values() if peer.state(now_ns) is PeerState.LOST]
 
@@ -75,6 +77,8 @@ def find_stale_confirmations(state: EngineState, now_ns: int) -> list[str]:
 
 
 def _is_unserved(state: EngineState, group: Group, now_ns: int) -> bool:
+    if state.maintenance_of(group.name) is not None:  # its recorded owner may be one of the lost nodes
+        return not find_instances(state, group, now_ns)
     return not group.holds_lease and not state.running_node(group.name, now_ns)
 
 

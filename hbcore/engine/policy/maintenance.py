@@ -51,7 +51,8 @@ def update(state: EngineState, group: Group, policy: OwnershipPolicy, now_ns: in
 def find_unfrozen_peers(state: EngineState, group: Group, now_ns: int) -> list[str]:
     """Return the peers that must still store the group's current maintenance override.
 
-    These are the servers that are not known to be off and, while the others are no majority, every other node too.
+    These are the servers that have not left and are not confirmed off and, while the others are no majority, every
+    other node too. A server with a frozen group never announces that it has left.
     """
     frozen = [name for name, peer in state.peers.items() if _has_frozen(state, peer, group, now_ns)]
     has_majority = not state.uses_majority or quorum.is_real_majority(state, frozen)
@@ -59,7 +60,7 @@ def find_unfrozen_peers(state: EngineState, group: Group, now_ns: int) -> list[s
         name
         for name, peer in state.peers.items()
         if name not in frozen
-        and not (has_majority and (name in state.config.witnesses or _is_off(state, peer, now_ns)))
+        and not (has_majority and (name in state.config.witnesses or peer.left or _is_off(state, peer, now_ns)))
     ]
 
 
@@ -79,20 +80,25 @@ def _is_in_sync(state: EngineState, peer: PeerView, now_ns: int) -> bool:
 
 
 def _is_off(state: EngineState, peer: PeerView, now_ns: int) -> bool:
-    """True if the peer is confirmed off, or has left. A server with a frozen group never announces that it has left.
+    """True if the peer is silent and confirmed off.
 
-    A watchdog proves nothing here, because a frozen group does not arm it.
+    A watchdog proves nothing here, because a frozen group does not arm it. Nor does a clean shutdown of hbcored,
+    because the administrator may have started the service on that machine since.
     """
-    return peer.left or (peer.state(now_ns) is PeerState.LOST and (peer.fenced or state.is_confirmed_off(peer)))
+    return peer.state(now_ns) in (PeerState.LOST, PeerState.LEFT) and (peer.fenced or state.is_confirmed_off(peer))
 
 
 def _can_freeze(state: EngineState, group: Group, override: MaintenanceOverride, now_ns: int) -> bool:
-    """True if no operation is under way and, if the group runs here, no other node can take it over anymore."""
+    """True if no operation is under way and, if the group runs here, no other node can take it over anymore.
+
+    While the maintenance ends, only resources without an owner are frozen, so that they can be adopted. An ordinary
+    election may wait for nodes with another definition of the group, which cannot reload before the end.
+    """
     if group.phase is GroupPhase.IDLE:
         return group.lifecycle.stopped
     return (
         group.phase in SETTLED_PHASES
-        and not override.ending
+        and not (override.ending and group.is_owner)
         and not group.lifecycle.busy
         and not group.hooks.pending
         and not state.is_being_fenced(state.node_name)
@@ -189,8 +195,12 @@ def _adopt(state: EngineState, group: Group, now_ns: int) -> None:
 
 
 def _is_adoption_complete(state: EngineState, group: Group, override: MaintenanceOverride, now_ns: int) -> bool:
-    """True if this node owns the only instance under a lease, and would not be frozen again after a restart."""
-    if not group.is_owner or group.phase not in SETTLED_PHASES or group.maintenance_seq > state.durable_seq:
+    """True if this node has the only instance under a lease, and would not be frozen again after a restart.
+
+    An instance that was found at startup and cannot be frozen, because another node's configuration lacks the group,
+    needs no owner: it then waits for one as it would without a maintenance.
+    """
+    if not group.holds_lease or group.phase not in SETTLED_PHASES or group.maintenance_seq > state.durable_seq:
         return False
     code, _ = find_exit_obstacle(state, group, now_ns)
     # An owner that never froze need not wait for the silent node that kept the maintenance from taking effect.

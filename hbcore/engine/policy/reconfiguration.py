@@ -12,6 +12,7 @@ from collections.abc import Iterable
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.policy.maintenance import find_instances
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.config import GroupDef, Resource, Voters
@@ -45,17 +46,21 @@ def find_lost_exclusion(state: EngineState, definitions: Iterable[GroupDef], dig
     return ""
 
 
-def find_frozen_change(state: EngineState, definitions: Iterable[GroupDef], voters: Voters) -> str:
-    """Return a group in maintenance whose resources or owner a new configuration would change; "" if there is none."""
+def find_frozen_change(state: EngineState, definitions: Iterable[GroupDef], voters: Voters, now_ns: int) -> str:
+    """Return a group in maintenance whose resources a new configuration would change; "" if there is none.
+
+    The recorded owner, and any node to which the group was moved by hand, must also remain able to run it.
+    """
     new = {definition.name: definition for definition in definitions}
     for name, group in state.groups.items():
         if (override := state.maintenance_of(name)) is None:
             continue
         old, definition = group.configured, new.get(name)
+        holders = {override.owner, *find_instances(state, group, now_ns)} - {""}
         if (
             definition is None
             or (definition.resource_keys, definition.exclusive) != (old.resource_keys, old.exclusive)
-            or (override.owner and override.owner not in {*voters.nodes} & {*definition.prefer})
+            or not holders <= {*voters.nodes} & {*definition.prefer}
         ):
             return name
     return ""

@@ -193,7 +193,7 @@ class SimMachine:
             return "busy"
         if find_lost_exclusion(engine.state, config.groups, config.digest(), self.now):
             return "reload-exclusive-resource-moved"
-        if find_frozen_change(engine.state, config.groups, config.voters):
+        if find_frozen_change(engine.state, config.groups, config.voters, self.now):
             return "reload-group-in-maintenance"
         if code := check_membership_change(engine.state, config.voters, config.digest(), self.now)[0]:
             return code

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import secrets
 import shlex
 import time
 from pathlib import Path
@@ -49,6 +50,7 @@ def test_apache_is_upgraded_and_hbcored_restarted_while_the_address_answers(tmp_
         config / "ha.cf", f"mcast eth0 225.100.0.1 694 1 0\nnode {' '.join(HOST.values())}\nping 192.168.100.254\n"
     )
     write_file(config / "haresources", f"{HOST['node1']} {VIP_RESOURCE} site\n")
+    write_file(config / "authkeys", f"auth 1\n1 sha1 {secrets.token_hex(32)}\n", 0o600)  # edits need a strong key
     (config / "resource.d").mkdir()
     write_file(config / "resource.d/site", INIT_SCRIPT, 0o755)
     settings = f"groups:\n  {VIP}:\n    exclusive: false\n    resources:\n      site: {{monitor: 1}}\n"
@@ -64,6 +66,10 @@ def test_apache_is_upgraded_and_hbcored_restarted_while_the_address_answers(tmp_
         assert entry.code == 0 and json.loads(entry.out)["result"]["ok"], entry
         assert (c.hbctl("node2", "health").code, group_status(c, "node2")["state"]) == (1, "maintenance")
         assert VIP not in shell(c, "nft list ruleset")
+        haresources = shell(c, "cat /etc/ha.d/haresources")
+        edit = c.hbctl("node1", "group", "edit", VIP, "--drop", "site", "--yes", "--json")
+        assert edit.code == 1 and "group-in-maintenance" in edit.out + edit.err, edit
+        assert shell(c, "cat /etc/ha.d/haresources") == haresources
         shell(c, f"{SCRIPT} stop")
         until(lambda: group_status(c, "node2")["reasons"][0]["code"] == "maintenance-partly-running", 30)
         assert c.run("node1", SCRIPT, "status").code == 3

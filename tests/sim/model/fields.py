@@ -279,6 +279,7 @@ FIELDS: dict[type, FieldSpec] = {
             "failure_times_ns": tuple,
             "status_trusted": bool,
             "presumed_running": bool,
+            "unconfirmed": bool,
             "failed_checks": int,
             "next_monitor_ns": int,
             "stop_failures": int,

@@ -268,7 +268,10 @@ def test_stopped_service_is_started_although_its_status_always_succeeds(nodes: i
 
 
 @every_topology
-def test_service_whose_status_always_says_stopped_is_not_started_twice(nodes: int, witnesses: int) -> None:
+@pytest.mark.parametrize("restarts", [False, True])
+def test_service_whose_status_always_says_stopped_is_not_started_twice(
+    nodes: int, witnesses: int, restarts: bool
+) -> None:
     """Without an address, no probe shows that the group runs on node2 and must not start on its preferred node."""
 
     def prepare(sim: MajoritySim) -> None:
@@ -282,8 +285,114 @@ def test_service_whose_status_always_says_stopped_is_not_started_twice(nodes: in
     complete(sim, "online", node="node1", seconds=0.5)
     assert nodes_running(sim) == ["node2"]
     complete(sim, "maintenance-on")
+    if restarts:
+        sim.node(2).kill_hbcored()
+        sim.node(2).start_hbcored()
+        run_exclusively(sim, 1)
     complete(sim, "maintenance-off")
     assert nodes_running(sim) == ["node2"]
+    assert [group.unconfirmed_resources for group in sim.node(2).kernel.stored.groups] == [()]
+
+
+@every_topology
+@pytest.mark.parametrize("returns", [True, False])
+def test_node_that_left_earlier_must_be_probed_or_confirmed_off(nodes: int, witnesses: int, returns: bool) -> None:
+    sim = MajoritySim(with_ping_node(database_config(nodes, witnesses=witnesses)))
+    first, second = sim.node(1), sim.node(2)
+    second.request_shutdown()
+    sim.run(0.5)
+    entering = submit(sim, "maintenance-on", on=1)
+    sim.run(0.5)
+    assert entering.done_ns
+    first.kernel.services, second.kernel.services = set(), first.kernel.services
+    first.kernel.addresses = set()
+    leaving = submit(sim, "maintenance-off", on=1)
+    run_exclusively(sim, 1)
+    assert [unmet.code for unmet in leaving.unmet] == ["maintenance-unaccounted"]
+    if returns:
+        second.start_hbcored()
+    else:
+        second.power_off()
+        submit(sim, "fence", on=1, node="node2")
+    run_exclusively(sim, 3)
+    assert leaving.done_ns and len(nodes_running(sim)) == 1
+
+
+@every_topology
+def test_returning_node_does_not_end_a_later_maintenance(nodes: int, witnesses: int) -> None:
+    """node2 stores the end of the first maintenance, with a version that no other node has seen."""
+    sim = database_in_maintenance(nodes, witnesses)
+    sim.partition(2)
+    for _ in range(4):
+        submit(sim, "maintenance-off")
+    run_exclusively(sim, 0.1)
+    sim.node(2).power_off()
+    run_exclusively(sim, 5)
+    submit(sim, "maintenance-off", on=1)
+    submit(sim, "maintenance-on", on=1)
+    sim.node(1).kernel.services.discard(DB)
+    sim.world.network.heartbeats_cut.clear()
+    sim.node(2).boot()
+    run_exclusively(sim, 3)
+    override = engine(sim, 2).state.maintenance_of(DATABASE)
+    assert override is not None and not override.ending and nodes_running(sim) == []
+
+
+@pytest.mark.parametrize("witnesses", [0, 1])
+@pytest.mark.parametrize("isolated", [1, 2], ids=["former owner", "standby"])
+def test_isolated_node_can_neither_end_the_maintenance_nor_force_quorum(witnesses: int, isolated: int) -> None:
+    sim = database_in_maintenance(3, witnesses)
+    if isolated == 1:
+        sim.node(1).kernel.services, sim.node(1).kernel.addresses = set(), set()
+        run_exclusively(sim, 5)
+    sim.partition(isolated)
+    run_exclusively(sim, 3)
+    refusals = [sim.node(isolated).run_command(verb) for verb in ("force-quorum", "maintenance-off")]
+    assert refusals == ["force-node-answers", "command-no-quorum"]
+
+
+@every_topology
+def test_edit_that_only_the_owner_has_loaded_does_not_prevent_the_exit(nodes: int, witnesses: int) -> None:
+    """The owner finds a part of the new definition running, and the others cannot load it during the maintenance."""
+    sim = MajoritySim(database_config(nodes, witnesses=witnesses))
+    edited = database_config(nodes, witnesses=witnesses, services=("mysqld", "proxy", "added"))
+    assert sim.node(1).hot_restart(edited) == ""
+    submit(sim, "maintenance-on")
+    assert sim.node(2).hot_restart(edited) == "reload-group-in-maintenance"
+    submit(sim, "maintenance-off")
+    run_exclusively(sim, 2)
+    assert [machine.hot_restart(edited) for machine in sim.world.machines[1:]] == [""] * (nodes - 1)
+    run_exclusively(sim, 2)
+    assert nodes_running(sim) == nodes_running(sim, (DATABASE, "added")) == ["node1"]
+
+
+@every_topology
+def test_rename_that_only_a_standby_has_loaded_does_not_prevent_the_exit(nodes: int, witnesses: int) -> None:
+    """The restarted owner can neither freeze nor confirm its ownership, because node2 does not know the group."""
+    config = database_config(nodes, witnesses=witnesses)
+    sim = MajoritySim(config)
+    sim.world.shared_services = {"mysqld": DB, "proxy": PROXY}
+    assert sim.node(2).hot_restart(replace(config, groups=(replace(config.groups[0], name="renamed"),))) == ""
+    submit(sim, "maintenance-on", on=1)
+    run_exclusively(sim, 0.3)
+    sim.node(1).kernel.services.discard(PROXY)
+    sim.node(1).kill_hbcored()
+    sim.node(1).start_hbcored()
+    run_exclusively(sim, 1)
+    submit(sim, "maintenance-off", on=1)
+    run_exclusively(sim, 1)
+    assert (engine(sim, 1).state.maintenance_of(DATABASE), nodes_running(sim)) == (None, ["node1"])
+
+
+def test_node_to_which_the_service_was_moved_cannot_become_a_witness() -> None:
+    """A witness is not probed, so the service would be started a second time."""
+    sim = database_in_maintenance(3, 0)
+    first, third = sim.node(1).kernel, sim.node(3).kernel
+    first.services, third.services = set(), first.services
+    run_exclusively(sim, 5)
+    config = sim.node(1).config
+    edited = replace(config, witnesses=("node3",), groups=database_config(3, witnesses=1).groups)
+    assert {machine.hot_restart(edited) for machine in sim.world.machines} == {"reload-group-in-maintenance"}
 
 
 @every_topology
