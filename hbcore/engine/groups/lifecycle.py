@@ -546,7 +546,6 @@ class GroupLifecycle:
         entry.start_took_ns = event.duration_ns
         if event.outcome is OperationOutcome.OK:
             entry.set_state(ResourcePhase.STARTED, now_ns)
-            entry.unconfirmed = False
             return
         if event.outcome is OperationOutcome.LATE:
             # The start missed its deadline and did not run. The policy decides again with current information.

@@ -43,7 +43,7 @@ class ResourceState(Struct):
     failure_times_ns: tuple[int, ...] = ()  # recent monitor failures that count toward the restart limit
     status_trusted: bool = False  # the status action has reported "running" at least once
     presumed_running: bool = False  # the initial probe suggested that it runs, but could not verify it
-    # It ran here when a maintenance began, and its status action has never shown that. Stored across restarts.
+    # It was started here, and its status action does not show that. Stored, so that a new daemon knows it too.
     unconfirmed: bool = False
     failed_checks: int = 0  # consecutive monitor results other than "running"
     next_monitor_ns: int = 0  # 0 if no monitor is scheduled
@@ -96,7 +96,7 @@ class ResourceState(Struct):
         or was killed, and is repeated once before it counts. RESOURCE_FAILED means that a failure was recorded.
         """
         if event.outcome in (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED):
-            self.status_trusted, self.failed_checks = True, 0
+            self.status_trusted, self.unconfirmed, self.failed_checks = True, False, 0
             return ""
         if event.outcome in (OperationOutcome.REMOTE_UNRESPONSIVE, OperationOutcome.NOT_READY):
             # Recovery cannot help: the resource would start on no node, or could not be stopped. An alarm reports
@@ -104,6 +104,7 @@ class ResourceState(Struct):
             return ""
         self.failed_checks += 1
         if not self.status_trusted and not event.reliable:
+            self.unconfirmed = True
             return "monitor-unsupported" if self.failed_checks == 1 else ""
         if event.outcome is OperationOutcome.UNKNOWN and self.failed_checks == 1:
             self.next_monitor_ns = min(self.next_monitor_ns, now_ns + STATUS_RETRY_NS)

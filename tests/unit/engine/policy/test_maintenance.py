@@ -268,9 +268,9 @@ def test_stopped_service_is_started_although_its_status_always_succeeds(nodes: i
 
 
 @every_topology
-@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize(("maintenance", "restarts"), [(True, False), (True, True), (False, True)])
 def test_service_whose_status_always_says_stopped_is_not_started_twice(
-    nodes: int, witnesses: int, restarts: bool
+    nodes: int, witnesses: int, maintenance: bool, restarts: bool
 ) -> None:
     """Without an address, no probe shows that the group runs on node2 and must not start on its preferred node."""
 
@@ -284,13 +284,18 @@ def test_service_whose_status_always_says_stopped_is_not_started_twice(
     complete(sim, "standby", node="node1", seconds=2)
     complete(sim, "online", node="node1", seconds=0.5)
     assert nodes_running(sim) == ["node2"]
-    complete(sim, "maintenance-on")
+    if maintenance:
+        complete(sim, "maintenance-on")
     if restarts:
         sim.node(2).kill_hbcored()
         sim.node(2).start_hbcored()
-        run_exclusively(sim, 1)
-    complete(sim, "maintenance-off")
-    assert nodes_running(sim) == ["node2"]
+        run_exclusively(sim, 1 if maintenance else 20)
+    if maintenance:
+        complete(sim, "maintenance-off")
+        assert nodes_running(sim) == ["node2"]
+    assert len(nodes_running(sim)) == 1
+    complete(sim, "group-stop", group=group.name)
+    assert nodes_running(sim) == []
     assert [group.unconfirmed_resources for group in sim.node(2).kernel.stored.groups] == [()]
 
 
