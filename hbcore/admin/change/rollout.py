@@ -183,6 +183,7 @@ class Rollout:
         progress_due_s = PROGRESS_DELAY_S
         while (group := self._fetch_group(name)) is not None:
             events = local_daemon.call(lambda client: client.get_events(limit=RECENT_EVENTS))
+            events = [event for event in events if event.node not in self.down_nodes]  # they never loaded the group
             if (failure := find_start_failure(events, name)) is not None:
                 raise ControlError(
                     "group-not-started",
