@@ -105,7 +105,15 @@ def _find_spans(data: bytes, secret: bytes, cut_start: bool, cut_end: bool) -> I
 
 def redact_secrets(text: str) -> str:
     """Replace known secrets, URL passwords, values of secret parameters and long hexadecimal strings with `MASK`."""
-    text = _URL_PASSWORD.sub(rf"\1{MASK}@", KNOWN_SECRETS.mask(text))
+    return redact_by_context(KNOWN_SECRETS.mask(text))
+
+
+def redact_by_context(text: str) -> str:
+    """Like `redact_secrets`, but without the known secrets.
+
+    Use this for text that a client chooses and can read back. Masking it by value would confirm a guessed password.
+    """
+    text = _URL_PASSWORD.sub(rf"\1{MASK}@", text)
     return _HEX_KEY.sub(MASK, _SECRET_ASSIGNMENT.sub(rf"\1{MASK}", text))
 
 

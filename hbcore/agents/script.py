@@ -1,8 +1,8 @@
 """Run one operation of a script or OCF agent as a child process.
 
 The script runs in its own session and process group, with a clean environment and none of the daemon's file
-descriptors. On timeout, the whole session is killed and the outcome is UNKNOWN. Processes that a script leaves running
-never delay its result.
+descriptors. On timeout, the whole session is killed and the outcome is UNKNOWN; the same is killed if the caller is
+canceled. Processes that a script leaves running never delay its result.
 """
 
 from __future__ import annotations
@@ -93,7 +93,11 @@ def build_environment(node: str, config_dir: Path, logs: Mapping[str, str | None
 
 
 class ScriptRun:
-    """One run of a script. `kill` may be called at any time from the same event loop."""
+    """One run of a script. `kill` may be called at any time from the same event loop.
+
+    Attributes:
+        hung: The processes that survived SIGKILL, if any. It is also set if `execute` is canceled.
+    """
 
     def __init__(
         self, path: Path, kind: AgentClass, args: Sequence[str], operation: str, env: Mapping[str, str]
@@ -115,14 +119,30 @@ class ScriptRun:
         self._process: subprocess.Popen[bytes] | None = None
         self._killed = False
         self._account: UserAccount | None = None
+        self._reap_timeout_s = REAP_TIMEOUT_S
+        self.hung: HungOperation | None = None
 
     @classmethod
-    def for_command(cls, argv: Sequence[str], env: Mapping[str, str], account: UserAccount | None) -> ScriptRun:
-        """Prepare a command that takes no operation. It is treated like a start, which may leave processes running."""
+    def for_command(
+        cls,
+        argv: Sequence[str],
+        env: Mapping[str, str],
+        account: UserAccount | None,
+        reap_timeout_s: float = REAP_TIMEOUT_S,
+    ) -> ScriptRun:
+        """Prepare a command that takes no operation. It is treated like a start, which may leave processes running.
+
+        Processes that survive SIGKILL for `reap_timeout_s` are considered hung.
+        """
         run = cls(Path(argv[0]), AgentClass.HEARTBEAT, (), "start", env)
         run._argv = list(argv)
-        run._account = account
+        run._account, run._reap_timeout_s = account, reap_timeout_s
         return run
+
+    @property
+    def pid(self) -> int:
+        """The script's PID, which is also its session ID; 0 if it has not been started."""
+        return self._process.pid if self._process is not None else 0
 
     def kill(self) -> None:
         """Kill the script's process group. `execute` then reports UNKNOWN."""
@@ -132,7 +152,7 @@ class ScriptRun:
     async def execute(
         self, timeout_ns: int, output_path: Path | None = None, pid_dir: Path | None = None, labels: Sequence[str] = ()
     ) -> ScriptResult:
-        """Run the script and wait for it to exit. If the caller is canceled, its process group is killed.
+        """Run the script and wait for it to exit. If the caller is canceled, its session is killed.
 
         Args:
             timeout_ns: The time after which the script is killed.
@@ -147,7 +167,6 @@ class ScriptRun:
         except OSError as error:  # out of file descriptors
             return self._build_spawn_failure(error, started_s)
         err = out
-        hung: HungOperation | None = None
         try:
             try:
                 if self._operation in STDOUT_OPERATIONS:
@@ -160,25 +179,23 @@ class ScriptRun:
             in_time = await wait_for_exit(process, timeout_ns / 1e9, (out, err))
             if in_time and not self._killed:
                 return self._build_result(process.returncode, out, err, started_s)
-            self._kill_group()
-            hung = await self._kill_session(process, (out, err))
-            reason = "hung" if hung else "killed" if self._killed else "timeout"
+            self.hung = await self._kill_session(process, (out, err))
+            reason = "hung" if self.hung else "killed" if self._killed else "timeout"
             return ScriptResult(
                 OperationOutcome.UNKNOWN,
                 None,
                 _measure_elapsed_ns(started_s),
                 _combine_output(out, err),
                 reason,
-                hung=hung,
+                hung=self.hung,
             )
         except asyncio.CancelledError:
-            self._kill_group()
-            await wait_for_exit(process, REAP_TIMEOUT_S, ())  # reap it, so that no zombie remains
+            self.hung = await self._kill_session(process, ())
             raise
         finally:
             if self._process is not None and self._process.returncode is None:
                 self._kill_group()  # do not leave the script running after an exception
-            if self._process is not None and pid_dir is not None and hung is None:
+            if self._process is not None and pid_dir is not None and self.hung is None:
                 orphans.unregister(pid_dir, self._process.pid)
             if err is not out:
                 err.close()
@@ -194,20 +211,22 @@ class ScriptRun:
     async def _kill_session(
         self, process: subprocess.Popen[bytes], streams: Iterable[OutputCapture]
     ) -> HungOperation | None:
-        """Kill all processes in the script's session. Return those that remain after REAP_TIMEOUT_S, or None.
+        """Kill all processes in the script's session. Return those that remain after the reap timeout, or None.
 
         A service that has started its own session is not affected.
         """
         loop = asyncio.get_running_loop()
-        deadline = loop.time() + REAP_TIMEOUT_S
-        await wait_for_exit(process, REAP_TIMEOUT_S, streams)
+        deadline = loop.time() + self._reap_timeout_s
+        self._kill_group()
+        await wait_for_exit(process, self._reap_timeout_s, streams)
         while survivors := list_session_pids(process.pid):
-            if loop.time() >= deadline:
-                return HungOperation(self._operation, survivors, process)
-            for pid in survivors:
+            for pid in survivors:  # even after the deadline, which a hung leader uses up
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
+            if loop.time() >= deadline:
+                return HungOperation(self._operation, survivors, process)
             await asyncio.sleep(POLL_INTERVAL_S)
+        process.poll()  # it may have exited only after the wait
         return None
 
     def _build_result(self, exit_code: int, out: OutputCapture, err: OutputCapture, started_s: float) -> ScriptResult:

@@ -6,26 +6,22 @@ Each takes its target from `HealthCheck.request`. `hbcore.checks.runner` cancels
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import errno
 import fcntl
-import math
 import os
 import shlex
-import signal
 import socket
 import struct
-import subprocess
 from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from hbcore.agents import orphans
-from hbcore.agents.output import OutputCapture
-from hbcore.agents.script import lookup_user, spawn_program, wait_for_exit
+from hbcore.agents.script import ScriptRun, lookup_user
 from hbcore.checker.protocol import MAX_OUTPUT_CHARS
 from hbcore.checks.base import CheckResult, HealthCheck, make_result
 from hbcore.checks.runner import LOCAL_ERRNOS, CheckNotRunError
+from hbcore.model.config import NEVER
 from hbcore.model.events import OperationOutcome
 
 if TYPE_CHECKING:
@@ -41,39 +37,32 @@ class CommandChecker:
 
     def __init__(self, environment: Mapping[str, str], pid_dir: Path) -> None:
         self._environment, self._pid_dir = environment, pid_dir
-        self._survivors: dict[tuple[str, str], subprocess.Popen[bytes]] = {}  # by command and user
+        self._hung_runs: dict[tuple[str, str], ScriptRun] = {}  # by command and user
 
     async def run(self, check: HealthCheck) -> CheckResult:
-        """Run the command as the user `check.login`. If this is canceled, its process group is killed."""
+        """Run the command as the user `check.login`. If this is canceled, its session is killed."""
         argv, key = shlex.split(check.request), (check.request, check.login)
-        if survivor := self._survivors.get(key):
-            if survivor.poll() is None:
-                return make_result(False, "check-command-hangs", command=argv[0], pid=survivor.pid)
-            orphans.unregister(self._pid_dir, self._survivors.pop(key).pid)
+        if (earlier := self._hung_runs.get(key)) and earlier.hung:
+            if survivors := earlier.hung.poll_survivors():
+                return make_result(False, "check-command-hangs", command=argv[0], pid=survivors[0])
+            orphans.unregister(self._pid_dir, self._hung_runs.pop(key).pid)
         try:
             user = await asyncio.to_thread(lookup_user, check.login) if check.login else None
         except KeyError:
             return make_result(False, "check-no-user", user=check.login)
-        with contextlib.closing(OutputCapture()) as output:
-            try:
-                process = spawn_program(argv, self._environment, output.fd, output.fd, user)
-            except OSError as error:
-                if error.errno in (*LOCAL_ERRNOS, errno.EAGAIN):
-                    raise CheckNotRunError(error.strerror) from None
-                return make_result(False, "script-not-run", path=argv[0], reason=error.strerror)
-            orphans.register(self._pid_dir, process.pid)
-            try:
-                await wait_for_exit(process, math.inf, (output,))
-            finally:
-                if process.returncode is None:  # not reaped, so the PID cannot have been reused
-                    os.killpg(process.pid, signal.SIGKILL)
-                    self._survivors[key] = process
-                    if await wait_for_exit(process, REAP_TIMEOUT_S, ()):
-                        self._survivors.pop(key, None)
-                if process.returncode is not None:
-                    orphans.unregister(self._pid_dir, process.pid)
-            text = output.read_tail()[-MAX_OUTPUT_CHARS:]
-        status = process.returncode if process.returncode >= 0 else 128 - process.returncode  # as in a shell
+        run = ScriptRun.for_command(argv, self._environment, user, REAP_TIMEOUT_S)
+        try:
+            result = await run.execute(NEVER, pid_dir=self._pid_dir)
+        finally:
+            if run.hung:
+                self._hung_runs[key] = run
+        if result.exit_code is None:  # it could not be started
+            number = getattr(errno, result.reason)
+            if number in (*LOCAL_ERRNOS, errno.EAGAIN):
+                raise CheckNotRunError(os.strerror(number))
+            return make_result(False, "script-not-run", path=argv[0], reason=os.strerror(number))
+        text = result.output[-MAX_OUTPUT_CHARS:]
+        status = result.exit_code if result.exit_code >= 0 else 128 - result.exit_code  # as in a shell
         args = (("command", os.path.basename(argv[0])), ("status", str(status)), ("output", text))
         return CheckResult(status == 0, "check-command-output" if text else "server-command", args)
 

@@ -107,7 +107,7 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
     node = (options.node or os.uname().nodename).lower()
     with contextlib.suppress(atomic_file.StateFileError, OSError):  # on failure, use the files as they are
         VersionStore(options.config).complete_pending()
-    checked = run_preflight(options.config, node, joining=joining)
+    checked = run_preflight(options.config, node, joining=joining, state_dir=options.state)
     for line in format_problems(checked.problems, f"{options.config}/"):
         print(line, file=sys.stderr, flush=True)
     if checked.config is None or checked.keys is None:

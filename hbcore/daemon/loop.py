@@ -114,6 +114,7 @@ class DaemonLoop:
         self._inputs.uptimes = Uptimes.load(self._runtime / UPTIME_FILE, resumed=hello.resumed)
         stored, damaged = node_state.load(state_dir, clock.unix_ns() // SECOND)
         self._inputs.damaged_files = node_state.get_quarantined() + ([damaged] if damaged else [])
+        node_state.record_config(state_dir, config)
         now = clock.now_ns()
         self._engine = Engine(
             config,
@@ -166,7 +167,7 @@ class DaemonLoop:
             run_query=capture_output,
             run_director=self._directors.run_operation,
             find_full_disks=free_space.find_full_filesystems,
-            secrets=SecretResolver(Path(hello.config_dir)),
+            secrets=self._create_secret_resolver(),
         )
         self._fencer = Fencer(
             resolve_secret_paths(config.fencing, Path(hello.config_dir)), self._step, self._tasks.spawn
@@ -247,6 +248,13 @@ class DaemonLoop:
         self._last_published = (-1, 0)
         self._alarms_evaluated = (-1, 0.0)  # the engine's generation, and the loop's time
         self._exit_status: int | None = None  # set when the engine has requested the shutdown
+
+    def _create_secret_resolver(self) -> SecretResolver:
+        """Return a resolver that knows the previous daemon's secrets, so that a deleted file prevents no adoption."""
+        resolver = SecretResolver(Path(self._hello.config_dir), self._runtime / "secrets")
+        definitions = (definition for group in self._engine.state.groups.values() for definition in group.definitions)
+        resolver.restore(path for definition in definitions for path in definition.secret_files)
+        return resolver
 
     def _create_check_supervisor(self, env: Mapping[str, str]) -> CheckSupervisor | None:
         """Return the supervisor of the health checks, or None if this node has none to run."""

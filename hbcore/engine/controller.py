@@ -27,11 +27,11 @@ from hbcore.engine.groups.lifecycle import (
     OwnershipLoss,
 )
 from hbcore.engine.groups.log_buffer import abbreviate_names
-from hbcore.engine.operator import restart
+from hbcore.engine.operator import pins, restart
 from hbcore.engine.policy import delayed_takeover, health, maintenance, majority, reconfiguration, two_node
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, OwnershipPolicy, Wait, Yield
 from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement
-from hbcore.engine.state import ABSENT_PEER_BLOCKERS, MOVED_OVERRIDE, EngineState
+from hbcore.engine.state import ABSENT_PEER_BLOCKERS, EngineState
 from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import CheckHealth, NodeMode
 
@@ -307,7 +307,7 @@ def _hand_over(state: EngineState, group: Group, node: str, reason: str, now_ns:
 
 
 def _conclude_move(state: EngineState, group: Group, now_ns: int) -> None:
-    """Record that an operator's move has succeeded, or remove its pin if the target has become unavailable first.
+    """Record that an operator's move has succeeded, or cancel it if the target has become unavailable first.
 
     A move that stayed pending would stop the group unattended whenever its target recovered.
     """
@@ -317,13 +317,15 @@ def _conclude_move(state: EngineState, group: Group, now_ns: int) -> None:
     now_s, is_target = state.unix_s(now_ns), pin.value == state.node_name
     is_absent = pin.value in state.peers and state.peers[pin.value].state(now_ns) in ABSENT_PEER_BLOCKERS
     if is_target and group.phase is GroupPhase.RUNNING:
-        state.overrides.put(MOVED_OVERRIDE, group.name, str(pin.version), now_s=now_s, by=state.node_name)
-    elif is_target and _has_fault(group) and group.phase is GroupPhase.IDLE:
-        state.overrides.put("pin", group.name, "", now_s=now_s, by=state.node_name)
-        group.log.add("pin-removed", "warning", "move")
-    elif group.is_owner and (is_absent or state.is_standby(pin.value)):
-        state.overrides.put("pin", group.name, "", now_s=now_s, by=state.node_name)
-        group.log.add("move-canceled", "warning", "move", to=pin.value)
+        pins.complete_move(state.overrides, pin, now_s)
+    elif (is_target and _has_fault(group) and group.phase is GroupPhase.IDLE) or (
+        group.is_owner and (is_absent or state.is_standby(pin.value))
+    ):
+        pins.cancel_move(state.overrides, group.name, now_s=now_s, by=state.node_name)
+        if is_target and _has_fault(group) and state.pinned_node(group.name) != pin.value:
+            group.log.add("pin-removed", "warning", "move")
+        else:
+            group.log.add("move-canceled", "warning", "move", to=pin.value)
 
 
 def _stop_if_unwanted(state: EngineState, group: Group, now_ns: int) -> None:

@@ -21,6 +21,7 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import grace
 from hbcore.engine.membership.connectivity import ConnectivityCheck
 from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
+from hbcore.engine.operator import pins
 from hbcore.engine.operator.overrides import (
     FROZEN_OVERRIDE,
     NODE_MAINTENANCE_OVERRIDE,
@@ -50,7 +51,6 @@ STEADY_STATE_TTL_NS = 1500 * MS  # how long SteadyStateBegan is valid; pulse rep
 NEIGHBOUR_FRESH_NS = 400 * MS  # four probe rounds
 MAX_STORED_MACS = 16  # how many of this node's MAC addresses are remembered across restarts
 FENCING_OVERRIDE = "fencing"  # its subject is the node being fenced, and its value the fencer
-MOVED_OVERRIDE = "moved"  # its subject is a group, and its value the version of the pin that has been carried out
 
 REACHABLE_STATES = (PeerState.TWO_WAY, PeerState.ONE_WAY)
 ACTIVE_STATES = (GroupRunState.STARTING, GroupRunState.STARTED, GroupRunState.STOPPING, GroupRunState.BLOCKED)
@@ -587,10 +587,7 @@ class EngineState:
 
         Afterward the pin is only a preference, and the group returns to that node according to its failback policy.
         """
-        pin, moved = self.overrides.get("pin", group.name), self.overrides.get(MOVED_OVERRIDE, group.name)
-        if pin is None or not pin.value:
-            return False
-        return moved is None or (moved.value, moved.by) != (str(pin.version), pin.value)
+        return pins.is_move_pending(self.overrides, group.name)
 
     def failback_node(self, group: Group) -> str:
         """Return the node to which the group fails back: the one that it is pinned to, or else its preferred node."""

@@ -17,7 +17,7 @@ from hbcore.model.config import NEVER
 
 
 class SystemdNotifier:
-    """A sender of READY, RELOADING, STOPPING, MAINPID and WATCHDOG notifications.
+    """A sender of READY, RELOADING, STOPPING, MAINPID, WATCHDOG and EXTEND_TIMEOUT_USEC notifications.
 
     Args:
         environ: The environment. NOTIFY_SOCKET is a path, or "@" followed by an abstract name. For WATCHDOG_USEC and
@@ -56,6 +56,10 @@ class SystemdNotifier:
 
     def notify_stopping(self) -> None:
         self._send("STOPPING=1")
+
+    def extend_timeout(self, duration_ns: int) -> None:
+        """Allow the current start or stop to take this much longer, even beyond the unit's timeout."""
+        self._send(f"EXTEND_TIMEOUT_USEC={duration_ns // 1000}")
 
     def notify_watchdog(self, now_ns: int) -> None:
         """Send a watchdog keepalive if half of the watchdog timeout has passed since the last one.

@@ -186,7 +186,7 @@ class Override(Struct, frozen=True):
         mode      node     "standby", or "" for online
         run       group    "stopped", or "" to let it run
         pin       group    the node that it is pinned to, or ""
-        moved     group    the version of the pin whose move has been completed
+        moved     group    the version of the pin whose move has been completed (see `hbcore.engine.operator.pins`)
         restart   group    a requested restart and its progress (see `hbcore.engine.operator.restart`)
         clear     group    "cleared"; each new version clears the group's failures on all nodes
         forced    node     the incarnation on which quorum is forced

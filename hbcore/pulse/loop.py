@@ -70,7 +70,8 @@ STARTUP_TIMEOUT_NS = 60 * SECOND
 SWITCH_INTERVAL_S = (
     0.0002  # How soon a renewal gets the GIL back from a thread that reads files. Python's default of 5 ms is too long.
 )
-SHUTDOWN_TIMEOUT_NS = 300 * SECOND
+MIN_SHUTDOWN_TIMEOUT_NS = 300 * SECOND
+SHUTDOWN_MARGIN_NS = 30 * SECOND  # TimeoutStopSec= in hbcored.service is the sum of this and the minimum
 
 
 ReloadResult = tuple[Keyring | None, list[protocol.PulseLogEvent]]  # the new keys or None, and the events to log
@@ -151,6 +152,7 @@ class PulseLoop:
         self._wakeup_read_fd, self._wakeup_write_fd = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         self._pending_signals: set[int] = set()
         self._shutdown_ns = 0
+        self._shutdown_timeout_ns = compute_shutdown_timeout_ns(config)
         self._daemon_seen_ns = now
         self._last_report_s = 0  # the second in which link statistics were last sent
         self._exit_status: int | None = None
@@ -299,7 +301,7 @@ class PulseLoop:
         elif now - self._daemon_seen_ns > (HANG_TIMEOUT_NS if self._daemon_ready else STARTUP_TIMEOUT_NS):
             self._daemon_seen_ns = now
             self._daemon.kill()
-        if self._shutdown_ns and now - self._shutdown_ns > SHUTDOWN_TIMEOUT_NS:
+        if self._shutdown_ns and now - self._shutdown_ns > self._shutdown_timeout_ns:
             self._finish(1)
 
     # -- Hot restart ---------------------------------------------------------------------------------------------------
@@ -545,6 +547,8 @@ class PulseLoop:
             self._begin_hot_restart(managed=signal.SIGUSR1 in restart_signals)
         if pending & {signal.SIGTERM, signal.SIGINT}:
             self._service_manager.notify_stopping()
+            if self._shutdown_timeout_ns > MIN_SHUTDOWN_TIMEOUT_NS:
+                self._service_manager.extend_timeout(self._shutdown_timeout_ns + SHUTDOWN_MARGIN_NS)
             if not self._shutdown_ns and self._daemon.pipe is not None:
                 self._daemon.pipe.send(protocol.SignalReceived("leave"))
             self._shutdown_ns = self._shutdown_ns or now
@@ -581,6 +585,19 @@ class PulseLoop:
             for entry in entries:
                 self._daemon.pipe.send(entry)
         self._service_manager.notify_ready()
+
+
+def compute_shutdown_timeout_ns(config: ClusterConfig) -> int:
+    """Return how long a shutdown may take: long enough for any group's stops and hooks to reach their own timeouts.
+
+    The hooks of every event count, because earlier ones may still be queued when the `stop` hooks become due.
+    """
+    durations_ns = (
+        sum(resource.policy.stop_ns for resource in group.resources if resource.address is None)
+        + sum(hook.timeout_ns for hook in group.hooks)
+        for group in config.groups
+    )
+    return max(MIN_SHUTDOWN_TIMEOUT_NS, max(durations_ns, default=0) + SHUTDOWN_MARGIN_NS)
 
 
 def _failed_reload(error: Exception) -> ReloadResult:

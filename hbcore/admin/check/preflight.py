@@ -50,6 +50,7 @@ from hbcore.host.net.procfs_net import (
 )
 from hbcore.host.net.real_server import ARP_SYSCTL_VALUES
 from hbcore.host.process import realtime
+from hbcore.host.storage.node_state import has_run_config
 from hbcore.messages import format_exclusivity, format_message
 from hbcore.model.config import (
     DEFAULT_RESOURCE_POLICY,
@@ -88,7 +89,13 @@ class PreflightResult(Struct, frozen=True):
 
 
 def run_preflight(
-    config_dir: Path, node: str | None = None, *, check_host: bool = True, joining: bool = False, proc: Path = PROC
+    config_dir: Path,
+    node: str | None = None,
+    *,
+    check_host: bool = True,
+    joining: bool = False,
+    state_dir: Path | None = None,
+    proc: Path = PROC,
 ) -> PreflightResult:
     """Load a configuration directory and check whether this host can run it.
 
@@ -99,6 +106,9 @@ def run_preflight(
             meant for another host: agents are then looked up only in `config_dir`, and absent ones are not reported.
         joining: hbcored is starting, and replaces no running one. Errors in the programs of health checks and hooks are
             then only warnings, because one broken script must not keep every group off this node.
+        state_dir: The state directory. If a node is `joining` with the configuration that it has last run, errors in
+            agents and `respawn` programs are only warnings too. Their cause is then a change to the host, such as a
+            package upgrade.
         proc: The procfs mount point from which to read routes, addresses and sysctls.
     """
     loaded = load_config(config_dir, node)
@@ -109,7 +119,9 @@ def run_preflight(
     if draft is not None:  # report as much as possible in one run, even after an error
         local_config = _strip_groups(draft) if check_host and local_node in draft.witnesses else draft
         scripts, agent_problems = _check_agents(local_config, config_dir, check_host)
-        problems += (*agent_problems, *(_check_respawn_programs(draft) if check_host else ()))
+        agent_problems += _check_respawn_programs(draft) if check_host else ()
+        has_run = joining and state_dir is not None and config is not None and has_run_config(state_dir, config)
+        problems += _downgrade_errors(agent_problems) if has_run else agent_problems
         if check_host and local_node in draft.nodes:
             problems += (
                 *_check_network(local_config, proc),
@@ -121,7 +133,7 @@ def run_preflight(
                 from hbcore.admin.check import commands  # pulse keeps whatever is imported here
 
                 found = commands.find_problems(local_config, config_dir, proc)
-                problems += (replace(problem, severity=Severity.WARNING) if joining else problem for problem in found)
+                problems += _downgrade_errors(found) if joining else found
                 if config is not None and not has_errors(problems):
                     problems += commands.find_unknown_users(local_config)
     if config is not None:
@@ -151,6 +163,10 @@ def run_preflight(
 
         problems += lvs.find_problems(draft, config_dir)
     return PreflightResult(config, loaded.keys, scripts, tuple(sorted(problems, key=location_sort_key)), draft)
+
+
+def _downgrade_errors(problems: Iterable[Problem]) -> list[Problem]:
+    return [replace(p, severity=Severity.WARNING) if p.severity is Severity.ERROR else p for p in problems]
 
 
 def _strip_groups(config: ClusterConfig) -> ClusterConfig:

@@ -50,7 +50,7 @@ from hbcore.api.server.fair_queue import FairQueue
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.model.heartbeat import MAX_NAME, MAX_REASON
-from hbcore.redact import redact_secrets
+from hbcore.redact import redact_by_context
 
 
 class StatusCache:
@@ -435,4 +435,4 @@ class ClientConnection:
 
 def _sanitize_reason(text: str) -> str:
     """Sanitize an operator's comment and redact secrets, because it is sent to all nodes and stored."""
-    return redact_secrets(sanitize_text(text, MAX_REASON))
+    return redact_by_context(sanitize_text(text, MAX_REASON))

@@ -14,6 +14,9 @@ from msgspec import Struct
 from hbcore.config.edit import haresources_edit, yaml_edit
 from hbcore.config.parsers import ha_cf, haresources, hbcore_yaml
 from hbcore.config.syntax.lines import LocatedWord
+from hbcore.model.config import Media
+
+_UDPPORT = re.compile(r"\s*udpport\b", re.IGNORECASE)
 
 
 class NodeEdit(Struct, frozen=True):
@@ -33,7 +36,30 @@ class NodeEdit(Struct, frozen=True):
 
 
 def edit_ha_cf(text: str, change: NodeEdit) -> str:
-    """Update the nodes and unicast links in ha.cf. A new node gets its own line after the existing ones."""
+    """Update the nodes and unicast links in ha.cf. A new node gets its own line after the existing ones.
+
+    The first link of a medium fixes the port of all its links. If removing it would let a later `udpport` line take
+    effect, the next link is moved above that line.
+    """
+    edited = _edit_nodes_and_links(text, change)
+    for media, port in {link.media: link.port for link in ha_cf.parse(text)[0].links if link.is_unicast}.items():
+        edited = _restore_port(edited, media, port)
+    return edited
+
+
+def _restore_port(text: str, media: Media, port: int) -> str:
+    """Move the first link of `media` above one `udpport` line after another, until it has `port`."""
+    while (first := next((link for link in ha_cf.parse(text)[0].links if link.media is media), None)) is not None:
+        lines, index = text.split("\n"), first.location.line - 1
+        settings = [number for number, line in enumerate(lines[:index]) if _UDPPORT.match(line)]
+        if first.port == port or not settings:
+            break
+        lines.insert(settings[-1], lines.pop(index))
+        text = "\n".join(lines)
+    return text
+
+
+def _edit_nodes_and_links(text: str, change: NodeEdit) -> str:
     parsed = ha_cf.parse(text)[0]
     lines: list[str | None] = [*text.split("\n")]
     after_nodes = max((node.line for node in parsed.nodes), default=len(lines))
@@ -53,7 +79,9 @@ def edit_ha_cf(text: str, change: NodeEdit) -> str:
     stale = tuple(set(change.old_addresses) - {words.split()[-1] for words in change.ucast})
     edited = "\n".join(line for line in new_lines if line is not None)
     # The parser ignores a repeated node or link, which takes effect once the first one is gone.
-    return text if edited == text else edit_ha_cf(edited, NodeEdit(remove=change.remove, old_addresses=stale))
+    return (
+        text if edited == text else _edit_nodes_and_links(edited, NodeEdit(remove=change.remove, old_addresses=stale))
+    )
 
 
 def _remove_node_name(line: str, name: str) -> str | None:

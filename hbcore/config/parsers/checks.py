@@ -15,15 +15,14 @@ Whatever depends on the host, such as whether a script exists, is inspected by `
 from __future__ import annotations
 
 import re
-import shlex
 from typing import Any
 from urllib.parse import urlsplit
 
 import yaml
 
+from hbcore.config.parsers.commands import parse_command, parse_user
 from hbcore.config.parsers.haresources import parse_unit
 from hbcore.config.syntax.lines import ProblemReport, find_closest
-from hbcore.config.syntax.shell import find_shell_operator
 from hbcore.config.syntax.values import (
     ParseFailure,
     format_config_time,
@@ -38,7 +37,6 @@ from hbcore.model.config import MS, CheckDef, CheckKind, SourceLocation
 KINDS = tuple(kind.value for kind in CheckKind)
 CHECK_KEYS = (*KINDS, "interval", "timeout", "rise", "fall", "user")
 NAME_PATTERN = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}")
-USER_PATTERN = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.@$-]{0,63}")
 MAX_CHECKS = 256
 MAX_TARGET_CHARS = 1024
 MAX_THRESHOLD = 1000  # of `rise` and `fall`
@@ -110,16 +108,19 @@ def _parse_definition(name: str, node: yaml.Node, report: ProblemReport) -> Chec
         return None
     fields: dict[str, Any] = {}
     for key, value in entries.items():
-        word = get_text(value)
-        field, parsed = _parse_setting(kinds[0], key, word)
+        parsed: str | int | ParseFailure | None
+        if key == "run":
+            field, parsed = "target", parse_command(value, report)
+        elif key == "user" and kinds[0] is CheckKind.RUN:
+            field, parsed = key, parse_user(value, report)
+        else:
+            field, parsed = _parse_setting(kinds[0], key, get_text(value))
         if isinstance(parsed, ParseFailure):
             report.error(get_line(value), parsed.code, **{"option": key, **dict(parsed.args)})
-        else:
+        elif parsed is not None:
             fields[field] = parsed
     if len(fields) < len(entries):
         return None
-    if kinds[0] is CheckKind.RUN and (operator := find_shell_operator(fields["target"])):
-        report.warning(get_line(entries["run"]), "check-no-shell", operator=operator)
     if "interval_ns" in fields:
         fields.setdefault("timeout_ns", fields["interval_ns"])
     return CheckDef(name, kinds[0], **fields, location=SourceLocation(report.file, get_line(entries[kinds[0]])))
@@ -137,9 +138,7 @@ def _parse_setting(kind: CheckKind, key: str, word: str) -> tuple[str, str | int
     if key in ("rise", "fall"):
         return key, parse_int(word, 1, MAX_THRESHOLD)
     if key == "user":
-        if kind is not CheckKind.RUN:
-            return key, make_failure("check-user-unused", kind=kind)
-        return key, word if USER_PATTERN.fullmatch(word) else make_failure("check-user-bad", value=word)
+        return key, make_failure("check-user-unused", kind=kind)
     return "target", _TARGET_PARSERS[kind](word)
 
 
@@ -162,16 +161,6 @@ def _parse_endpoint(word: str) -> str | ParseFailure:
     return word if is_valid else make_failure("check-endpoint-bad", value=word)
 
 
-def _parse_command(word: str) -> str | ParseFailure:
-    try:
-        program = shlex.split(word)[0]
-    except ValueError:
-        return make_failure("check-command-quotes")
-    if not program or ("/" in program and not program.startswith("/")):
-        return make_failure("check-command-relative", value=program or '""')
-    return word
-
-
 def _parse_unit_name(word: str) -> str | ParseFailure:
     unit = parse_unit(word)
     return unit if isinstance(unit, ParseFailure) else unit.kind
@@ -180,7 +169,6 @@ def _parse_unit_name(word: str) -> str | ParseFailure:
 _TARGET_PARSERS = {
     CheckKind.HTTP: _parse_url,
     CheckKind.TCP: _parse_endpoint,
-    CheckKind.RUN: _parse_command,
     CheckKind.SYSTEMD: _parse_unit_name,
     CheckKind.LINK: parse_device,
 }

@@ -5,20 +5,16 @@
       standby: {run: /usr/local/bin/demote, timeout: 60, user: postgres}
       fault: [logger web has failed, /usr/local/bin/page-oncall]
 
-A command is split into words like a shell's, but runs without one. `hbcore.admin.check` verifies that its program and
-its user exist on the node.
+`commands` parses the command and the user.
 """
 
 from __future__ import annotations
 
-import re
-import shlex
-
 import yaml
 from msgspec.structs import replace
 
+from hbcore.config.parsers.commands import parse_command, parse_user
 from hbcore.config.syntax.lines import ProblemReport
-from hbcore.config.syntax.shell import find_shell_operator
 from hbcore.config.syntax.values import ParseFailure, parse_long_time_ns
 from hbcore.config.syntax.yaml_tree import get_line, get_text, is_null, parse_mapping, parse_section
 from hbcore.model.config import Hook, HookEvent
@@ -26,8 +22,6 @@ from hbcore.model.config import Hook, HookEvent
 EVENT_KEYS = tuple(event.value for event in HookEvent)
 HOOK_KEYS = ("run", "timeout", "user")
 MAX_HOOKS_PER_EVENT = 8
-MAX_COMMAND_CHARS = 1024
-USER_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.@-]{0,31}")
 
 
 def parse(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[Hook, ...]:
@@ -50,40 +44,18 @@ def parse(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[Hook, .
 def _parse_hook(event: HookEvent, node: yaml.Node, report: ProblemReport) -> Hook | None:
     is_mapping = isinstance(node, yaml.MappingNode)
     options = parse_mapping(node, report, f"hook {event}", HOOK_KEYS, ()) if is_mapping else {"run": node}
-    run = options.get("run", node)
-    hook = Hook(event, _get_value(run))
-    if not _check_command(hook, get_line(run), report):
+    if (command := parse_command(options.get("run", node), report)) is None:
         return None
+    hook = Hook(event, command)
     if timeout := options.get("timeout"):
-        ns = parse_long_time_ns(_get_value(timeout) or "0")
+        ns = parse_long_time_ns("0" if is_null(timeout) else get_text(timeout) or "0")
         if isinstance(ns, ParseFailure):
             report.error(get_line(timeout), ns.code, option="timeout", **dict(ns.args))
         elif ns == 0:
             report.error(get_line(timeout), "time-zero", option="timeout", example="timeout: 30")
         else:
             hook = replace(hook, timeout_ns=ns)
-    if user := options.get("user"):
-        if USER_NAME.fullmatch(_get_value(user)) is None:
-            report.error(get_line(user), "hook-user-bad", event=event)
-            return None
-        hook = replace(hook, user=_get_value(user))
-    return hook
-
-
-def _check_command(hook: Hook, line: int, report: ProblemReport) -> bool:
-    """Report the problems of a hook's command, and return whether it can be run."""
-    try:
-        words = shlex.split(hook.command)
-    except ValueError:
-        report.error(line, "hook-quotes", event=hook.event)
-        return False
-    if not words or not words[0] or "\0" in hook.command or len(hook.command) > MAX_COMMAND_CHARS:
-        report.error(line, "hook-no-command", event=hook.event, limit=MAX_COMMAND_CHARS)
-        return False
-    if operator := find_shell_operator(hook.command):
-        report.warning(line, "hook-no-shell", event=hook.event, operator=operator)
-    return True
-
-
-def _get_value(node: yaml.Node) -> str:
-    return "" if is_null(node) else get_text(node)
+    if "user" not in options:
+        return hook
+    user = parse_user(options["user"], report)
+    return None if user is None else replace(hook, user=user)

@@ -8,5 +8,6 @@ A command such as `hbctl standby` does not start or stop resources itself. It pa
    and `hbcore.engine.policy` on each node acts on them. A fence command can also mark a peer directly.
 3. `postconditions` verifies that the command has taken effect, so that a client can wait for its result.
 
+`pins` tracks whether a move is still pending.
 `what_if` forecasts the effect of node failures, for `hbctl whatif` and for the plans of fencing and shutdown.
 """

@@ -113,8 +113,8 @@ def _assume_loaded(state: EngineState, proposed: ProposedGroups, now_ns: int) ->
     overrides = OverrideSet(state.overrides.all())
     for name in groups.keys() - state.groups.keys():
         command = Command(CommandVerb.INHERIT, group=name, other=proposed.renamed.get(name, ""))
-        for kind, subject, value, expires_s in planner.plan_command(state, command, now_ns).overrides:
-            overrides.put(kind, subject, value, now_s=state.unix_s(now_ns), by=state.node_name, expires_s=expires_s)
+        plan = planner.plan_command(state, command, now_ns)
+        planner.apply_overrides(overrides, plan, state.unix_s(now_ns), state.node_name)
     return dataclasses.replace(
         state,
         config=replace(state.config, groups=proposed.groups, auto_failback=proposed.auto_failback),

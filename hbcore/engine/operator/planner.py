@@ -23,8 +23,8 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership import quorum
-from hbcore.engine.operator import maintenance_plans, restart
-from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES
+from hbcore.engine.operator import maintenance_plans, pins, restart
+from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES, OverrideSet
 from hbcore.engine.operator.postconditions import PendingCommand, is_started_on
 from hbcore.engine.operator.what_if import forecast_node_loss, list_targets, warn_of_unhealthy_targets
 from hbcore.engine.policy import constraints, forced_quorum, health
@@ -88,12 +88,8 @@ def execute_plan(
     dropped.
     """
     plan, command = event.plan, event.plan.command
-    now_s = state.unix_s(now_ns)
     actor, stored = event.actor, state.to_stored()
-    for kind, subject, value, expires_s in plan.overrides:
-        state.overrides.put(
-            kind, subject, value, now_s=now_s, by=actor.name or str(actor.uid), reason=actor.reason, expires_s=expires_s
-        )
+    apply_overrides(state.overrides, plan, state.unix_s(now_ns), actor.name or str(actor.uid), actor.reason)
     if command.device:
         state.peers[command.node].fence_attempt.requested = True
     elif command.verb is CommandVerb.FENCE:
@@ -106,7 +102,18 @@ def execute_plan(
     while len(pending_commands) >= MAX_PENDING_COMMANDS:
         del pending_commands[min(pending_commands)]
     persist_seq = state.next_persist_seq if state.to_stored() != stored else 0
-    pending_commands[event.command_id] = PendingCommand(now_ns, plan, persist_seq)
+    pending_commands[event.command_id] = PendingCommand(now_ns, plan, persist_seq, state.overrides.max_version)
+
+
+def apply_overrides(overrides: OverrideSet, plan: CommandPlan, now_s: int, by: str, reason: str = "") -> None:
+    """Write a plan's overrides, with the given Unix time, author and reason."""
+    for kind, subject, value, expires_s in plan.overrides:
+        if kind == pins.PIN_OVERRIDE:
+            pins.set_pin(overrides, subject, value, now_s=now_s, by=by, reason=reason, expires_s=expires_s)
+        else:
+            overrides.put(kind, subject, value, now_s=now_s, by=by, reason=reason, expires_s=expires_s)
+    if plan.command.verb is CommandVerb.INHERIT and plan.overrides:
+        pins.inherit_progress(overrides, plan.command.group, plan.command.other, now_s=now_s, by=by)
 
 
 def apply_clear_overrides(state: EngineState, now_ns: int) -> None:
@@ -454,7 +461,9 @@ def _build_pin_plan(state: EngineState, command: Command, steps: list[PlanStep],
     expires_s = state.unix_s(now_ns) + command.duration_s if command.duration_s else 0
     code = "plan-pinned-for" if expires_s else "plan-pinned"
     duration = (("duration_s", str(command.duration_s)),) if expires_s else ()
-    pins = [PlanStep("override", move.subject, move.to, "", -1, code, (("node", move.to), *duration)) for move in moves]
+    pin_steps = [
+        PlanStep("override", move.subject, move.to, "", -1, code, (("node", move.to), *duration)) for move in moves
+    ]
     warnings = list(warn_of_unhealthy_targets(state, steps))
     for move in moves if expires_s else ():
         group = state.groups[move.subject]
@@ -462,7 +471,7 @@ def _build_pin_plan(state: EngineState, command: Command, steps: list[PlanStep],
             warnings.append(("move-expires", (("group", group.name), ("node", state.preferred_node(group)), *duration)))
     return CommandPlan(
         command,
-        (*steps, *pins),
+        (*steps, *pin_steps),
         tuple(warnings),
         undo=_build_undo_command(state, {move.subject: move.node for move in moves}),
         overrides=tuple(("pin", move.subject, move.to, expires_s) for move in moves),
@@ -676,6 +685,12 @@ def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPla
     if failed_everywhere and failback_step is None and state.is_enabled(group.name):  # clearing triggers a retry
         steps.append(PlanStep("start", group.name, location or preferred_node))
         expected = ((group.name, location or preferred_node),)
+    if not steps and group.configured.hooks:  # heartbeats omit failed hooks
+        steps += [
+            PlanStep("override", group.name, node, "", -1, "plan-node-failures-cleared", (("node", node),))
+            for node in state.peers
+            if node not in state.config.witnesses
+        ]
     if not steps:
         raise CommandRefusedError("nothing-to-clean" if keep_pin else "nothing-to-clear", group=group.name)
     unpin = () if keep_pin else (("pin", group.name, "", 0),)
@@ -815,10 +830,11 @@ def _plan_group_inherit(state: EngineState, command: Command, now_ns: int) -> Co
     if len(state.overrides.all()) >= MAX_STORED_OVERRIDES:
         raise CommandRefusedError("too-many-overrides", max=str(MAX_STORED_OVERRIDES))
     overrides = []
+    progress_differs = len({pins.is_move_pending(state.overrides, name) for name in (command.group, command.other)}) > 1
     for kind in ("run", "pin"):
         inherited = state.overrides.get(kind, command.other) if command.other else None
         value, expires_s = (inherited.value, inherited.expires_s) if inherited is not None else ("", 0)
-        if value != state.overrides.value(kind, command.group):
+        if value != state.overrides.value(kind, command.group) or (kind == "pin" and progress_differs):
             overrides.append((kind, command.group, value, expires_s))
     if not overrides:
         raise CommandRefusedError("nothing-to-inherit", group=command.group)

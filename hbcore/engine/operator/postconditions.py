@@ -44,6 +44,7 @@ class PendingCommand(Struct):
         started_ns: When the command was executed.
         plan: The plan that was executed.
         persist_seq: The state write that contains the command; 0 if it changed nothing that is stored.
+        max_version: The highest version of any override just after the command was executed.
         node_off: The target of a fence command was confirmed off. It may have rebooted since.
         done_ns: When the postcondition was met; 0 until then.
         failed_ns: When the postcondition turned out to be unreachable; 0 otherwise.
@@ -53,6 +54,7 @@ class PendingCommand(Struct):
     started_ns: int
     plan: CommandPlan
     persist_seq: int = 0
+    max_version: int = 0
     node_off: bool = False
     done_ns: int = 0
     failed_ns: int = 0
@@ -101,14 +103,15 @@ def _check_replicated(state: EngineState, pending: PendingCommand, now_ns: int) 
         return
     for kind, subject, value, _ in plan.overrides:
         # The engine itself replaces the other kinds once they have served their purpose.
-        if (
-            kind not in ("mode", "run", "pin", NODE_MAINTENANCE_OVERRIDE)
-            or state.overrides.value(kind, subject) == value
-        ):
-            continue
-        # A node removes a pin when the group fails there, which `_check_planned_locations` reports.
         current = state.overrides.get(kind, subject)
-        if not (kind == "pin" and current is not None and current.by == value):
+        if kind not in ("mode", "run", "pin", NODE_MAINTENANCE_OVERRIDE) or current is None:
+            continue
+        # The target cancels a move when the group fails there, which `_check_planned_locations` reports.
+        if kind == "pin" and current.by == value:
+            continue
+        # A canceled move may have restored an earlier pin to the same node.
+        is_canceled = kind == "pin" and current.version > pending.max_version and current.by in state.config.nodes
+        if current.value != value or is_canceled:
             yield _unmet("command-superseded", final=True, subject=subject)
     for name in sorted(state.live_peers(now_ns)):
         if not _has_overrides(state, state.peers[name]):

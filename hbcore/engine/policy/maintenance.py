@@ -16,6 +16,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.operator import pins
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, MaintenanceOverride, encode_maintenance
 from hbcore.engine.policy.interface import OwnershipPolicy
 from hbcore.engine.policy.two_node_table import PeerState
@@ -213,7 +214,7 @@ def _end(state: EngineState, group: Group, override: MaintenanceOverride, now_ns
     node = state.node_name
     state.overrides.amend(FROZEN_OVERRIDE, group.name, "", by=node)
     if group.is_owner and node not in (override.owner, state.rank_nodes(group)[0]):
-        state.overrides.put("pin", group.name, node, now_s=state.unix_s(now_ns), by=node)
+        pins.set_pin(state.overrides, group.name, node, now_s=state.unix_s(now_ns), by=node)
     group.log.add("maintenance-ended")
 
 

@@ -6,10 +6,12 @@ A secret is the first line of a file that only its owner can access. Every secre
 
 from __future__ import annotations
 
+import contextlib
 import errno
+import hashlib
 import os
 import stat
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from hbcore.host.storage import atomic_file
@@ -69,11 +71,25 @@ class SecretResolver:
     A running service must still be monitored, restarted and stopped. The resolver therefore accepts a file that other
     users can read, and uses the last value of one that has become unusable. Neither lets a stopped group start, because
     `hbcore.daemon.monitors.host_facts` blocks it.
+
+    Args:
+        config_dir: The configuration directory.
+        copy_dir: A directory in memory (tmpfs), in which the last values are kept for the next daemon.
     """
 
-    def __init__(self, config_dir: Path) -> None:
-        self._config_dir = config_dir
+    def __init__(self, config_dir: Path, copy_dir: Path | None = None) -> None:
+        self._config_dir, self._copy_dir = config_dir, copy_dir
         self._last_values: dict[str, str] = {}
+
+    def restore(self, paths: Iterable[str]) -> None:
+        """Load the values that an earlier daemon last read from these files, and delete all other copies."""
+        paths_by_name = {_name_copy(path): path for path in paths}
+        for copy in self._copy_dir.glob("*") if self._copy_dir else ():
+            with contextlib.suppress(OSError):
+                if copy.name in paths_by_name:
+                    self._last_values[paths_by_name[copy.name]] = read_secret(copy)
+                else:
+                    copy.unlink()
 
     def resolve(self, args: Sequence[str], secrets: Sequence[tuple[str, str]]) -> tuple[str, ...]:
         """Return an agent's arguments with their real values. All secrets among them are masked from now on.
@@ -89,9 +105,24 @@ class SecretResolver:
         resolved = {}
         for name, path in secrets:
             try:
-                self._last_values[path] = read_secret(self._config_dir / path, allow_readable=True)
+                self._remember(path, read_secret(self._config_dir / path, allow_readable=True))
             except OSError:
                 if path not in self._last_values:
                     raise
             resolved[name] = f"{name}={self._last_values[path]}"
         return tuple(resolved.get(arg.partition("=")[0], arg) if "=" in arg else arg for arg in args)
+
+    def _remember(self, path: str, secret: str) -> None:
+        if self._copy_dir is not None and self._last_values.get(path) != secret:
+            # Not `write_secret`, which would block the event loop while a write to the state disk hangs.
+            with contextlib.suppress(OSError):
+                self._copy_dir.mkdir(mode=0o700, exist_ok=True)
+                partial = self._copy_dir / "partial"
+                with open(partial, "wb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+                    file.write(encode_secret(secret))
+                partial.replace(self._copy_dir / _name_copy(path))
+        self._last_values[path] = secret
+
+
+def _name_copy(path: str) -> str:
+    return hashlib.sha256(os.fsencode(path)).hexdigest()

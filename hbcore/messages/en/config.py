@@ -419,12 +419,12 @@ YAML = {
     "10.0.0.11}}",
     "fencing-secret": "{option} is not allowed here, where it would be world-readable: put it in a file with mode "
     "600, and set {option}_file: /etc/ha.d/NAME",
-    "hook-no-command": "the {event} hook needs a command of up to {limit} characters: use `{event}: COMMAND` or "
-    "`{event}: {{run: COMMAND, timeout: 30}}`",
-    "hook-quotes": "the command of the {event} hook has an unclosed quote or ends with a backslash: correct it",
-    "hook-no-shell": "the {event} hook runs without a shell, so `{operator}` is an ordinary argument: use a script, or "
-    "`sh -c '...'`",
-    "hook-user-bad": "`user` of the {event} hook must be a user name, such as nobody",
+    "run-no-command": "expected a single-line command of at most {limit} characters, as in `run: COMMAND`",
+    "run-quotes": "the command has an unclosed quote or ends with a backslash",
+    "run-relative": "{value} is a relative path: use an absolute path, or the name of a program in PATH",
+    "run-no-shell": "the command runs without a shell, so `{operator}` is an ordinary argument: use a script, or "
+    "sh -c 'COMMAND'",
+    "run-user-bad": "`user` must be a user name, such as nobody",
     "too-many-hooks": "more than {limit} {event} hooks: combine them in a script",
     "constraint-bad": "`{kind}` takes the name of another group, or a list of names",
     "constraint-unknown-group": "`{kind}` refers to unknown group {value}; did you mean {closest}?",
@@ -480,10 +480,6 @@ HEALTH_CHECKS = {
     "check-url-credentials": "credentials are not allowed here, where they would be world-readable: use a page that "
     "needs none, or a script with `run`",
     "check-endpoint-bad": "{value} is not a host and port: use the form 127.0.0.1:80",
-    "check-command-quotes": "the command has an unclosed quote or ends with a backslash",
-    "check-command-relative": "{value} is a relative path: use an absolute path, or the name of a program in PATH",
-    "check-no-shell": "the command runs without a shell, so `{operator}` is an ordinary argument: use a script, or "
-    "sh -c 'COMMAND'",
     "check-target-missing": "{target} does not exist on this node, so check {name} will fail",
     "subject-check": "check {name}",
     "subject-hook": "the {event} hook of {group}",
@@ -494,7 +490,6 @@ HEALTH_CHECKS = {
     "{path}` and `chmod go-w {path}`, or set `user`",
     "program-stops-keepalived": "{subject} stops keepalived (`{command}`), which causes no failover with hbcored: "
     "remove that command, and let a check exit with a nonzero status instead",
-    "check-user-bad": "{value} is not a valid user name",
     "check-user-unused": "`user` applies only to `run` checks, not to `{kind}`: remove it",
     "check-list-bad": "a group's `checks` takes a list of names: define each check in the top-level `checks` section",
     "check-undefined": "check {name} is not defined: add it to the top-level `checks` section",

@@ -404,7 +404,7 @@ MESSAGES: dict[str, str] = {
     "alarm-failed-earlier": "{group} failed on {nodes} recently, so a failover there may not succeed. `hbctl events` "
     "shows the cause. Fix it, then run `hbctl group clear {group}`",
     "alarm-hook-failed": "{group}: hook failed on {node} ({events}). `hbctl output hooks --group {group}` shows the "
-    "cause. Fix it, then run `hbctl group clear {group}` on {node}",
+    "cause. Fix it, then run `hbctl group clear {group}`",
     "alarm-unmanaged": "hbcored on {node} died. Its services are still running but are unmanaged: start hbcored there",
     "alarm-config": "configuration of {node} differs ({differences}). Until it matches, failover uses each group's "
     "last common settings, and new groups do not start. If a node has not reloaded yet, run `hbctl restart` on it. "

@@ -181,6 +181,18 @@ def test_reload_never_abandons_a_group_whose_secret_is_unusable(c: Cluster) -> N
 
 
 @pytest.mark.slow
+def test_group_whose_secret_is_unusable_is_adopted_after_a_daemon_crash(c: Cluster) -> None:
+    (path,) = _find_secret_files(c, SERVER1, PASSWORD)
+    path.write_text("")  # like a deleted file with an absolute path, it is not fetched from a peer
+    crashed = c.pids(SERVER1, "daemon")
+    c.kill(SERVER1, "daemon")
+    until(lambda: c.pids(SERVER1, "daemon") not in ([], crashed))
+    until(lambda: _runs_on_preferred_node(c))
+    assert _list_calls(c, SERVER1)[-1] == f"monitor|{OPTIONS}|{PASSWORD}"
+    path.write_text(f"{PASSWORD}\n")
+
+
+@pytest.mark.slow
 def test_node_that_accepts_a_weak_key_takes_no_secret_from_a_peer(c: Cluster) -> None:
     """The peer still grants it the admin role, as an impostor would."""
     (path,) = _find_secret_files(c, SERVER2, PASSWORD)

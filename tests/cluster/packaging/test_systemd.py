@@ -7,6 +7,7 @@ the guests are slow. Judged by which node answers for the address on the network
 
 from __future__ import annotations
 
+import json
 import shutil
 import time
 from collections.abc import Iterator
@@ -115,3 +116,57 @@ def test_systemd_restart_keeps_resources_and_stop_releases_them(two: UmlCluster)
     assert two.run("one", "pgrep -fc hbcore.daemon").strip() == "0"
     two.run("one", "systemctl start hbcored")
     two.wait_served("one", 90)
+
+
+CHECKS_AND_STOP_HOOK = f"""schema: 1
+profile: vm
+checks:
+  helper: {{systemd: helper, interval: 1, timeout: 20, rise: 1, fall: 1}}
+  absent: {{systemd: absent.service, interval: 1, timeout: 20, rise: 1, fall: 1}}
+groups:
+  {VIP}:
+    exclusive: false
+    checks: [helper, absent]
+    hooks: {{stop: {{run: "sh -c 'sleep 8; touch /run/host/hook-finished'", timeout: 10m}}}}
+"""
+PREPARE_UNITS = """mkdir -p /etc/systemd/system/hbcored.service.d
+printf '[Service]\\nTimeoutStopSec=5\\nExecStop=\\n' >/etc/systemd/system/hbcored.service.d/short.conf
+printf '[Service]\\nExecStart=/usr/bin/sleep infinity\\n' >/etc/systemd/system/helper.service
+install -D /bin/true /run/host/ha.d/resource.d/spare
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.exclusive  # see above
+def test_systemd_check_follows_its_unit_and_a_long_stop_hook_extends_the_stop_timeout(tmp_path: Path) -> None:
+    config = tmp_path / "one" / "ha.d"
+    config.mkdir(parents=True)
+    (config / "ha.cf").write_text(HA_CF)
+    (config / "haresources").write_text(f"one {VIP}/24/vec0 spare\n")
+    (config / "hbcore.yaml").write_text(CHECKS_AND_STOP_HOOK)
+    shutil.copy(TUTORIAL / "authkeys", config)
+    (config / "authkeys").chmod(0o600)
+    with UmlCluster(("one",), tmp_path, VIP, systemd=True) as guest:
+
+        def wait_for_helper(state: str, unit_state: str) -> None:
+            def has_state() -> bool:
+                checks = json.loads(guest.run("one", "python -m hbcore.cli.hbctl status --json"))["checks"]
+                results = {check["name"]: (check["state"], check["output"].strip(".").split()[-1:]) for check in checks}
+                return results == {"helper": (state, [unit_state]), "absent": ("failing", ["inactive"])}
+
+            until(has_state, 60, 1)
+
+        assert guest.run("one", PREPARE_UNITS + INSTALL_AND_START).strip() == "active"
+        wait_for_helper("failing", "inactive")
+        guest.run("one", "systemctl start helper")
+        wait_for_helper("passing", "active")
+        assert guest.run("one", "systemctl show --property=DropInPaths --value helper").strip() == ""
+        guest.run("one", "systemctl daemon-reexec && systemctl kill --signal=KILL helper")
+        wait_for_helper("failing", "failed")
+
+        guest.run("one", "systemctl stop hbcored")
+        assert unit_property(guest, "one", "Result") == "success" and (tmp_path / "one/hook-finished").exists()
+        restarted = guest.run(
+            "one", "rm /run/ha.d/resource.d/spare; systemctl start hbcored; systemctl is-active hbcored"
+        )
+        assert restarted.strip() == "active", "a removed agent must not keep hbcored from starting"

@@ -29,6 +29,7 @@ from hbcore.api.server.auth import CallerCredentials, resolve_role
 from hbcore.api.server.connection import ClientConnection
 from hbcore.api.server.listener import listen
 from hbcore.api.server.server import MAX_CLIENTS, RESERVED_ADMIN_SLOTS, ApiServer
+from hbcore.redact import KNOWN_SECRETS
 from tests.support.api.client_probe import PROBE_SOURCE
 from tests.support.api.memory_backend import FakeBackend, raw_client, sample_status
 from tests.support.wait import async_until
@@ -195,6 +196,16 @@ async def test_command_that_is_part_of_a_config_change_requires_admin(
         await client.request('{"id":1,"method":"hello","params":{"role":"operator"}}')
         assert (await client.request(act))["error"]["data"] == "role-too-low"
     assert len(cluster.actions) == 1
+
+
+async def test_reason_does_not_reveal_whether_a_word_is_a_secret(
+    server: ApiServer, path: Path, cluster: FakeBackend
+) -> None:
+    KNOWN_SECRETS.add("swordfish")
+    async with raw_client(path) as client:
+        action = {"verb": "standby", "reason": "marlin swordfish password=tuna"}
+        await client.request(json.dumps({"id": 1, "method": "act", "params": action}))
+    assert [actor.reason for actor in cluster.actors] == ["marlin swordfish password=****"]
 
 
 async def test_actor_uid_comes_from_the_kernel_and_client_fields_are_sanitized(

@@ -143,6 +143,14 @@ async def test_hanging_command_is_killed_with_its_children_and_delays_no_other_c
     await async_until(lambda: not read_cmdline(read_numbers(waiting)[0]))
 
 
+async def test_timeout_kills_children_in_another_process_group(tmp_path: Path) -> None:
+    pids = tmp_path / "children"  # timeout(1) creates a process group
+    command = f"""run: sh -c 'timeout 60 sh -c "echo \\$\\$ >>{pids}; exec sleep 60"; :', interval: 0.3"""
+    async with running(tmp_path, grouped=command):
+        await async_until(lambda: read_numbers(pids))
+        await async_until(lambda: not read_cmdline(read_numbers(pids)[0]))
+
+
 async def test_resource_check_runs_only_while_started_and_afresh_after_each_start(tmp_path: Path) -> None:
     runs = tmp_path / "runs"
     failing = f"run: sh -c 'echo 1 >>{runs}; false', {FAST}, fall: 3"

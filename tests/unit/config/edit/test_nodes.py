@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hbcore.config.edit.node_edit import NodeEdit, edit_ha_cf, edit_haresources, edit_yaml, set_majority
+from hbcore.config.parsers import ha_cf
 
 HA_CF = "# ours\nnode node1 node2  # both\nucast eth0 10.0.0.1\nucast eth0 10.0.0.2\nping 10.0.0.254\n"
 BOTH = "node node1 node2  # both\nucast eth0 10.0.0.1\nucast eth0 10.0.0.2\n"
@@ -69,3 +70,20 @@ def test_removed_node_loses_its_fence_device() -> None:
 def test_repeated_node_and_link_are_removed_too() -> None:
     text = "node a b c\nnode c c\nucast eth0 192.0.2.2\n" + "ucast eth0 192.0.2.3\n" * 2
     assert edit_ha_cf(text, NodeEdit(remove="c", old_addresses=("192.0.2.3",))) == "node a b\nucast eth0 192.0.2.2\n"
+
+
+@pytest.mark.parametrize("added", [(), ("eth0 192.0.2.4",)])
+@pytest.mark.parametrize(
+    "links",
+    [
+        "{gone}udpport 695\n{kept}bcast eth1\n",
+        "udpport 700\n{gone}udpport 695\nbcast eth1\nUDPPORT 696\n{kept}",
+        "{gone}udpport 695\nucast6 eth0 fd00::2\n{gone}{kept}",
+    ],
+)
+def test_removing_the_first_link_changes_no_port(links: str, added: tuple[str, ...]) -> None:
+    text = "node a b c\n" + links.format(gone="ucast eth0 192.0.2.3\n", kept="ucast eth0 192.0.2.2\n")
+    change = NodeEdit(remove="c", ucast=added, old_addresses=("192.0.2.3",))
+    edited = edit_ha_cf(text, change)
+    before, after = ({(link.media, link.port) for link in ha_cf.parse(each)[0].links} for each in (text, edited))
+    assert after == before and "192.0.2.3" not in edited and edit_ha_cf(edited, change) == edited

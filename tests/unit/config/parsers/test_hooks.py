@@ -42,20 +42,37 @@ def test_hook_is_a_command_a_mapping_or_a_list() -> None:
     [
         ("promote", "yaml-not-mapping"),
         ("{master: a}", "yaml-key-unknown"),
-        ("{active: }", "hook-no-command"),
-        ("{active: [[a]]}", "hook-no-command"),
-        ("{active: {timeout: 3}}", "hook-no-command"),
-        ('{active: "a\\0"}', "hook-no-command"),
-        ("{active: a 'b}", "hook-quotes"),
-        ("{active: a | b}", "hook-no-shell"),
+        ("{active: }", "run-no-command"),
+        ("{active: [[a]]}", "run-no-command"),
+        ("{active: {timeout: 3}}", "run-no-command"),
+        ('{active: "a\\0"}', "run-no-command"),
+        ("{active: a 'b}", "run-quotes"),
+        ("{active: a | b}", "run-no-shell"),
         ("{active: {run: a, timeout: 0}}", "time-zero"),
         ("{active: {run: a, timeout: soon}}", "time-bad"),
-        ("{active: {run: a, user: a b}}", "hook-user-bad"),
+        ("{active: {run: a, user: a b}}", "run-user-bad"),
         ("{active: [a, a, a, a, a, a, a, a, a]}", "too-many-hooks"),
     ],
 )
 def test_invalid_hook_is_reported_with_its_line(hooks: str, code: str) -> None:
     assert [(problem.code, problem.location.line) for problem in hbcore_yaml.parse(yaml_with(hooks))[1]] == [(code, 4)]
+
+
+@pytest.mark.parametrize(
+    ("options", "codes"),
+    [
+        ("run: ./a", ["run-relative"]),
+        ('run: "a\\nb"', ["run-no-command"]),
+        ("run: null", ["run-no-command"]),
+        ("run: a, user: null", ["run-user-bad"]),
+        ("run: a, user: host$", []),
+        (f"run: a, user: {'u' * 64}", []),
+    ],
+)
+def test_hooks_and_checks_accept_the_same_commands_and_users(options: str, codes: list[str]) -> None:
+    check = f"schema: 1\nchecks: {{a: {{{options}}}}}\ngroups: {{192.0.2.1: {{checks: a}}}}\n"
+    for text in (check, yaml_with(f"{{active: {{{options}}}}}")):
+        assert [problem.code for problem in hbcore_yaml.parse(text)[1]] == codes
 
 
 def test_editing_a_group_preserves_its_hooks() -> None:

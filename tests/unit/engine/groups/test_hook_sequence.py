@@ -170,3 +170,18 @@ def test_maintenance_runs_no_hook(nodes: int, witnesses: int) -> None:
     command(sim, "maintenance-off", seconds=2)
     command(sim, "group-restart", seconds=0.3)  # refused unless the maintenance has ended
     assert take_hooks(sim) == ["", ""]
+
+
+@every_topology
+@pytest.mark.parametrize(("verb", "event", "failed_on"), [("group-clear", "active", 1), ("cleanup", "standby", 2)])
+def test_failed_hook_is_cleared_from_another_node(
+    nodes: int, witnesses: int, verb: str, event: str, failed_on: int
+) -> None:
+    sim = MajoritySim(with_group(database_config(nodes, witnesses=witnesses), hooks=(Hook(HookEvent(event), "false"),)))
+    engine, other = sim.node(failed_on).engine, sim.node(nodes if failed_on == 1 else 1)
+    assert engine is not None and engine.state.groups[GROUP].hooks.failed
+    if other.engine is not None:
+        other.engine.state.groups[GROUP].hooks.failed = ()  # its own hook has succeeded since
+    assert other.run_command(verb, group=GROUP) == ""
+    sim.run(0.3)
+    assert not engine.state.groups[GROUP].hooks.failed

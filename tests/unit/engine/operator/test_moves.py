@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.engine.operator.pins import is_move_pending
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND
 from hbcore.model.events import WallClockRead
@@ -91,3 +92,70 @@ def test_stopped_group_starts_on_its_pinned_node(nodes: int, witnesses: int) -> 
         assert sim.node(1).run_command(verb, group=GROUP) == ""
         sim.run(1.5)
     assert sim.owners() == ["node2"]
+
+
+def run_until_finished(sim: MajoritySim, number: int) -> list[str]:
+    """Return why the latest command on a node has failed."""
+    sim.run(4)
+    engine = sim.node(number).engine
+    assert engine is not None
+    pending = engine.pending_commands[max(engine.pending_commands)]
+    return [unmet.code for unmet in pending.unmet if unmet.final]
+
+
+@every_topology
+@pytest.mark.parametrize(("cleared", "pinned"), [(False, "node2"), (True, "")])
+def test_canceled_move_restores_the_earlier_pin(nodes: int, witnesses: int, cleared: bool, pinned: str) -> None:
+    sim = move_to_node2(nodes, witnesses, failback=False, duration_s=HOUR_S)
+    if cleared:
+        assert sim.node(2).run_command("group-clear", group=GROUP) == ""
+    sim.node(1).power_off()
+    assert sim.node(2).run_command("group-move", "node1", GROUP) == ""
+    assert (run_until_finished(sim, 2), pinned_nodes(sim)) == (["command-superseded"], {pinned})
+    sim.node(2).send_event(WallClockRead(UNIX_OFFSET_NS + sim.node(2).now + 1000 * HOUR_S * SECOND))
+    sim.run(0.5)
+    assert pinned_nodes(sim) == {""}, "the restored pin keeps its expiry"
+
+
+@every_topology
+def test_failed_move_restores_the_earlier_pin(nodes: int, witnesses: int) -> None:
+    sim = move_to_node2(nodes, witnesses)
+    sim.node(1).agents["httpd"] = AgentBehavior(failing=frozenset({"start"}))
+    assert sim.node(2).run_command("group-move", "node1", GROUP) == ""
+    assert (run_until_finished(sim, 2), pinned_nodes(sim), sim.owners()) == (
+        ["start-failed-on-node"],
+        {"node2"},
+        ["node2"],
+    )
+
+
+def displace_from_node2(nodes: int, witnesses: int) -> MajoritySim:
+    """Return a cluster without failback whose group is pinned to node2, but runs on node1."""
+    sim = move_to_node2(nodes, witnesses, failback=False)
+    for verb in ("standby", "online"):
+        assert sim.node(1).run_command(verb, "node2") == ""
+        sim.run(1)
+    assert (sim.owners(), pinned_nodes(sim)) == (["node1"], {"node2"})
+    return sim
+
+
+@every_topology
+def test_canceled_move_to_the_pinned_node_fails_and_is_not_resumed(nodes: int, witnesses: int) -> None:
+    sim = displace_from_node2(nodes, witnesses)
+    sim.node(2).power_off()
+    assert sim.node(1).run_command("group-move", "node2", GROUP) == ""
+    assert run_until_finished(sim, 1) == ["command-superseded"]
+    owners = sim.owners()
+    sim.node(2).boot()
+    sim.run(3)
+    assert (sim.owners(), pinned_nodes(sim)) == (owners, {"node2"})
+
+
+@every_topology
+def test_renamed_group_inherits_its_pin_as_a_preference(nodes: int, witnesses: int) -> None:
+    sim = displace_from_node2(nodes, witnesses)
+    daemon = sim.node(1).daemon
+    assert daemon is not None and daemon.run_command(Command(CommandVerb.INHERIT, group="new", other=GROUP)) == ""
+    sim.run(0.5)
+    overrides = [machine.engine.state.overrides for machine in sim.world.machines if machine.engine is not None]
+    assert {(each.value("pin", "new"), is_move_pending(each, "new")) for each in overrides} == {("node2", False)}

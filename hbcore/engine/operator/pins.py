@@ -1,0 +1,63 @@
+"""Set, complete and cancel the pins of groups (docs/decisions/0035).
+
+A pin is a pending move until the group has started on its node, and a preference from then on. MOVED_OVERRIDE describes
+the latest pin that has become a preference: its value is that pin's version, its author the pinned node, and it has
+the same reason and expiry. It outlasts that pin during a later move, so that canceling the move can restore the pin.
+"""
+
+from __future__ import annotations
+
+from hbcore.engine.operator.overrides import OverrideSet
+from hbcore.model.heartbeat import Override
+
+PIN_OVERRIDE, MOVED_OVERRIDE = "pin", "moved"
+
+
+def is_move_pending(overrides: OverrideSet, group: str) -> bool:
+    """True if the group is pinned to a node on which it has not started since the operator moved it."""
+    pin, moved = overrides.get(PIN_OVERRIDE, group), overrides.get(MOVED_OVERRIDE, group)
+    if pin is None or not pin.value:
+        return False
+    return moved is None or (moved.value, moved.by) != (str(pin.version), pin.value)
+
+
+def set_pin(
+    overrides: OverrideSet, group: str, node: str, *, now_s: int, by: str, reason: str = "", expires_s: int = 0
+) -> None:
+    """Begin a move to `node`, or remove the pin if `node` is "". The other arguments are those of `OverrideSet.put`."""
+    if node and not overrides.value(PIN_OVERRIDE, group):  # a pin that was cleared must not be restored
+        overrides.put(MOVED_OVERRIDE, group, "", now_s=now_s, by=by)
+    overrides.put(PIN_OVERRIDE, group, node, now_s=now_s, by=by, reason=reason, expires_s=expires_s)
+
+
+def complete_move(overrides: OverrideSet, pin: Override, now_s: int) -> None:
+    """Turn a pin into a preference."""
+    _put_moved(overrides, pin.subject, pin.value, pin.version, pin, now_s)
+
+
+def cancel_move(overrides: OverrideSet, group: str, *, now_s: int, by: str) -> None:
+    """Restore the pin that the group had before its pending move, or remove the pin if it had none."""
+    earlier = overrides.get(MOVED_OVERRIDE, group)
+    if earlier is None or not earlier.value:
+        overrides.put(PIN_OVERRIDE, group, "", now_s=now_s, by=by)
+        return
+    overrides.put(
+        PIN_OVERRIDE, group, earlier.by, now_s=now_s, by=by, reason=earlier.reason, expires_s=earlier.expires_s
+    )
+    _put_moved(overrides, group, earlier.by, overrides.max_version, earlier, now_s)
+
+
+def inherit_progress(overrides: OverrideSet, group: str, old_name: str, *, now_s: int, by: str) -> None:
+    """Make the pin that a renamed group has inherited a pending move only if it was one under `old_name`."""
+    pin, moved = overrides.get(PIN_OVERRIDE, group), overrides.get(MOVED_OVERRIDE, old_name)
+    if pin is None or not pin.value:
+        return
+    if moved is None or not moved.value:
+        overrides.put(MOVED_OVERRIDE, group, "", now_s=now_s, by=by)
+    else:
+        _put_moved(overrides, group, moved.by, 0 if is_move_pending(overrides, old_name) else pin.version, moved, now_s)
+
+
+def _put_moved(overrides: OverrideSet, group: str, node: str, version: int, source: Override, now_s: int) -> None:
+    reason, expires_s = source.reason, source.expires_s
+    overrides.put(MOVED_OVERRIDE, group, str(version), now_s=now_s, by=node, reason=reason, expires_s=expires_s)
