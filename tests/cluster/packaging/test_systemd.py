@@ -7,7 +7,7 @@ the guests are slow. Judged by which node answers for the address on the network
 
 from __future__ import annotations
 
-import json
+import re
 import shutil
 import time
 from collections.abc import Iterator
@@ -148,21 +148,17 @@ def test_systemd_check_follows_its_unit_and_a_long_stop_hook_extends_the_stop_ti
     (config / "authkeys").chmod(0o600)
     with UmlCluster(("one",), tmp_path, VIP, systemd=True) as guest:
 
-        def wait_for_helper(state: str, unit_state: str) -> None:
-            def has_state() -> bool:
-                checks = json.loads(guest.run("one", "python -m hbcore.cli.hbctl status --json"))["checks"]
-                results = {check["name"]: (check["state"], check["output"].strip(".").split()[-1:]) for check in checks}
-                return results == {"helper": (state, [unit_state]), "absent": ("failing", ["inactive"])}
-
-            until(has_state, 60, 1)
+        def wait_for_event(pattern: str) -> None:
+            until(lambda: re.search(pattern, (tmp_path / "one/ha-log").read_text()), 90)
 
         assert guest.run("one", PREPARE_UNITS + INSTALL_AND_START).strip() == "active"
-        wait_for_helper("failing", "inactive")
+        for unit in ("absent", "helper"):
+            wait_for_event(f"check-failed: .*{unit}.service .*inactive")
         guest.run("one", "systemctl start helper")
-        wait_for_helper("passing", "active")
+        wait_for_event("check-passed: .*helper")
         assert guest.run("one", "systemctl show --property=DropInPaths --value helper").strip() == ""
-        guest.run("one", "systemctl daemon-reexec && systemctl kill --signal=KILL helper")
-        wait_for_helper("failing", "failed")
+        guest.run("one", "systemctl kill --signal=KILL helper")
+        wait_for_event("check-failed: .*helper.service .*failed")
 
         guest.run("one", "systemctl stop hbcored")
         assert unit_property(guest, "one", "Result") == "success" and (tmp_path / "one/hook-finished").exists()

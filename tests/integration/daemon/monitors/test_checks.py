@@ -145,7 +145,7 @@ async def test_hanging_command_is_killed_with_its_children_and_delays_no_other_c
 
 async def test_timeout_kills_children_in_another_process_group(tmp_path: Path) -> None:
     pids = tmp_path / "children"  # timeout(1) creates a process group
-    command = f"""run: sh -c 'timeout 60 sh -c "echo \\$\\$ >>{pids}; exec sleep 60"; :', interval: 0.3"""
+    command = f"""run: sh -c 'timeout 600 sh -c "echo \\$\\$ >>{pids}; exec sleep 600"; :', interval: 0.3"""
     async with running(tmp_path, grouped=command):
         await async_until(lambda: read_numbers(pids))
         await async_until(lambda: not read_cmdline(read_numbers(pids)[0]))

@@ -120,7 +120,7 @@ def test_canceled_move_restores_the_earlier_pin(nodes: int, witnesses: int, clea
 @every_topology
 def test_failed_move_restores_the_earlier_pin(nodes: int, witnesses: int) -> None:
     sim = move_to_node2(nodes, witnesses)
-    sim.node(1).agents["httpd"] = AgentBehavior(failing=frozenset({"start"}))
+    sim.node(1).agents[GROUP, "httpd"] = AgentBehavior(failing=frozenset({"start"}))
     assert sim.node(2).run_command("group-move", "node1", GROUP) == ""
     assert (run_until_finished(sim, 2), pinned_nodes(sim), sim.owners()) == (
         ["start-failed-on-node"],
