@@ -18,7 +18,7 @@ from hbtui.views.rows import Column, Row, ViewContext, cell, paragraph_rows
 from hbtui.widgets.live_table import LiveTable
 from screens.base import InputPage, TablePage
 
-INIT_COMMAND = "hbctl init"
+INIT_COMMAND = "hbctl cluster setup"
 
 
 class WelcomePageHost(Protocol):

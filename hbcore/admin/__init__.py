@@ -4,6 +4,7 @@
 
 - `check` validates a configuration against this host.
 - `change` validates a configuration change and applies it to all nodes.
+- `provision` turns hosts into the nodes of a new or a running cluster.
 - `doctor` diagnoses a node, or a pair of nodes.
 - `explain` describes how a configuration handles each kind of failure.
 - `keepalived` translates keepalived.conf into a configuration.
@@ -13,5 +14,5 @@
 The top-level modules are shared helpers. `local_daemon` and `remote_hbctl` talk to the local hbcored and to hbctl on
 another host, `load_config` loads a configuration or fails with its first error, and `name_matching` resolves
 abbreviated names. `inventory` and `offline_agents` list the services, disks and agents of this node.
-`new_config` creates the files of a new configuration.
+`first_config` generates and `new_config` creates the files of a new configuration.
 """

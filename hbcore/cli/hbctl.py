@@ -50,6 +50,8 @@ EXIT_CODES = {
     "init-device": EXIT_USAGE,
     "init-peer-not-on-subnet": EXIT_USAGE,
     "init-vip-not-on-subnet": EXIT_USAGE,
+    "setup-too-few": EXIT_USAGE,
+    "setup-no-group": EXIT_USAGE,
     "no-such-path": EXIT_USAGE,
     "control-path-long": EXIT_USAGE,
     "no-daemon": EXIT_NO_DAEMON,

@@ -106,16 +106,9 @@ def _dispatch(args: argparse.Namespace) -> int:
             case "lvs" if args.act in parser.LVS_EDITS:
                 raise NotImplementedError
             case "config":
-                from pathlib import Path
-
-                from hbcore.cli.configure import config_copy
-                from hbcore.config.load import CONFIG_FILES
-
-                return config_copy.copy_config(args, Path(args.config), CONFIG_FILES)
+                raise NotImplementedError
             case "node":
-                from hbcore.cli.configure import node
-
-                return node.run_node_edit(args)
+                raise NotImplementedError
             case "lvs" if args.act == "real-server":
                 from hbcore.cli.install import real_server
 
@@ -135,9 +128,7 @@ def _dispatch(args: argparse.Namespace) -> int:
             case "check":
                 raise NotImplementedError
             case "init":
-                from hbcore.cli.configure import init
-
-                return init.run_init(args)
+                raise NotImplementedError
             case "import":
                 from hbcore.cli.configure import import_config
 

@@ -593,6 +593,11 @@ class ClusterConfig(Struct, frozen=True):
         return tuple(dict.fromkeys(device.node for device in self.fencing))
 
     @property
+    def nodes_without_fencing(self) -> tuple[str, ...]:
+        """The nodes that may run groups and have no fence device."""
+        return tuple(node for node in self.resource_nodes if node not in self.fenceable_nodes)
+
+    @property
     def resource_nodes(self) -> tuple[str, ...]:
         """The nodes that may run groups: all except witnesses."""
         return tuple(node for node in self.nodes if node not in self.witnesses)

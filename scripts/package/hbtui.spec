@@ -20,7 +20,7 @@ virtual IPs, file systems and services fail over to another node, usually
 within a second. hbtui uses the configuration files and resource scripts of
 Linux-HA heartbeat. Its TUI can also manage Pacemaker clusters.
 
-No service is enabled or started. Run "hbctl init" to create a configuration.
+No service is enabled or started. Run "hbctl cluster setup" to create a cluster.
 
 %install
 cp -a @ROOT@/. %{buildroot}

@@ -275,7 +275,10 @@ def _check_settings(config: ClusterConfig) -> list[Problem]:
             )
         if group.guard is GuardMode.OFF and group.can_be_gated:
             haresources.warning(group.location.line, "guard-off", group=group.display_name)
-    return [*ha_cf.finish(), *haresources.finish()]
+    yaml = ProblemReport("hbcore.yaml")
+    for node in config.nodes_without_fencing if config.fencing else ():
+        yaml.warning(config.fencing[0].location.line, "node-not-fenced", node=node)
+    return [*ha_cf.finish(), *haresources.finish(), *yaml.finish()]
 
 
 def _check_agents(

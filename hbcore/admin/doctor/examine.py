@@ -12,6 +12,7 @@ from hbcore.admin.doctor import rules
 from hbcore.admin.doctor.rules import DoctorFinding
 from hbcore.api.errors import ControlError
 from hbcore.api.node_facts import NodeFacts
+from hbcore.api.requests.base import QueryRequest
 from hbcore.api.requests.host import CollectFacts, ReadClock
 from hbcore.model.config import Severity
 
@@ -24,9 +25,9 @@ class ExaminedNode(Struct, frozen=True):
     uncertainty_ns: int
 
 
-def examine_node(channel: AdminChannel) -> ExaminedNode:
-    """Collect a node's facts and measure its clock. Raises ControlError if the channel fails."""
-    facts = channel.query(CollectFacts())
+def examine_node(channel: AdminChannel, request: QueryRequest[NodeFacts] | None = None) -> ExaminedNode:
+    """Collect a node's facts, by default with `CollectFacts`, and measure its clock. Raises ControlError."""
+    facts = channel.query(request or CollectFacts())
     sent_unix_ns, started_ns = time.time_ns(), time.monotonic_ns()
     clock = channel.query(ReadClock())
     half_rtt_ns = (time.monotonic_ns() - started_ns) // 2

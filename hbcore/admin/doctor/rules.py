@@ -257,17 +257,17 @@ def _diagnose_services(facts: NodeFacts) -> Iterator[DoctorFinding]:
         runs_unmanaged = service.running and service.group not in facts.local_groups
         if service.enabled:
             code, fix = ("service-enabled-running", "disable-now") if runs_unmanaged else ("service-enabled", "disable")
-            yield _make_error(facts, code, fix if _is_systemd_unit(service) else "rc", **args)
+            yield _make_error(facts, code, fix if is_systemd_unit(service) else "rc", **args)
         elif runs_unmanaged:
             yield _make_error(
                 facts,
                 "service-running" if facts.daemon_running else "service-running-no-daemon",
-                "stop" if _is_systemd_unit(service) else "kill",
+                "stop" if is_systemd_unit(service) else "kill",
                 **args,
             )
 
 
-def _is_systemd_unit(service: ServiceFact) -> bool:
+def is_systemd_unit(service: ServiceFact) -> bool:
     return "." in service.unit
 
 

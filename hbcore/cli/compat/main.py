@@ -97,9 +97,12 @@ def _run_cl_status(argv: Sequence[str]) -> int:
 
 
 def _run_ha_propagate(argv: Sequence[str]) -> int:
-    from hbcore.cli.configure import config_copy
+    if list(argv) in (["--help"], ["-h"]):
+        sys.stdout.write(format_message("propagate-usage") + "\n")
+        return EXIT_OK
+    from hbcore.cli import hbctl
 
-    return config_copy.main(argv)
+    return EXIT_OK if hbctl.main(["config", "copy", "--no-all", *argv], "ha_propagate") == EXIT_OK else EXIT_FAILURE
 
 
 def _run_send_arp(argv: Sequence[str]) -> int:

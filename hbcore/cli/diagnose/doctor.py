@@ -28,11 +28,11 @@ def doctor(invocation: Invocation, peer: str | None) -> int:
     peers = examine.examine_peers(hosts, invocation.open_channel)
     findings = examine.diagnose_nodes(first, peers)
     if invocation.json:
-        print_json([_to_json(finding) for finding in findings])
+        print_json([finding_to_json(finding) for finding in findings])
     else:
         reached = [node.facts for node in peers.values() if isinstance(node, examine.ExaminedNode)]
         summary = [] if rules.has_problems(findings) else _format_all_clear(first.facts, reached)
-        print_lines([*(line for finding in findings for line in _format_finding(finding)), *summary])
+        print_lines([*(line for finding in findings for line in format_finding(finding)), *summary])
     return EXIT_FAILURE if rules.has_problems(findings) else EXIT_OK
 
 
@@ -53,7 +53,7 @@ def _format_all_clear(local: NodeFacts, peers: list[NodeFacts]) -> list[str]:
     return [headline, *([format_message("doctor-peers-unchecked", others=peer_names)] if peer_names else [])]
 
 
-def _format_finding(finding: DoctorFinding) -> list[str]:
+def format_finding(finding: DoctorFinding) -> list[str]:
     headline = format_message(
         "doctor-line",
         node=finding.node,
@@ -71,7 +71,7 @@ def _format_text(finding: DoctorFinding) -> str:
     return finding.text or format_message(finding.code, **args)
 
 
-def _to_json(finding: DoctorFinding) -> dict[str, Any]:
+def finding_to_json(finding: DoctorFinding) -> dict[str, Any]:
     return {
         "node": finding.node,
         "severity": str(finding.severity),

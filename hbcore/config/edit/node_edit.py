@@ -68,7 +68,10 @@ def _edit_nodes_and_links(text: str, change: NodeEdit) -> str:
     if change.add and change.add not in {node.word for node in parsed.nodes}:
         insertions[after_nodes].append(f"node {change.add}")
     existing_links = {f"{link.device} {link.target}" for link in parsed.links}
-    insertions[after_links] += [f"ucast {words}" for words in change.ucast if words not in existing_links]
+    ucast, devices = change.ucast, {link.device for link in parsed.links if link.is_network}
+    if len(ucast) == len(devices) == 1:  # the only heartbeat interface may have another name on each node
+        ucast = (f"{devices.pop()} {ucast[0].split()[-1]}",)
+    insertions[after_links] += [f"ucast {words}" for words in ucast if words not in existing_links]
     for node in parsed.nodes:
         if node.word == change.remove:
             lines[node.line - 1] = _remove_node_name(lines[node.line - 1] or "", change.remove)

@@ -23,6 +23,14 @@ def find_protection_gaps(state: EngineState, group: Group, key_bits: int, now_ns
 
     `key_bits` is the strength, in bits, of the weakest accepted authentication key.
     """
+    gaps = _find_failover_gaps(state, group, key_bits, now_ns)
+    unfenced = state.config.nodes_without_fencing if group.exclusive and state.config.fencing else ()
+    if unfenced and ("H1", ()) not in gaps:
+        gaps.append(("unfenced", (("nodes", ", ".join(unfenced)),)))
+    return gaps
+
+
+def _find_failover_gaps(state: EngineState, group: Group, key_bits: int, now_ns: int) -> list[ProtectionGap]:
     if group.exclusive and set(state.peers) <= set(state.config.fenceable_nodes):
         return list(_key_gaps(key_bits))
     if state.uses_majority:

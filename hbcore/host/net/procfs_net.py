@@ -144,7 +144,7 @@ def list_non_alias_addresses() -> dict[str, str]:
     """
     return {
         ip: name
-        for name, ip in _list_labeled_addresses()
+        for name, ip in list_labeled_addresses()
         if ":" not in name and len(name) + len(":0") <= MAX_LABEL_CHARS
     }
 
@@ -155,10 +155,10 @@ def list_loopback_addresses() -> set[str]:
     Raises:
         OSError: The addresses cannot be listed.
     """
-    return {ip for name, ip in _list_labeled_addresses() if name.partition(":")[0] == "lo"}
+    return {ip for name, ip in list_labeled_addresses() if name.partition(":")[0] == "lo"}
 
 
-def _list_labeled_addresses() -> list[tuple[str, str]]:
+def list_labeled_addresses() -> list[tuple[str, str]]:
     """Return (label, address) for each IPv4 address."""
     buffer = array.array("B", bytes(_IFREQ.size * _MAX_ADDRESSES))
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:

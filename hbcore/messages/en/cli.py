@@ -43,21 +43,49 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "help-group-remove-resource": "remove this resource",
     "help-group-comments": "keep the group's comments in haresources",
     "help-config": "Show, change and restore the configuration.",
-    "help-config-copy": "copy this node's configuration to the other nodes over SSH, showing the differences first",
-    "help-config-copy-nodes": "target nodes, as [USER@]HOST (default: the other nodes in ha.cf)",
+    "help-config-copy": "Copy one node's configuration to the others over SSH. Use it after editing the files by hand, "
+    "or to repair a node that missed a change. It shows the differences first, keeps replaced files as NAME.before, "
+    "and never displays keys. Scripts in resource.d are not copied.",
+    "example-config-copy": "hbctl config copy\nhbctl config copy --host admin@node1 --sudo --yes node3",
+    "help-config-copy-nodes": "The nodes to copy to. By default, all other nodes in ha.cf.",
+    "help-config-copy-all": "Copy all files and shared secrets (the default), or only ha.cf and authkeys.",
     "help-version": "version number from `hbctl config history`",
     "help-node": "add, remove or replace nodes, even while the cluster is running",
-    "help-node-add": "add a node and copy the configuration to it over SSH, without stopping any service",
-    "help-node-remove": "remove a node that is stopped or powered off",
-    "help-node-replace": "replace a node that is stopped or powered off",
-    "help-node-cancel": "revert an interrupted change to the node list",
-    "help-node-old": "the node to remove",
-    "help-node-new": "SSH target of the new node; the name must match its `uname -n`",
-    "help-node-old-address": "for ucast heartbeats: the address of the node to remove, if it is not in /etc/hosts",
-    "help-node-ucast": "for ucast heartbeats: the local interface and the address of the new node",
-    "help-node-no-copy": "do not copy the configuration to the new node",
-    "help-node-witness": "add it as a witness, which votes but runs no groups",
+    "help-node-add": "Add a node to the running cluster. hbtui must be installed on it. The command checks it over "
+    "SSH, copies the configuration and the shared secrets, enables and starts hbcored, and lists what is missing for "
+    "full protection, such as a fence device. No group is stopped. Repeat the command to resume it.",
+    "example-node-add": "hbctl node add root@node3\nhbctl node add node3 --witness --host admin@node1 --sudo",
+    "help-node-remove": "Remove a node that is stopped or powered off. Stop it first with `hbctl cluster stop --host "
+    "NODE`. No group is stopped.",
+    "example-node-remove": "hbctl node remove node3",
+    "help-node-replace": "Replace a node that is stopped or powered off. The new node is set up as by `hbctl node "
+    "add`, and becomes the preferred node of the old node's groups.",
+    "example-node-replace": "hbctl fence confirm node2\nhbctl node replace node2 root@node5",
+    "help-node-cancel": "Revert an interrupted change to the node list. To complete the change instead, repeat its "
+    "command.",
+    "example-node-cancel": "hbctl node cancel",
+    "help-node-old": "The node to remove.",
+    "help-node-new": "The SSH target of the new node. Its `uname -n` becomes its node name.",
+    "help-node-old-address": "For unicast heartbeats: the address of the node to remove, if its name does not resolve "
+    "to it.",
+    "help-node-ucast": "For unicast heartbeats: the interface and the address of the new node. They are detected "
+    "unless --no-copy is given.",
+    "help-node-no-copy": "Only change the node list, without contacting the new node.",
+    "help-node-witness": "Add it as a witness, which votes but runs no groups.",
     "node-already-member": "{node} is already in the cluster",
+    "node-other-role": "{node} is already in the cluster, in the other role (server or witness). To change that, stop "
+    "it, run `hbctl node remove {node}`, and add it again",
+    "node-not-member": "{node} is not in the cluster, whose nodes are {nodes}",
+    "node-no-subnet": "{node} has no address in the subnet that carries heartbeats on {device} ({subnets}). If it is "
+    "reached through a router, use --ucast {device} ADDRESS",
+    "node-new-running": "hbcored is running on {node} with another node list. Run `hbctl cluster stop --host {node}` "
+    "first",
+    "node-step-load": "load the node list {nodes} on all running nodes",
+    "node-loading": "Loading the node list (step {step} of {steps})...",
+    "node-waiting": "Waiting for {node} to join...",
+    "node-joined": "{node} has joined the cluster.",
+    "node-start-after-copy": "{node} has not joined yet. To copy the configuration to it and start it, run `hbctl node "
+    "add {node}`",
     "node-no-config": "{path} does not exist. Run `hbctl init` to create a configuration",
     "node-down": "{node} is down, but all remaining nodes must be up to change the node list. Start it, or remove it "
     "first with `hbctl node remove`",
@@ -65,16 +93,15 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "node-remove-running": "{node} is still running. Run `hbctl stop` on it first",
     "node-remove-unfenced": "{node} is unreachable and may still be running. If you are sure that it is powered off, "
     "run `hbctl fence {node} --confirm-off` and try again",
-    "node-not-copied": "the configuration could not be copied to {node}, so nothing was changed: {reason}",
     "node-listed": "cluster nodes: {nodes}",
-    "node-start": "{node} has not joined yet. Start hbcored on it: systemctl start hbcored",
+    "node-start": "{node} has not joined yet, because it has no systemd. Start hbcored on it, also at boot",
+    "node-old-address": "cannot tell which ucast line in ha.cf belongs to {node}, because its name does not resolve to "
+    "any of their addresses. Use --old-address IP",
     "node-removed-old-config": "{node} still has its old configuration. Before starting hbcored on it, delete that "
     "configuration or add the node again",
     "node-remove-preferred": "{node} is the preferred node of group {group}. Run `hbctl group edit {group} --prefer "
     "NODE` first",
     "node-ucast": "the cluster uses ucast heartbeats, so the address of {node} is required: --ucast DEVICE ADDRESS",
-    "node-old-address": "cannot tell which ucast line in ha.cf belongs to {node}, because /etc/hosts has no matching "
-    "address. Use --old-address IP",
     "node-name": "{text}",
     "node-list-mismatch": "the node list in ha.cf ({nodes}) differs from the running cluster's ({running}) by more "
     "than one change. Restore the running list in ha.cf and try again",

@@ -28,30 +28,19 @@ MESSAGES: dict[str, str] = {
     "send-arp-pidfile": "cannot use {path} as the pidfile: {error}",
     # ha_propagate and `hbctl receive`
     "help-receive": "receive configuration files on standard input (the remote end of ha_propagate)",
-    "propagate-about": "Copy this node's configuration to the other nodes in ha.cf over SSH, showing the differences "
-    "first.\nha.cf and authkeys are copied; the other files only with --all. Scripts in resource.d are never copied.",
-    "propagate-epilog": "Replaced files are saved as NAME.before. A node keeps its own files if the resulting "
-    "configuration would be\ninvalid. Keys are never shown. Exit codes: 0 all nodes have the files, 1 otherwise (see "
-    "standard error).",
-    "propagate-all": "also copy haresources and hbcore.yaml",
-    "propagate-yes": "do not ask for confirmation",
-    "propagate-config": "local configuration directory (default: HBCORE_CONFIG or /etc/ha.d); each target uses its own",
-    "propagate-nodes": "target nodes, as [USER@]HOST (default: the other nodes in ha.cf)",
-    "propagate-local-invalid": "nothing was copied: the local configuration has errors (see above)",
+    "propagate-usage": "usage: ha_propagate [--all] [--yes] [--config DIR] [[USER@]HOST...]\nCopy ha.cf and authkeys "
+    "to the other nodes in ha.cf over SSH, showing the differences first. With --all, this is\nequivalent to `hbctl "
+    "config copy`, which also copies the other files. Replaced files are saved as NAME.before.\nExits with 0 once all "
+    "nodes have the files; otherwise prints the reason and exits with 1.",
+    "propagate-local-invalid": "Nothing was copied, because the configuration has errors: {error}",
     "propagate-no-peers": "ha.cf lists no nodes other than {node}",
-    "propagate-same": "{node}: {name} is up to date",
-    "propagate-absent": "{node}: {name} does not exist yet",
-    "propagate-differs": "{node}: {name} differs (keys are not shown)",
+    "propagate-changes": "Changes on {node}:",
     "propagate-nothing": "{node}: nothing to do",
-    "propagate-rejected": "{node}: files rejected, because the resulting configuration would be invalid:",
-    "propagate-ask": "{node}: replace {names} in {dir}? [y/N]",
-    "propagate-no-terminal": "{node}: nothing was replaced: confirmation requires a terminal or --yes",
-    "propagate-not-replaced": "{node}: nothing was replaced",
-    "propagate-done": "{node}: copied {names} to {dir}",
-    "propagate-backups": "{node}: previous version saved as {names}",
-    "propagate-keys-next": "next: run `systemctl reload hbcored` (or send SIGHUP) on each node to load the new "
-    "authkeys",
-    "propagate-files-next": "next: run `hbctl restart` on each node to load the new configuration without interruption",
+    "propagate-rejected": "nothing was replaced, because the resulting configuration would be invalid: {error}",
+    "propagate-ask": "Apply them on {node}? [y/N]",
+    "propagate-no-terminal": "nothing was replaced: confirmation requires a terminal or --yes",
+    "propagate-next": "next: if hbcored is running, run `hbctl system reload` on each node to load the new "
+    "configuration without interruption",
     "propagate-invalid-reply": "{target}: invalid response from hbctl; it may be an older version",
     "receive-invalid": "invalid ha_propagate request: {error}",
     "receive-name": "{name} is not a configuration file that can be copied",

@@ -258,6 +258,8 @@ TIMING = {
     "remove either the timers or the profile",
     "initdead-short": "initdead {initdead} must not be shorter than deadtime {deadtime}: use at least initdead "
     "{deadtime}, preferably twice that",
+    "node-not-fenced": "{node} has no fence device, so the cluster cannot make sure that it is off before taking over "
+    "its exclusive groups. Add one with `hbctl fence add {node}`",
     "unfenced-delay": "{group} has no fencing, so failover from an unreachable node waits {delay}. This is safe only "
     "if the group stops within {allowance} (`stop_allowance` under `timing` in hbcore.yaml)",
     "grace-range": "grace {grace} is out of range: use a value from {min} (deadtime) to {max}",

@@ -384,6 +384,8 @@ MESSAGES: dict[str, str] = {
     "failed node for up to {seconds} s. Failover is delayed by that time",
     "gap-H7": "the weakest key in authkeys has only {bits} bits, so heartbeats could be forged: replace it with "
     "`hbctl key renew`",
+    "gap-unfenced": "no fence device covers {nodes}, so a failure there cannot be resolved by fencing: add one with "
+    "`hbctl fence add`",
     "gap-blind": "{peer} does not answer ARP or NDP probes for the virtual IP while it runs the group. A failover "
     "therefore cannot verify that the group has stopped: check arp_ignore and the firewall on {peer}",
     "gap-suspended": "neither node can reach ping target {ping_target}, so in a network partition they cannot tell "

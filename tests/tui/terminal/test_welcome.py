@@ -32,7 +32,7 @@ def test_ssh_host_list_skips_patterns_and_follows_includes(nowhere: Path) -> Non
 
 def test_welcome_screen_connects_to_a_typed_target(nowhere: Path) -> None:
     with Tmux([], NARROW) as tmux, fake_node() as (socket, _):
-        tmux.shows("No cluster is running on this host", "hb1", "hbtui hb2", "hbtui --demo", "hbctl init")
+        tmux.shows("No cluster is running on this host", "hb1", "hbtui hb2", "hbtui --demo", "hbctl cluster setup")
         tmux.press("Down", "Down")
         tmux.press_until("Enter", lambda screen: "[USER@]HOST" in screen)
         tmux.press(*str(socket), "Enter")

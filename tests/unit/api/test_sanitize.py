@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hbcore.admin.change.receive import FileOffer, OfferedFile
+from hbcore.api.requests.config_files import InstallFiles
 from hbcore.api.sanitize import MAX_TEXT_BYTES, MalformedMessageError, decode, sanitize_text
 from hbcore.api.schema import ClusterEvent, ClusterStatus, Message
 from tests.support.api.memory_backend import sample_status
@@ -52,8 +52,8 @@ def test_long_string_is_truncated_to_the_limit(text: str) -> None:
 
 def test_file_content_is_not_sanitized_or_truncated() -> None:
     """Regression test: ha_propagate truncated a configuration after 3 KiB."""
-    offer = FileOffer([OfferedFile("haresources", bytes(range(256)) * 256)])
-    assert decode(msgspec.json.encode(offer), FileOffer) == offer
+    offer = InstallFiles(files={"haresources": bytes(range(256)) * 256})
+    assert decode(msgspec.json.encode(offer), InstallFiles) == offer
 
 
 def test_plain_and_escaped_json_decode_to_the_same_status() -> None:

@@ -12,12 +12,13 @@ import subprocess
 import sys
 import tempfile
 import time
-from base64 import b64encode
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from hbcore.admin.dispatch import AdminContext, apply_change, preview_change
+from hbcore.api.requests.config_files import InstallFiles
 from tests.support.api.sshd import HBCTL, TIMEOUT_S, SshNode
 from tests.support.paths import ROOT
 
@@ -25,7 +26,7 @@ pytestmark = pytest.mark.needs("sshd", "ssh", "ssh-keygen", "ps", "setpriv")
 KEY, OLD_KEY = "SECRET-0f4c9f0f4c9f0f4c9f0f4c9f0f4c9f", "OLDKEY-1a1b1c1d1e1f1a1b1c1d1e1f1a1b1c"
 HA_CF = "keepalive 100ms\nmcast eth0 225.0.0.1 694 1 0\nnode here.example node1\n"
 RESOURCES = "node1 192.168.100.100/24/eth0\n"
-NEXT_STEPS = {"keys": "reload hbcored", "files": "hbctl restart"}
+NEXT_STEPS = "hbctl system reload"
 
 
 class ConfigPair:
@@ -47,7 +48,8 @@ class ConfigPair:
 
     @property
     def env(self) -> dict[str, str]:
-        remote = HBCTL.replace("env ", f"env HBCORE_NODE=node1 HBCORE_CONFIG={self.there} ", 1)
+        runtime = self.place.dir / "run"
+        remote = HBCTL.replace("env ", f"env HBCORE_NODE=node1 HBCORE_CONFIG={self.there} HBCORE_RUNTIME={runtime} ", 1)
         return {
             **os.environ,
             "PYTHONPATH": str(ROOT),
@@ -55,6 +57,7 @@ class ConfigPair:
             "HBCORE_CONFIG": str(self.here),
             "HBCORE_SSH_CONFIG": str(self.place.config),
             "HBCORE_REMOTE": remote,
+            "HBCORE_RUNTIME": str(runtime),
             "XDG_STATE_HOME": str(self.place.dir / "state"),
         }
 
@@ -119,10 +122,9 @@ def test_differing_files_are_shown_backed_up_and_replaced(
     pair.write(pair.here, "haresources", RESOURCES.replace("100.100", "100.101"))
     result = pair.run("--yes")
     assert (result.returncode, result.stderr) == (0, "")
-    assert "--- node1:ha.cf\n+++ ha.cf\n" in result.stdout
     assert "-keepalive 200ms\n+keepalive 100ms\n" in result.stdout
-    assert "authkeys differs (keys are not shown)" in result.stdout
-    assert NEXT_STEPS["keys"] in result.stdout and NEXT_STEPS["files"] in result.stdout
+    assert "replace authkeys" in result.stdout
+    assert NEXT_STEPS in result.stdout
     for name in ("ha.cf", "authkeys"):
         assert (pair.there / name).read_bytes() == (pair.here / name).read_bytes()
     assert (pair.there / "haresources").read_text() == RESOURCES  # not copied by default, as in heartbeat
@@ -142,13 +144,12 @@ def test_all_option_also_copies_haresources_and_hbcore_yaml(pair: ConfigPair) ->
     assert (result.returncode, result.stderr) == (0, ""), result.stdout
     assert "100.101" in (pair.there / "haresources").read_text()
     assert (pair.there / "hbcore.yaml").exists() and not (pair.there / "hbcore.yaml.before").exists()
-    assert "node1: hbcore.yaml does not exist yet" in result.stdout and NEXT_STEPS["keys"] not in result.stdout
+    assert "+profile: standard" in result.stdout and "authkeys" not in result.stdout
 
 
 def test_identical_files_are_not_replaced_but_authkeys_mode_is_fixed(pair: ConfigPair) -> None:
     pair.write(pair.there, "authkeys", f"auth 1\n1 sha1 {KEY}\n", 0o640)
-    result = pair.run()
-    assert (result.returncode, result.stderr) == (0, "") and "node1: nothing to do" in result.stdout
+    assert [json.loads(pair.run("--yes", "--json").stdout)["changed"] for _ in range(2)] == [True, False]
     assert pair.listing() == ["authkeys", "ha.cf", "haresources"]
     assert stat.S_IMODE((pair.there / "authkeys").stat().st_mode) == 0o600
 
@@ -165,7 +166,7 @@ def test_terminal_shows_the_diff_before_prompting(pair: ConfigPair, answer: str,
     pair.write(pair.there, "ha.cf", HA_CF.replace("100ms", "200ms"))
     exit_code, screen = pair.at_a_terminal(answer)
     assert exit_code == code, screen
-    assert screen.index("+keepalive 100ms") < screen.index("replace ha.cf in")
+    assert screen.index("+keepalive 100ms") < screen.index("[y/N]")
     assert now in (pair.there / "ha.cf").read_text()
 
 
@@ -175,7 +176,7 @@ def test_files_that_would_be_invalid_on_the_peer_are_rejected(pair: ConfigPair) 
     pair.write(pair.there, "ha.cf", HA_CF.replace("node1", "node7"))
     result = pair.run("--yes")
     assert result.returncode == 1 and "nothing was replaced" in result.stderr
-    assert f"{pair.there}/haresources:1: " in result.stdout and "node7" in result.stdout
+    assert "haresources:1: " in result.stderr and "node7" in result.stderr
     assert "node7" in (pair.there / "ha.cf").read_text()
     assert pair.listing() == ["authkeys", "ha.cf", "haresources"]
 
@@ -183,9 +184,7 @@ def test_files_that_would_be_invalid_on_the_peer_are_rejected(pair: ConfigPair) 
 def test_invalid_local_configuration_is_not_copied(pair: ConfigPair) -> None:
     pair.write(pair.here, "ha.cf", HA_CF + "keepaliv 2\n")
     result = pair.run("--yes")
-    assert (
-        result.returncode == 1 and f"{pair.here}/ha.cf:4: " in result.stdout and "nothing was copied" in result.stderr
-    )
+    assert result.returncode == 1 and f"{pair.here}/ha.cf:4: " in result.stderr
     assert (pair.there / "ha.cf").read_text() == HA_CF
 
 
@@ -202,21 +201,13 @@ def test_nothing_is_copied_to_a_host_with_an_unknown_key(pair: ConfigPair) -> No
 
 
 def test_remote_edit_between_diff_and_confirmation_aborts_the_copy(pair: ConfigPair) -> None:
-    env = {**pair.env, "HBCORE_CONFIG": str(pair.there), "HBCORE_NODE": "node1"}
-    argv = [sys.executable, "-m", "hbcore.cli.hbctl", "receive"]
-    process = subprocess.Popen(argv, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-    assert process.stdin is not None and process.stdout is not None
-    offered = HA_CF.replace("100ms", "250ms")
-    offer = {"files": [{"name": "ha.cf", "data": b64encode(offered.encode()).decode()}]}
-    process.stdin.write(json.dumps(offer) + "\n")
-    process.stdin.flush()
-    assert json.loads(process.stdout.readline())["files"][0]["state"] == "differs"
+    request = InstallFiles(files={"ha.cf": HA_CF.replace("100ms", "250ms").encode()})
+    context = AdminContext(config_dir=pair.there)
+    preview = preview_change(request, context)
     pair.write(pair.there, "ha.cf", HA_CF.replace("100ms", "150ms"))
-    process.stdin.write('{"confirmed": true}\n')
-    process.stdin.flush()
-    assert "changed in the meantime" in json.loads(process.stdout.readline())["error"]
-    process.communicate(timeout=10)
-    assert process.returncode == 1 and "150ms" in (pair.there / "ha.cf").read_text()
+    refusal = apply_change(request, context, preview.base, print).refusal
+    assert refusal is not None and refusal.code == "review-changed"
+    assert "150ms" in (pair.there / "ha.cf").read_text()
 
 
 def test_file_too_large_to_back_up_is_not_replaced(pair: ConfigPair) -> None:
@@ -228,22 +219,10 @@ def test_file_too_large_to_back_up_is_not_replaced(pair: ConfigPair) -> None:
 
 
 @pytest.mark.parametrize("name", ["../authkeys", "shadow", "resource.d/httpd", ""])
-def test_receive_accepts_only_configuration_files(pair: ConfigPair, name: str) -> None:
-    env = {**pair.env, "HBCORE_CONFIG": str(pair.there)}
-    argv = [sys.executable, "-m", "hbcore.cli.hbctl", "receive"]
-    line = json.dumps({"files": [{"name": name, "data": ""}]}) + '\n{"confirmed": true}\n'
-    result = subprocess.run(argv, env=env, input=line, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
-    assert result.returncode == 1 and "is not a configuration file that can be copied" in result.stdout
+def test_only_configuration_files_are_installed(pair: ConfigPair, name: str) -> None:
+    refusal = apply_change(InstallFiles(files={name: b"x"}), AdminContext(config_dir=pair.there), "", print).refusal
+    assert refusal is not None and refusal.code == "receive-name"
     assert pair.listing() == ["authkeys", "ha.cf", "haresources"]
-
-
-def test_receive_reports_a_malformed_confirmation(pair: ConfigPair) -> None:
-    env = {**pair.env, "HBCORE_CONFIG": str(pair.there), "HBCORE_NODE": "node1"}
-    argv = [sys.executable, "-m", "hbcore.cli.hbctl", "receive"]
-    lines = '{"files": []}\nnonsense\n'
-    result = subprocess.run(argv, env=env, input=lines, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
-    _, reply = map(json.loads, result.stdout.splitlines())
-    assert result.returncode == 1 and reply["error"]
 
 
 @pytest.mark.parametrize("is_witness", [False, True])

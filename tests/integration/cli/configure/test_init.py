@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.config.load import load_config
+from hbcore.model.timing import PROFILES
 from tests.support.config.invalid_configs import SCRIPT
 from tests.support.paths import ROOT
 
@@ -79,7 +80,7 @@ def test_generated_files_are_commented_and_pass_check(place: Path) -> None:
     assert secret not in result.stdout + checked.stdout
     loaded = load_config(place, "node1")
     assert loaded.keys is not None and loaded.keys.weakest_bits == 256
-    assert f"root@node2:{place}/" in result.stdout
+    assert f"hbctl config copy root@node2 --config {place}\n" in result.stdout
 
 
 def test_each_run_generates_a_new_key(tmp_path: Path) -> None:
@@ -104,12 +105,19 @@ def test_peer_addresses_generate_ucast_lines_for_both_nodes(place: Path) -> None
 
 def test_three_nodes_and_a_witness_are_configured(place: Path) -> None:
     result = hbctl("init", str(place), *BASIC_ARGS, "--peer", "node3", "--witness", "arbiter")
-    assert result.returncode == 0 and "for n in root@node2 root@node3 root@arbiter; do" in result.stdout
+    assert result.returncode == 0 and "config copy root@node2 root@node3 root@arbiter" in result.stdout
     config = load_config(place).config
     assert config is not None
     assert (config.nodes, config.witnesses) == (("node1", "node2", "node3", "arbiter"), ("arbiter",))
     again = hbctl("init", str(place), *BASIC_ARGS)
     assert again.returncode == 1 and "hbcore.yaml, which may be in use" in again.stderr
+
+
+def test_profile_and_group_name_are_written_to_hbcore_yaml(place: Path) -> None:
+    assert hbctl("config", "init", str(place), *BASIC_ARGS, "--profile", "vm", "--name", "web").returncode == 0
+    config = load_config(place).config
+    assert config is not None
+    assert (config.timing.deadtime_ns, config.groups[0].title) == (PROFILES["vm"].deadtime_ns, "web")
 
 
 def test_without_an_address_no_group_is_written(tmp_path: Path) -> None:
@@ -152,7 +160,7 @@ USAGE_ERRORS: dict[tuple[str, ...], str] = {
     ("--peer", "node2", "--peer-address", "172.16.0.1"): "is not in a local subnet",
     ("--peer", "node2", "--ping", "router"): "--ping: router is not a valid IPv4 address",
     ("--peer", "node2", "--service", "httpd # x"): "--service: httpd # x is not a valid script name",
-    ("--peer", "node2", "--host", "node2"): "does not accept --host or --socket",
+    ("--peer", "node2", "--service", "ocf:heartbeat:mysql::password=x"): "world-readable",
 }
 CHECK_ERRORS = {  # detected by checking the generated files
     ("--address", "192.168.100.100", "--service", "frobnicator"): "script frobnicator not found",

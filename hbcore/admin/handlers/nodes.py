@@ -1,0 +1,338 @@
+"""Change the node list of a running cluster.
+
+A change takes one or two steps, each applied by `hbcore.admin.change.changeset`. Nothing is written until every
+remaining node is up (see `_check_preconditions` for forced quorum) and has validated the files of all steps. Each
+daemon decides in `hbcore.engine.policy.reconfiguration` whether it may switch to the new list.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from hbcore.admin import local_daemon
+from hbcore.admin.change import changeset
+from hbcore.admin.change.file_change import build_preview
+from hbcore.admin.change.rollout import Rollout
+from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback, answer_query, plan_change
+from hbcore.admin.doctor.collect import resolve_hostname
+from hbcore.api.errors import ControlError, make_message
+from hbcore.api.requests.nodes import (
+    AddNode,
+    CancelNodeChange,
+    DraftNodeChange,
+    NodeDraft,
+    NodeRequest,
+    RemoveNode,
+    ReplaceNode,
+)
+from hbcore.api.schema import ApplyResult, ConfigFinding, Message
+from hbcore.config.edit import node_edit
+from hbcore.config.edit.node_edit import NodeEdit
+from hbcore.config.load import load_config, parse_draft
+from hbcore.config.parsers import ha_cf, haresources
+from hbcore.config.syntax import values
+from hbcore.host.storage.config_versions import FileContents
+from hbcore.messages.coded_text import coded
+from hbcore.model.config import SECOND
+
+SETTLE_TIMEOUT_S = 30.0  # for the remaining nodes to reconnect after a step
+POLL_INTERVAL_S = 0.1
+
+_Step = tuple[FileContents, NodeEdit]
+
+
+class _NodeListChange(Struct, frozen=True):
+    """A requested change of the node list.
+
+    Attributes:
+        current: The files on disk.
+        after: The files at the end.
+        edit: The change to the running node list; empty if that is already as requested.
+        steps: The result of `_plan_steps`.
+        cluster: The running cluster; None to change only the local files.
+    """
+
+    current: FileContents
+    after: FileContents
+    edit: NodeEdit
+    steps: list[_Step]
+    cluster: Rollout | None
+
+
+@answer_query.register
+def draft_node_change(request: DraftNodeChange, context: AdminContext) -> NodeDraft:
+    after = _build_change(request.change, context).after
+    return NodeDraft(nodes=_list_nodes(after), files={name: data for name, data in after.items() if data is not None})
+
+
+@plan_change.register(AddNode)
+@plan_change.register(RemoveNode)
+@plan_change.register(ReplaceNode)
+@plan_change.register(CancelNodeChange)
+def plan_node_change(request: NodeRequest, context: AdminContext) -> ChangePlan:
+    change = _build_change(request, context)
+    drafts = [
+        changeset.prepare(
+            context.config_dir, context.store, change.current, texts, local_only=context.local_only, node_change=edit
+        )
+        for texts, edit in change.steps
+    ]
+    draft = next((draft for draft in reversed(drafts) if draft.has_errors), drafts[-1])
+    nodes = _list_nodes(change.after)
+    preview = replace(build_preview(draft, context), details={"nodes": nodes, "joined": None})
+    if (cluster := change.cluster) and cluster.config_digest != draft.validations[cluster.local_node].config_digest:
+        preview = replace(preview, steps=[make_message("node-step-load", nodes=", ".join(nodes))])
+    if isinstance(request, RemoveNode) and not change.edit.remove:
+        text = coded("node-not-member", node=request.node, nodes=", ".join(nodes))
+        note = ConfigFinding(severity="note", code="node-not-member", text=text, location="ha.cf")
+        preview = replace(preview, findings={node: [*found, note] for node, found in preview.findings.items()})
+
+    def apply(on_progress: ProgressCallback) -> ApplyResult:
+        version = _execute_steps(context, change, on_progress)
+        messages = list(_describe_result(context, nodes, change.edit))
+        return ApplyResult(changed=True, version=version, messages=messages, details={"joined": False})
+
+    return ChangePlan(preview, apply)
+
+
+def _build_change(request: NodeRequest, context: AdminContext) -> _NodeListChange:
+    """Work out the steps of a request. Raises ControlError if it is invalid or is not possible now."""
+    current = context.read_files()
+    if current["ha.cf"] is None:
+        raise ControlError("node-no-config", path=context.config_dir / "ha.cf")
+    cluster = None if context.local_only else Rollout.from_config_dir(context.config_dir)
+    if cluster is None and not context.local_only:
+        raise ControlError("node-no-daemon")
+    revert = _plan_revert(current, cluster)
+    before = _apply_edit(current, revert, witness=False)
+    edit = _build_edit(request, before)
+    after = _apply_edit(before, edit, witness=isinstance(request, AddNode) and request.witness and bool(edit.add))
+    if cluster is not None and edit != NodeEdit():
+        _check_preconditions(cluster, edit)
+    steps = list(_plan_steps(before, after, edit, revert)) if cluster else [(after, edit)]
+    return _NodeListChange(current, after, edit, steps, cluster)
+
+
+def _plan_revert(current: FileContents, cluster: Rollout | None) -> NodeEdit:
+    """Return the edit that makes the node list in ha.cf match the running cluster's again.
+
+    The two differ if a node change was written but never loaded. The edit is empty if they match, or if `cluster` is
+    None.
+    """
+    if cluster is None:
+        return NodeEdit()
+    configured = _list_nodes(current)
+    added, removed = (
+        [n for n in configured if n not in cluster.nodes],
+        [n for n in cluster.nodes if n not in configured],
+    )
+    if len(added) > 1 or len(removed) > 1:
+        raise ControlError("node-list-mismatch", nodes=", ".join(configured), running=", ".join(cluster.nodes))
+    return NodeEdit("".join(removed), "".join(added))
+
+
+def _list_nodes(texts: FileContents) -> list[str]:
+    return [node.word for node in ha_cf.parse((texts["ha.cf"] or b"").decode("utf-8", "replace"))[0].nodes]
+
+
+def _build_edit(request: NodeRequest, before: FileContents) -> NodeEdit:
+    """Return the change of the node list that a request needs, which is empty if the list is already as requested.
+
+    Raises:
+        ControlError: The request is incomplete or conflicts with the current configuration, `before`.
+    """
+    if isinstance(request, CancelNodeChange):
+        return NodeEdit()
+    nodes = _list_nodes(before)
+    add = drop = ""
+    if not isinstance(request, RemoveNode):
+        add = _parse_node_name(request.node if isinstance(request, AddNode) else request.new)
+    if not isinstance(request, AddNode):
+        drop = _find_member(request.node if isinstance(request, RemoveNode) else request.old, nodes)
+    if add in nodes:
+        if drop:
+            raise ControlError("node-already-member", node=add)
+        if isinstance(request, AddNode) and request.witness != (add in parse_draft(before).witnesses):
+            raise ControlError("node-other-role", node=add)
+        return NodeEdit()
+    if isinstance(request, ReplaceNode) and not drop:
+        raise ControlError("node-not-member", node=request.old, nodes=", ".join(nodes))
+    preferring_groups = [
+        group.name for group in haresources.parse(_decode_file(before, "haresources"))[0] if group.node == drop
+    ]
+    if preferring_groups and not add:
+        raise ControlError("node-remove-preferred", node=drop, group=preferring_groups[0])
+    ucast = () if isinstance(request, RemoveNode) else tuple(" ".join(pair) for pair in request.ucast)
+    targets = {link.target for link in ha_cf.parse(_decode_file(before, "ha.cf"))[0].links if link.is_unicast}
+    if add and targets and not ucast:
+        raise ControlError("node-ucast", node=add)
+    stale_targets: set[str] = set()
+    if drop and targets and not isinstance(request, AddNode):
+        stale_targets = targets.intersection(request.old_address or resolve_hostname(drop))
+        if not stale_targets:
+            raise ControlError("node-old-address", node=drop)
+    return NodeEdit(add, drop, ucast, tuple(sorted(stale_targets)))
+
+
+def _find_member(name: str, nodes: Sequence[str]) -> str:
+    """Return the node with this full or unqualified name, or "".
+
+    A mere prefix does not match: repeating the removal of node1 must not remove node10.
+    """
+    name = name.lower()
+    matches = [name] if name in nodes else [node for node in nodes if node.partition(".")[0] == name]
+    return matches[0] if len(matches) == 1 else ""
+
+
+def _parse_node_name(text: str) -> str:
+    name = values.parse_node_name(text)
+    if isinstance(name, values.ParseFailure):
+        raise ControlError("node-name", text=coded(name.code, option="NODE", **dict(name.args)))
+    return name
+
+
+def _decode_file(texts: FileContents, name: str) -> str:
+    return (texts[name] or b"").decode("utf-8", "surrogateescape")
+
+
+def _apply_edit(before: FileContents, edit: NodeEdit, *, witness: bool) -> FileContents:
+    yaml = node_edit.edit_yaml(_decode_file(before, "hbcore.yaml"), edit, witness=witness)
+    edited = {
+        "ha.cf": node_edit.edit_ha_cf(_decode_file(before, "ha.cf"), edit),
+        "haresources": node_edit.edit_haresources(_decode_file(before, "haresources"), edit),
+        "hbcore.yaml": node_edit.set_majority(yaml, enabled=False),
+    }
+    encoded = {name: text.encode("utf-8", "surrogateescape") for name, text in edited.items() if text}
+    return {**before, **encoded}
+
+
+def _plan_steps(before: FileContents, after: FileContents, edit: NodeEdit, revert: NodeEdit) -> Iterator[_Step]:
+    """Yield the steps of a node list change, each as (new configuration file contents, node list edit).
+
+    A cluster of two runs in two-node mode, and a larger one uses majority voting. A change between these sizes has an
+    intermediate step: two nodes with majority voting, so that quorum needs both. This ensures that no node decides by
+    the two-node rules while another decides by majority. `revert` is the result of `_plan_revert`.
+    """
+    majority_before, majority_after = len(_list_nodes(before)) > 2, len(_list_nodes(after)) > 2
+    if majority_after and not majority_before:
+        yield _enable_majority(before), revert
+    if majority_before and not majority_after:
+        yield _enable_majority(after), edit
+        edit = NodeEdit()
+    yield after, edit if edit != NodeEdit() else revert
+
+
+def _enable_majority(texts: FileContents) -> FileContents:
+    yaml = node_edit.set_majority(_decode_file(texts, "hbcore.yaml"), enabled=True)
+    return {**texts, "hbcore.yaml": yaml.encode("utf-8", "surrogateescape")}
+
+
+def _check_preconditions(cluster: Rollout, edit: NodeEdit) -> None:
+    """Raise ControlError if the node to remove may be running, or if a remaining node is down.
+
+    Under forced quorum, remaining nodes may be down if they have left cleanly, or are fenced or confirmed off.
+    """
+    if edit.remove == cluster.local_node:
+        raise ControlError("node-remove-self", node=edit.remove)
+    if edit.remove in cluster.peers:
+        raise ControlError("node-remove-running", node=edit.remove)
+    if edit.remove and edit.remove not in cluster.confirmed_down:
+        raise ControlError("node-remove-unfenced", node=edit.remove)
+    down = [node for node in cluster.down_nodes if node != edit.remove]
+    if cluster.quorum_forced:
+        if unconfirmed := [node for node in down if node not in cluster.confirmed_down]:
+            raise ControlError("node-remove-unfenced", node=unconfirmed[0])
+    elif down:
+        raise ControlError("node-down", node=", ".join(down))
+
+
+def _execute_steps(context: AdminContext, change: _NodeListChange, on_progress: ProgressCallback) -> int:
+    """Write and load each step of a node list change, and return the number of the last version."""
+    config_dir, version = context.config_dir, 0
+    if change.edit.remove and change.cluster:
+        _sleep_deadtime(config_dir)  # the node may have left only a moment ago
+    for index, (texts, step_edit) in enumerate(change.steps):
+        if change.cluster:
+            on_progress(make_message("node-loading", step=index + 1, steps=len(change.steps)))
+        # The last step from three nodes to two must not require quorum: if it were refused, a pair that has just lost a
+        # node would run no groups.
+        needs_quorum = index == 0 or bool(step_edit.add)
+        try:
+            step = changeset.prepare(
+                config_dir,
+                context.store,
+                change.steps[index - 1][0] if index else change.current,
+                texts,
+                local_only=context.local_only,
+                node_change=step_edit,
+                needs_quorum=needs_quorum,
+            )
+            if step.rollout is not None and step_edit.add:
+                _check_preconditions(step.rollout, change.edit)  # a node may have gone down since the previous step
+            version = step.write(context.command, context.reason, context.user)
+            step.reload(simultaneous=True)
+            if step.rollout is not None:
+                _wait_until_settled(step.rollout, config_dir)
+        except ControlError as error:
+            if index == 0 or not step_edit.add:
+                raise
+            _roll_back(context, change.steps[0][0], change.edit)
+            raise ControlError("node-change-rolled-back", reason=error) from None
+    return version
+
+
+def _roll_back(context: AdminContext, majority_texts: FileContents, edit: NodeEdit) -> None:
+    """Return to two-node mode after a failed attempt to add a third node."""
+    _sleep_deadtime(context.config_dir)  # so that a lost node is declared down
+    yaml = node_edit.set_majority(_decode_file(majority_texts, "hbcore.yaml"), enabled=False)
+    before = {**majority_texts, "hbcore.yaml": yaml.encode("utf-8", "surrogateescape")}
+    targets = tuple(link.split()[-1] for link in edit.ucast)
+    revert = NodeEdit("", edit.add, (), targets)
+    step = changeset.prepare(
+        context.config_dir, context.store, context.read_files(), before, node_change=revert, needs_quorum=False
+    )
+    step.write(context.command, context.reason, context.user)
+    step.reload(simultaneous=True)
+
+
+def _wait_until_settled(cluster: Rollout, config_dir: Path) -> None:
+    """After a change of the node list, wait until all running peers have reconnected, then for one more deadtime.
+
+    Raises:
+        ControlError: A peer did not reconnect within `SETTLE_TIMEOUT_S`.
+    """
+    deadline = time.monotonic() + SETTLE_TIMEOUT_S
+    while missing := set(cluster.peers) - _query_connected_nodes():
+        if time.monotonic() > deadline:
+            raise ControlError("node-list-not-loaded", nodes=", ".join(sorted(missing)))
+        time.sleep(POLL_INTERVAL_S)
+    _sleep_deadtime(config_dir)
+
+
+def _sleep_deadtime(config_dir: Path) -> None:
+    """Sleep for one deadtime plus a margin."""
+    config = load_config(config_dir, None).config
+    time.sleep(0.5 + (config.timing.deadtime_ns / SECOND if config else 0))
+
+
+def _query_connected_nodes() -> set[str]:
+    """Return the nodes with which this node exchanges heartbeats in both directions."""
+    try:
+        return {node.name for node in local_daemon.get_status().nodes if node.contact == "two-way"}
+    except ControlError:  # the daemon is reloading its configuration
+        return set()
+
+
+def _describe_result(context: AdminContext, nodes: list[str], edit: NodeEdit) -> Iterator[Message]:
+    yield make_message("node-listed", nodes=", ".join(nodes))
+    if context.local_only:
+        yield make_message("node-change-local-only")
+    elif edit.add:
+        yield make_message("node-start-after-copy", node=edit.add)
+    if edit.remove:
+        yield make_message("node-removed-old-config", node=edit.remove)

@@ -1,0 +1,191 @@
+"""Inspect and prepare this host for `hbctl cluster setup` and `hbctl node add`."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import select
+import socket
+import time
+from collections.abc import Iterator
+from ipaddress import ip_address
+
+import msgspec
+
+from hbcore import __version__
+from hbcore.admin import local_daemon, service
+from hbcore.admin.change.staging import stage_files
+from hbcore.admin.check.preflight import get_local_node_name
+from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback, answer_query, plan_change
+from hbcore.admin.doctor.collect import collect_facts, is_enabled_at_boot, is_unit_running
+from hbcore.admin.inventory import list_services
+from hbcore.api.errors import ControlError, make_message
+from hbcore.api.node_facts import NodeFacts
+from hbcore.api.requests.provision import (
+    HostSubnet,
+    HostSurvey,
+    InspectDraft,
+    ProbeAddress,
+    ProbeHeartbeats,
+    ReadStatus,
+    RehearseFailover,
+    ReleaseUnits,
+    SurveyHost,
+)
+from hbcore.api.schema import Action, ApplyResult, ClusterStatus, DraftResult
+from hbcore.host.neighbor.arp_frames import UNMARKED
+from hbcore.host.neighbor.probe import ProbeResult
+from hbcore.host.neighbor.service import NeighborService
+from hbcore.host.net import procfs_net
+from hbcore.host.procfs import ROOT
+from hbcore.messages.coded_text import join_sentences
+
+PROBE_TIMEOUT_S = 8.0  # the hosts may start their probes seconds apart
+PROBE_INTERVAL_S = 0.1
+PROBE_LINGER_S = 0.3  # keep answering, in case the last reply was lost
+ADDRESS_PROBE_GAP_MS = 150
+MOVE_TIMEOUT_S = 300  # a database may take minutes to stop
+
+
+@answer_query.register
+def survey_host(request: SurveyHost, context: AdminContext) -> HostSurvey:
+    route, is_root = procfs_net.find_default_route(), os.geteuid() == 0
+    return HostSurvey(
+        node=get_local_node_name(),
+        version=__version__,
+        is_root=is_root,
+        is_pacemaker=context.is_pacemaker,
+        has_systemd=service.has_systemd(),
+        daemon_running=is_root and bool(service.find_pid()),
+        gateway=route[0] if route else "",
+        subnets=list(_list_subnets()),
+        services=[entry.name for entry in list_services(context.config_dir)],
+    )
+
+
+def _list_subnets() -> Iterator[HostSubnet]:
+    addresses = procfs_net.list_labeled_addresses()  # the kernel lists primary addresses first
+    for network, device in dict.fromkeys(procfs_net.list_connected_subnets()):
+        if device != "lo":
+            own = (ip for label, ip in addresses if label == device and ip_address(ip) in network)
+            yield HostSubnet(network=str(network), device=device, ip=next(own, ""))
+
+
+@answer_query.register
+def inspect_draft(request: InspectDraft, context: AdminContext) -> NodeFacts:
+    with stage_files(context.config_dir, request.files) as staging_dir:
+        encoded = msgspec.json.encode(collect_facts(staging_dir))
+    staged_path, real_path = (msgspec.json.encode(str(path))[1:-1] for path in (staging_dir, context.config_dir))
+    return msgspec.json.decode(encoded.replace(staged_path, real_path), type=NodeFacts)
+
+
+@answer_query.register
+def probe_heartbeats(request: ProbeHeartbeats, context: AdminContext) -> list[str]:
+    """Send from an ephemeral port, so that a stateful firewall does not mistake the peers' datagrams for replies."""
+    token, heard, answered = request.token.encode(), set[str](), set[str]()
+    with socket.socket(type=socket.SOCK_DGRAM) as listener, socket.socket(type=socket.SOCK_DGRAM) as sender:
+        try:
+            listener.bind(("", request.port if request.sources else 0))
+        except OSError as error:
+            raise ControlError("setup-probe-failed", error=error.strerror) from None
+        send_at, deadline = 0.0, time.monotonic() + PROBE_TIMEOUT_S
+        while (now := time.monotonic()) < deadline:
+            if now >= send_at:
+                send_at = now + PROBE_INTERVAL_S
+                for ip in set(request.targets) - answered:
+                    with contextlib.suppress(OSError):  # the target reports the loss
+                        sender.sendto(token, (ip, request.port))
+            for sock in select.select([listener, sender], [], [], PROBE_INTERVAL_S)[0]:
+                with contextlib.suppress(OSError):
+                    data, source = sock.recvfrom(len(token) + 1, socket.MSG_DONTWAIT)
+                    if data == token and sock is sender:
+                        answered.add(source[0])
+                    elif data == token and source[0] in request.sources:
+                        heard.add(source[0])
+                        listener.sendto(token, source)
+            if heard >= set(request.sources) and answered >= set(request.targets):
+                deadline = min(deadline, now + PROBE_LINGER_S)
+    return sorted(heard)
+
+
+@answer_query.register
+def probe_address(request: ProbeAddress, context: AdminContext) -> list[str]:
+    try:
+        ip = str(ip_address(request.ip))
+    except ValueError as error:
+        raise ControlError("draft-invalid", reason=error) from None
+
+    async def probe() -> ProbeResult:
+        with contextlib.closing(NeighborService(_find_no_addresses, lambda observations: None, UNMARKED)) as neighbors:
+            return await neighbors.probe(request.device, [ip], gap_ms=ADDRESS_PROBE_GAP_MS)
+
+    result = asyncio.run(probe())
+    if result.error:
+        raise ControlError("setup-probe-failed", error=result.error)
+    return [reply.mac.hex(":") for reply in result.replies[ip]]
+
+
+async def _find_no_addresses(addresses: object) -> set[str]:
+    return set()
+
+
+@answer_query.register
+def read_status(request: ReadStatus, context: AdminContext) -> ClusterStatus:
+    return local_daemon.get_status()
+
+
+@plan_change.register
+def plan_release(request: ReleaseUnits, context: AdminContext) -> ChangePlan:
+    commands = [("disable", unit) for unit in request.disable if is_enabled_at_boot(unit, ROOT)]
+    commands += [("stop", unit) for unit in request.stop if is_unit_running(unit, ROOT)]
+    if request.stop and service.find_pid():
+        raise ControlError("setup-daemon-started", node=get_local_node_name())
+
+    def apply(on_progress: ProgressCallback) -> ApplyResult:
+        for verb, unit in commands:
+            service.run_command("systemctl", verb, "--", unit)
+        return ApplyResult(changed=True)
+
+    steps = [make_message(f"setup-step-{verb}", unit=unit) for verb, unit in commands]
+    return ChangePlan(DraftResult(command=context.command, steps=steps), apply)
+
+
+@plan_change.register
+def plan_rehearsal(request: RehearseFailover, context: AdminContext) -> ChangePlan:
+    status = local_daemon.get_status()
+    group = next((group for group in status.groups if group.name == request.group), None)
+    is_pinned = any(override.group == request.group for override in status.location_overrides)
+    if group is None or group.state != "started" or group.node is None or is_pinned:
+        raise ControlError("setup-test-not-possible", group=group.display_name if group else request.group)
+    route = [*(node for node in group.prefer if node != group.node), group.node]
+
+    def apply(on_progress: ProgressCallback) -> ApplyResult:
+        messages = []
+        try:
+            for node in route:
+                on_progress(make_message("setup-test-moving", group=group.display_name, node=node))
+                began = time.monotonic()
+                # The pin expires by itself if this process is killed.
+                _run_action(Action(verb="group-move", group=group.name, node=node, duration_s=MOVE_TIMEOUT_S))
+                seconds = f"{time.monotonic() - began:.1f}"
+                messages.append(make_message("setup-test-moved", group=group.display_name, node=node, seconds=seconds))
+        finally:
+            with contextlib.suppress(ControlError):  # do not hide the error of a failed move
+                _run_action(Action(verb="group-unpin", group=group.name))
+        return ApplyResult(changed=True, messages=messages)
+
+    steps = [make_message("setup-step-test", group=group.display_name)]
+    return ChangePlan(DraftResult(command=context.command, steps=steps), apply)
+
+
+def _run_action(action: Action) -> None:
+    """Execute an action and wait for its effect. Raises ControlError if it is refused or fails."""
+    response = local_daemon.call(lambda client: client.execute_action(action))
+    if (refusal := response.plan.refusal) is not None:
+        raise ControlError("setup-test-failed", reason=refusal.coded)
+    result = local_daemon.call(
+        lambda client: client.wait_settled(response.command_id, MOVE_TIMEOUT_S), timeout_s=2 * MOVE_TIMEOUT_S
+    )
+    if not result.ok:
+        raise ControlError("setup-test-failed", reason=join_sentences(message.coded for message in result.messages))

@@ -1,0 +1,33 @@
+"""Select what `hbctl config copy` and ha_propagate send from one node to the others."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from hbcore.admin.change import shared_secrets
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.config_files import HostFiles, InstallFiles
+from hbcore.config.load import parse_draft
+from hbcore.messages.coded_text import coded
+
+
+def check_source(source: HostFiles) -> None:
+    """Raise ControlError if the configuration has errors, which must never spread to other nodes."""
+    if source.errors:
+        first = source.errors[0]
+        error = coded("setup-on-node", node=f"{source.config_dir}/{first.location}", text=first.coded)
+        raise ControlError("propagate-local-invalid", error=error)
+
+
+def list_peers(source: HostFiles) -> list[str]:
+    """Return the other nodes in ha.cf. Raises ControlError if there are none."""
+    if not (peers := parse_draft(source.files).peers_of(source.node)):
+        raise ControlError("propagate-no-peers", node=source.node)
+    return list(peers)
+
+
+def build_request(source: HostFiles, names: Sequence[str], host: str) -> InstallFiles:
+    """Return the request that installs the files in `names` on `host`, with the shared secrets that it needs."""
+    files = {name: source.files[name] for name in names if name in source.files}
+    secrets = [name for name in shared_secrets.list_needed(files, host.lower()) if name in source.files]
+    return InstallFiles(files={**{name: source.files[name] for name in secrets}, **files})

@@ -1,0 +1,138 @@
+"""Connect to the hosts that are being provisioned, and find the subnets that they share."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from ipaddress import ip_address, ip_network
+from typing import TypeVar
+
+from msgspec import Struct
+
+from hbcore.admin.channel import AdminChannel
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.config_files import ReadHostFiles
+from hbcore.api.requests.provision import HostSubnet, HostSurvey, SurveyHost
+from hbcore.config.load import parse_draft
+from hbcore.config.parsers import authkeys
+from hbcore.config.syntax import values
+from hbcore.host.storage.config_versions import FileContents
+from hbcore.messages.coded_text import coded
+
+T = TypeVar("T")
+
+
+class Host(Struct, frozen=True):
+    """A connected host.
+
+    Attributes:
+        channel: The open channel to it.
+        survey: Its name, release and network.
+        files: Its current configuration files and shared secrets, by relative path.
+    """
+
+    channel: AdminChannel
+    survey: HostSurvey
+    files: dict[str, bytes]
+
+    @property
+    def node(self) -> str:
+        return self.survey.node
+
+    def find_subnet(self, network: str) -> HostSubnet | None:
+        return next((subnet for subnet in self.survey.subnets if subnet.network == network), None)
+
+    def find_subnet_of(self, ip: str) -> HostSubnet | None:
+        """Return the most specific subnet that contains an address."""
+        return next((s for s in self.survey.subnets if ip_address(ip) in ip_network(s.network)), None)
+
+    def shares_key(self, files: FileContents) -> bool:
+        """True if this host has one of the keys in `files`, which makes it a part of the same cluster."""
+        own, other = (_read_keys(contents) for contents in (self.files, files))
+        return any(key in other for key in own)
+
+    def is_member(self, files: FileContents) -> bool:
+        """True if this host is configured for the cluster that `files` describe."""
+        return self.shares_key(files) and set(parse_draft(self.files).nodes) == set(parse_draft(files).nodes)
+
+
+def _read_keys(files: FileContents) -> Sequence[object]:
+    keyring = authkeys.parse((files.get("authkeys") or b"").decode("utf-8", "replace"))[0]
+    return keyring.keys if keyring else ()
+
+
+def inspect_host(channel: AdminChannel) -> Host:
+    """Survey a host and read its configuration. Raises ControlError if it cannot become a node."""
+    survey = channel.query(SurveyHost())
+    if not survey.is_root:
+        raise ControlError("not-permitted", coded("setup-not-root", node=survey.node))
+    if survey.is_pacemaker:
+        raise ControlError("setup-pacemaker", node=survey.node)
+    if isinstance(values.parse_node_name(survey.node), values.ParseFailure) or survey.node.startswith("localhost"):
+        raise ControlError("setup-bad-name", node=survey.node)
+    return Host(channel, survey, channel.query(ReadHostFiles()).files)
+
+
+def check_compatible(hosts: Sequence[Host]) -> None:
+    """Raise ControlError if two hosts have the same name or different releases."""
+    for index, host in enumerate(hosts):
+        if any(other.node == host.node for other in hosts[:index]):
+            raise ControlError("setup-same-name", node=host.node)
+        if host.survey.version != hosts[0].survey.version:
+            releases = ", ".join(f"{other.node} {other.survey.version}" for other in hosts)
+            raise ControlError("setup-versions-differ", releases=releases)
+
+
+@contextmanager
+def attribute_errors(node: str) -> Iterator[None]:
+    """Name the node in a ControlError that is raised in the block."""
+    try:
+        yield
+    except ControlError as error:
+        raise ControlError(error.code, coded("setup-on-node", node=node, text=error.coded)) from None
+
+
+def run_on_each(hosts: Sequence[Host], job: Callable[[Host], T]) -> list[T]:
+    """Run `job` for all hosts at the same time, and return the results in their order."""
+
+    def run(host: Host) -> T:
+        with attribute_errors(host.node):
+            return job(host)
+
+    with ThreadPoolExecutor(len(hosts)) as pool:
+        return list(pool.map(run, hosts))
+
+
+def list_common_networks(hosts: Sequence[Host]) -> list[HostSubnet]:
+    """Return the first host's IPv4 subnets in which every host has an address of its own.
+
+    A private bridge, such as Docker's, has the same address on all hosts and is therefore left out.
+    """
+    return [
+        subnet
+        for subnet in hosts[0].survey.subnets
+        if len({found.ip for host in hosts if (found := host.find_subnet(subnet.network)) and found.ip}) == len(hosts)
+    ]
+
+
+def describe_subnets(hosts: Sequence[Host]) -> str:
+    return "; ".join(
+        f"{host.node}: {', '.join(f'{s.device} {s.network}' for s in host.survey.subnets if s.ip) or '-'}"
+        for host in hosts
+    )
+
+
+def adapt_files(files: FileContents, source: Host, host: Host) -> dict[str, bytes | None]:
+    """Return `source`'s configuration with `host`'s names for the interfaces of its heartbeat links.
+
+    ha.cf comes last. Files are installed in order, so a host that has ha.cf has all of them.
+    """
+    lines = (files["ha.cf"] or b"").split(b"\n")
+    common = {subnet.device: host.find_subnet(subnet.network) for subnet in list_common_networks([source, host])}
+    for link in parse_draft(files).links:
+        if source is not host and (subnet := common.get(link.device)) is not None:
+            old_name = rb"(?<=[\s,])%s(?![^\s,#])" % re.escape(link.device.encode())
+            lines[link.location.line - 1] = re.sub(old_name, subnet.device.encode(), lines[link.location.line - 1])
+    return {**{name: data for name, data in files.items() if name != "ha.cf"}, "ha.cf": b"\n".join(lines)}

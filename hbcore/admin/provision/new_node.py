@@ -1,0 +1,134 @@
+"""Plan `hbctl node add` and `hbctl node replace`, from the preflight checks to the new node's first heartbeat.
+
+The new node gets its files before the node list changes, so a node that cannot be provisioned never becomes a voter.
+It is started only afterwards. For a node that is already listed, the plan completes whatever is missing on it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from hbcore.admin.channel import AdminChannel
+from hbcore.admin.dispatch import ProgressCallback
+from hbcore.admin.doctor.rules import DoctorFinding
+from hbcore.admin.provision import plan
+from hbcore.admin.provision.hosts import Host, adapt_files, check_compatible, describe_subnets, inspect_host
+from hbcore.admin.provision.plan import ProvisionOutcome, ProvisionPlan, ProvisionStep
+from hbcore.admin.provision.preflight import MISSING_INTERFACE_CODES, check_hosts
+from hbcore.api.errors import ControlError, make_message
+from hbcore.api.requests.nodes import AddNode, DraftNodeChange, ReplaceNode
+from hbcore.api.schema import DraftResult, Message
+from hbcore.config.load import parse_draft
+from hbcore.messages.coded_text import coded
+from hbcore.model.config import ClusterConfig, Media, Severity
+
+# The warnings that leave the new node unable to fence, or to start a resource.
+PROTECTION_WARNINGS = ("secret-file-unusable", "fencing-missing")
+
+
+def plan_new_node(
+    request: AddNode | ReplaceNode,
+    cluster: AdminChannel,
+    newcomer: AdminChannel,
+    on_progress: ProgressCallback,
+    *,
+    overwrite: bool = False,
+) -> ProvisionPlan:
+    """Inspect the new host and return what it and the cluster need.
+
+    Args:
+        request: The change of the node list. The new node's name is taken from the host, and so are its addresses
+            unless the request has them.
+        cluster: A channel to a running node.
+        newcomer: A channel to the new host.
+        on_progress: Called before each step that may take long.
+        overwrite: Replace a configuration of another cluster on the new host.
+
+    Raises:
+        ControlError: The change is not possible now, or the host is unsuitable or a part of another cluster.
+    """
+    member, host = inspect_host(cluster), inspect_host(newcomer)
+    check_compatible([member, host])
+    request = replace(request, node=host.node) if isinstance(request, AddNode) else replace(request, new=host.node)
+    request = replace(request, ucast=request.ucast or list(_detect_unicast_links(member, host)))
+    change = plan.preview(member.node, cluster, request)
+    draft = cluster.query(DraftNodeChange(change=request))
+    files = {**member.files, **draft.files}
+    is_configured = host.is_member(files) and not change.changed
+    host_files = host.files if is_configured else plan.complete_files(host, adapt_files(files, member, host))
+    if not is_configured:
+        _check_replaceable(host, member, overwrite=overwrite)
+    on_progress(make_message("setup-checking"))
+    found, releases = check_hosts([member, host], {member.node: files, host.node: host_files})
+    findings = [f for f in found if f.node == host.node or f.fix == "fix-setup-firewall"]
+    findings = [*_list_refusals(change), *(f for f in findings if f.code != "node-not-fenced")]  # see `_verify`
+    steps: list[ProvisionStep] = []
+    if not plan.has_errors(findings):
+        steps += () if is_configured else plan.plan_files(host, host_files)
+        steps += (*plan.plan_unit(host), *plan.plan_release(host, releases[host.node]))
+        if change.changed:
+            description = make_message("node-step-load", nodes=", ".join(draft.nodes))
+            steps.append(ProvisionStep(member.node, cluster, request, change.base, [description]))
+        steps += plan.plan_start(host)
+    return ProvisionPlan(
+        nodes=draft.nodes,
+        findings=findings,
+        steps=steps,
+        files=change.files,
+        verify=lambda report, timeout_s: _verify(member, host, parse_draft(files), findings, report, timeout_s),
+    )
+
+
+def _detect_unicast_links(member: Host, host: Host) -> Iterator[tuple[str, str]]:
+    """Yield the member's interface and the new host's address for each subnet that carries unicast heartbeats."""
+    links = [link for link in parse_draft(member.files).links if link.media is Media.UCAST]
+    for device, subnet in dict.fromkeys((link.device, member.find_subnet_of(link.target)) for link in links):
+        if subnet is None or (found := host.find_subnet(subnet.network)) is None:
+            raise ControlError(
+                "node-no-subnet", node=host.node, device=device, subnets=describe_subnets([member, host])
+            )
+        yield device, found.ip
+
+
+def _check_replaceable(host: Host, member: Host, *, overwrite: bool) -> None:
+    if host.survey.daemon_running:
+        raise ControlError("node-new-running", node=host.node)
+    if "ha.cf" in host.files and not host.shares_key(member.files) and not overwrite:
+        config = parse_draft(host.files)
+        groups = ", ".join(config.display_names.values()) or "-"
+        raise ControlError("setup-other-cluster", node=host.node, nodes=", ".join(config.nodes) or "-", groups=groups)
+
+
+def _list_refusals(change: DraftResult) -> Iterator[DoctorFinding]:
+    """Yield the errors that the new node list would cause on the running nodes."""
+    for node, findings in change.findings.items():
+        for finding in (f for f in findings if f.severity == "error" or f.code.startswith(MISSING_INTERFACE_CODES)):
+            yield DoctorFinding(node, Severity.ERROR, finding.code, "", text=f"{finding.location}: {finding.text}")
+
+
+def _verify(
+    member: Host,
+    host: Host,
+    config: ClusterConfig,
+    findings: list[DoctorFinding],
+    on_progress: ProgressCallback,
+    timeout_s: float,
+) -> ProvisionOutcome:
+    missing = [
+        Message(code=finding.code, text=coded("setup-on-node", node=host.node, text=finding.text))
+        for finding in findings
+        if finding.code in PROTECTION_WARNINGS
+    ]
+    if host.node in config.nodes_without_fencing and (
+        config.fencing or any(group.exclusive for group in config.groups)
+    ):
+        missing.insert(0, make_message("node-not-fenced", node=host.node))
+    messages = [make_message("node-listed", nodes=", ".join(config.nodes))]
+    if not host.survey.has_systemd and not host.survey.daemon_running:
+        return ProvisionOutcome(False, messages, [make_message("node-start", node=host.node), *missing])
+    on_progress(make_message("node-waiting", node=host.node))
+    status = plan.await_status(member, lambda status: plan.list_absent(status, [host.node]), timeout_s)
+    missing += plan.list_node_problems(status, [host.node])
+    return ProvisionOutcome(True, [*messages, make_message("node-joined", node=host.node)], missing)

@@ -1,0 +1,177 @@
+"""The steps that provision a host, and the wait for the cluster that results."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Sequence
+
+from msgspec import Struct
+
+from hbcore.admin.channel import AdminChannel
+from hbcore.admin.dispatch import ProgressCallback
+from hbcore.admin.doctor.rules import DoctorFinding
+from hbcore.admin.provision.hosts import Host, attribute_errors
+from hbcore.api.errors import ControlError, make_message
+from hbcore.api.requests.base import ChangeRequest
+from hbcore.api.requests.config_files import InstallFiles
+from hbcore.api.requests.host import InstallService, StartDaemon
+from hbcore.api.requests.provision import ReadStatus, ReleaseUnits
+from hbcore.api.schema import ClusterStatus, DraftResult, Message
+from hbcore.config.load import CONFIG_FILES
+from hbcore.host.storage.config_versions import FileContents
+from hbcore.messages.coded_text import coded, join_sentences
+from hbcore.model.config import Severity
+
+POLL_INTERVAL_S = 0.25
+WAIT_TIMEOUT_S = 120.0
+
+
+class ProvisionStep(Struct, frozen=True):
+    """One request to one host.
+
+    Attributes:
+        node: The host's node name.
+        channel: The channel to it.
+        request: The change.
+        base: The `DraftResult.base` of its preview.
+        descriptions: What it does.
+    """
+
+    node: str
+    channel: AdminChannel
+    request: ChangeRequest
+    base: str
+    descriptions: list[Message]
+
+    def run(self, on_progress: ProgressCallback, reason: str = "") -> list[Message]:
+        """Apply the request and return its messages. Raises ControlError if it fails."""
+        with attribute_errors(self.node):
+            result = self.channel.apply(self.request, self.base, on_progress, reason=reason)
+            if result.refusal is not None:
+                raise ControlError(result.refusal.code, result.refusal.coded)
+        return result.messages
+
+
+class ProvisionPlan(Struct, frozen=True, kw_only=True):
+    """What remains to be done. Creating a plan modifies nothing.
+
+    Attributes:
+        nodes: The node list of the resulting cluster.
+        findings: The result of the preflight checks. A plan with errors must not be run.
+        steps: The changes, in order; none if everything is already in place.
+        files: The lines to show of each configuration file that is written.
+        verify: Waits, after the steps, until the result works. It takes a progress callback and a timeout in seconds,
+            and raises ControlError if that does not happen.
+    """
+
+    nodes: list[str]
+    findings: list[DoctorFinding]
+    steps: list[ProvisionStep]
+    files: dict[str, list[str]]
+    verify: Callable[[ProgressCallback, float], ProvisionOutcome]
+
+    @property
+    def has_errors(self) -> bool:
+        return has_errors(self.findings)
+
+    @property
+    def stopped_units(self) -> list[str]:
+        """The running services that the plan stops."""
+        requests = (step.request for step in self.steps)
+        return sorted({unit for request in requests if isinstance(request, ReleaseUnits) for unit in request.stop})
+
+
+class ProvisionOutcome(Struct, frozen=True):
+    """The verified result of a plan.
+
+    Attributes:
+        joined: The provisioned nodes take part in the cluster.
+        messages: What works now.
+        missing: What the administrator must still do before the cluster is fully protected.
+    """
+
+    joined: bool
+    messages: list[Message]
+    missing: list[Message]
+
+
+def has_errors(findings: Sequence[DoctorFinding]) -> bool:
+    return any(finding.severity is Severity.ERROR for finding in findings)
+
+
+def preview(node: str, channel: AdminChannel, request: ChangeRequest) -> DraftResult:
+    """Preview a request. Raises ControlError if it is refused."""
+    with attribute_errors(node):
+        draft = channel.preview(request)
+        if draft.refusal is not None:
+            raise ControlError(draft.refusal.code, draft.refusal.coded)
+    return draft
+
+
+def complete_files(host: Host, files: FileContents) -> dict[str, bytes | None]:
+    """Return `files`, preceded by the removal of the host's configuration files that are not among them."""
+    return {**{name: None for name in CONFIG_FILES if name in host.files and name not in files}, **files}
+
+
+def plan_files(host: Host, files: FileContents) -> Iterator[ProvisionStep]:
+    """Yield the step that installs a configuration, unless the host has it. No backup overwrites an earlier one."""
+    request = InstallFiles(files=dict(files), backup_suffix=time.strftime(".before-%Y%m%d-%H%M%S"))
+    if (draft := preview(host.node, host.channel, request)).changed:
+        code = "setup-step-replace" if host.files else "setup-step-write"
+        description = make_message(code, suffix=request.backup_suffix)
+        yield ProvisionStep(host.node, host.channel, request, draft.base, [description])
+
+
+def plan_unit(host: Host) -> Iterator[ProvisionStep]:
+    """Yield the step that installs hbcored's unit and creates its groups, if necessary."""
+    if host.survey.has_systemd and (draft := preview(host.node, host.channel, InstallService())).changed:
+        yield ProvisionStep(host.node, host.channel, InstallService(), draft.base, [make_message("setup-step-unit")])
+
+
+def plan_release(host: Host, request: ReleaseUnits) -> Iterator[ProvisionStep]:
+    """Yield the step that leaves the host's services to the cluster, if necessary."""
+    if request != ReleaseUnits() and (draft := preview(host.node, host.channel, request)).changed:
+        yield ProvisionStep(host.node, host.channel, request, draft.base, draft.steps)
+
+
+def plan_start(host: Host) -> Iterator[ProvisionStep]:
+    """Yield the step that enables and starts hbcored, if necessary."""
+    request = StartDaemon(enable=True)
+    # A host whose hbcored is not running may lack the unit and the files, without which there is no preview.
+    if host.survey.has_systemd and (not host.survey.daemon_running or host.channel.preview(request).changed):
+        yield ProvisionStep(host.node, host.channel, request, "", [make_message("setup-step-start")])
+
+
+def await_status(host: Host, list_pending: Callable[[ClusterStatus], list[str]], timeout_s: float) -> ClusterStatus:
+    """Poll a node's status until `list_pending` finds nothing to wait for, and return that status.
+
+    Raises:
+        ControlError: The time is up, the connection failed, or `list_pending` raised it.
+    """
+    deadline = time.monotonic() + timeout_s
+    while True:
+        try:
+            status = host.channel.query(ReadStatus())
+        except ControlError as error:
+            if error.code not in ("no-daemon", "no-response", "lost"):  # these occur during a reload
+                raise
+            pending = [error.coded]
+        else:
+            if not (pending := list_pending(status)):
+                return status
+        if time.monotonic() > deadline:
+            raise ControlError("setup-timeout", seconds=f"{timeout_s:g}", reason=join_sentences(pending))
+        time.sleep(POLL_INTERVAL_S)
+
+
+def list_absent(status: ClusterStatus, nodes: Sequence[str]) -> list[str]:
+    """Return a message for each of `nodes` that has not joined."""
+    present = {n.name for n in status.nodes if n.contact in ("self", "two-way") and n.state != "joining"}
+    return [coded("setup-node-absent", node=node) for node in nodes if node not in present]
+
+
+def list_node_problems(status: ClusterStatus, nodes: Sequence[str]) -> Iterator[Message]:
+    """Yield the alarms of `nodes`."""
+    for node in (node for node in status.nodes if node.name in nodes):
+        for problem in status.alarms if node.name == status.node else node.alarms:
+            yield Message(code=problem.code, text=coded("setup-on-node", node=node.name, text=problem.coded))

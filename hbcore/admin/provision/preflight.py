@@ -1,0 +1,133 @@
+"""Check that hosts can run a configuration together, before it is installed.
+
+The rules are those of `hbctl doctor`, applied to the draft. In addition, datagrams are really sent over each unicast
+link, and the virtual IPs are probed.
+"""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Iterator, Mapping, Sequence
+
+from msgspec.structs import replace
+
+from hbcore.admin.doctor import rules
+from hbcore.admin.doctor.examine import ExaminedNode, diagnose_nodes, examine_node
+from hbcore.admin.doctor.rules import DoctorFinding
+from hbcore.admin.provision.hosts import Host, attribute_errors, run_on_each
+from hbcore.api.node_facts import NodeFacts
+from hbcore.api.requests.provision import InspectDraft, ProbeAddress, ProbeHeartbeats, ReleaseUnits
+from hbcore.config.load import parse_draft
+from hbcore.host.storage.config_versions import FileContents
+from hbcore.model.config import ClusterConfig, Media, Severity
+
+# hbcored only warns about these, because an interface may appear later. A new node must have it now.
+MISSING_INTERFACE_CODES = ("device-missing", "vip-device-missing", "vip-no-subnet")
+FIXES_BY_EDITING = ("fix-edit", "fix-device")  # they name a file that does not exist yet
+
+
+def check_hosts(
+    hosts: Sequence[Host], drafts: Mapping[str, FileContents]
+) -> tuple[list[DoctorFinding], dict[str, ReleaseUnits]]:
+    """Check the hosts with the configuration that each would have, given by node name in `drafts`.
+
+    Returns:
+        The findings, the most severe first, and for each node the request that fixes its services. What that request
+        fixes is not among the findings.
+    """
+    config = parse_draft(drafts[hosts[0].node])
+    examined = run_on_each(hosts, lambda host: examine_node(host.channel, InspectDraft(files=dict(drafts[host.node]))))
+    releases = {node.facts.node: _plan_release(node.facts, config) for node in examined}
+    first, *peers = (_keep_relevant_facts(node, config) for node in examined)
+    findings = [
+        _adapt_finding(finding)
+        for finding in diagnose_nodes(first, {peer.facts.node: peer for peer in peers})
+        if finding.code != "dr-daemon-stopped"
+    ]
+    findings += (
+        DoctorFinding(host.node, Severity.WARNING, "setup-no-systemd", "")
+        for host in hosts
+        if not host.survey.has_systemd and not host.survey.daemon_running
+    )
+    if not any(node.facts.occupied_ports for node in examined):
+        findings += _probe_heartbeats(hosts, config)
+    if not any(host.survey.daemon_running for host in hosts):
+        findings += _probe_addresses(hosts, config, {node.facts.node: node.facts for node in examined})
+    return rules.sort_findings(findings), releases
+
+
+def _plan_release(facts: NodeFacts, config: ClusterConfig) -> ReleaseUnits:
+    units = [s for s in facts.services if rules.is_systemd_unit(s) and facts.node not in config.witnesses]
+    return ReleaseUnits(
+        disable=[service.unit for service in units if service.enabled],
+        stop=[service.unit for service in units if service.running and not facts.daemon_running],
+    )
+
+
+def _keep_relevant_facts(node: ExaminedNode, config: ClusterConfig) -> ExaminedNode:
+    """Drop what provisioning fixes, and the state of a daemon that may still be waiting for its peers."""
+    facts = replace(node.facts, alarms=[], down_groups=[], links=[], files=[], enabled_at_boot=True)
+    facts = replace(facts, services=[service for service in facts.services if not rules.is_systemd_unit(service)])
+    if facts.node in config.witnesses:
+        facts = replace(facts, services=[], users=[], missing_mount_points=[])
+    return replace(node, facts=facts)
+
+
+def _adapt_finding(finding: DoctorFinding) -> DoctorFinding:
+    if finding.code.startswith(MISSING_INTERFACE_CODES):
+        finding = replace(finding, severity=Severity.ERROR)
+    if finding.code.startswith(rules.MISSING_AGENT_CODES) and finding.fix in FIXES_BY_EDITING:
+        return replace(finding, fix="fix-setup-install")
+    if finding.fix == "fix-port-blocked":  # `hbctl system firewall` needs the configuration
+        return replace(finding, fix="fix-setup-firewall")
+    return replace(finding, fix="") if finding.fix in FIXES_BY_EDITING else finding
+
+
+def _probe_heartbeats(hosts: Sequence[Host], config: ClusterConfig) -> Iterator[DoctorFinding]:
+    """Yield an error for each unicast link on which datagrams do not arrive.
+
+    Nothing is sent to a running hbcored, which would report the sender as an unauthenticated host.
+    """
+    ports = {link.target: link.port for link in config.links if link.media is Media.UCAST}
+    ends = [(host, subnet) for host in hosts for subnet in host.survey.subnets if subnet.ip in ports]
+    paths = [
+        (sender.node, source.ip, receiver.node, target)
+        for sender, source in ends
+        for receiver, target in ends
+        if sender is not receiver and source.network == target.network and not receiver.survey.daemon_running
+    ]
+    for port in sorted({ports[target.ip] for *_, target in paths}):
+        token, selected = secrets.token_hex(8), [path for path in paths if ports[path[3].ip] == port]
+        requests = {
+            host.node: ProbeHeartbeats(
+                token=token,
+                port=port,
+                targets=[target.ip for sender, _, _, target in selected if sender == host.node],
+                sources=[source for _, source, receiver, _ in selected if receiver == host.node],
+            )
+            for host in hosts
+        }
+        heard = dict(zip(requests, _exchange_datagrams(hosts, requests), strict=True))
+        for sender, source, receiver, target in selected:
+            if source not in heard[receiver]:
+                args = {"other": sender, "ip": source, "port": port, "device": target.device}
+                yield DoctorFinding(receiver, Severity.ERROR, "setup-heartbeats-blocked", "fix-setup-firewall", args)
+
+
+def _exchange_datagrams(hosts: Sequence[Host], requests: Mapping[str, ProbeHeartbeats]) -> list[list[str]]:
+    return run_on_each(hosts, lambda host: host.channel.query(requests[host.node]))
+
+
+def _probe_addresses(
+    hosts: Sequence[Host], config: ClusterConfig, facts: Mapping[str, NodeFacts]
+) -> Iterator[DoctorFinding]:
+    """Yield an error for each virtual IP that some host already has. No daemon may be running."""
+    prober = next(host for host in hosts if host.node not in config.witnesses)
+    for ip in (address.ip for group in config.groups for address in group.addresses):
+        holders = [node for node in facts if ip in facts[node].addresses]
+        if not holders and (subnet := prober.find_subnet_of(ip)) is not None:
+            with attribute_errors(prober.node):
+                holders = prober.channel.query(ProbeAddress(ip=ip, device=subnet.device))
+        if holders:
+            args = {"ip": ip, "holder": ", ".join(holders)}
+            yield DoctorFinding(prober.node, Severity.ERROR, "setup-address-in-use", "fix-setup-address", args)

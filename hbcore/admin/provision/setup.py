@@ -1,0 +1,284 @@
+"""Plan `hbctl cluster setup`: a new cluster, or whatever is missing of one whose setup was interrupted.
+
+A host that already has a configuration with the requested nodes and group defines the cluster: the other hosts get its
+files and its key, and it is left as it is, including later changes. Any other configuration is replaced only on
+request, and never while hbcored is running with it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
+from ipaddress import ip_network
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from hbcore.admin.channel import ChannelFactory
+from hbcore.admin.dispatch import ProgressCallback
+from hbcore.admin.first_config import InitOptions, check_services, parse_address, parse_option, render_files
+from hbcore.admin.provision import plan
+from hbcore.admin.provision.hosts import (
+    Host,
+    adapt_files,
+    check_compatible,
+    describe_subnets,
+    inspect_host,
+    list_common_networks,
+)
+from hbcore.admin.provision.plan import ProvisionOutcome, ProvisionPlan, ProvisionStep
+from hbcore.admin.provision.preflight import check_hosts
+from hbcore.api.errors import ControlError, make_message
+from hbcore.api.requests.provision import HostSubnet, RehearseFailover
+from hbcore.api.schema import ClusterStatus, Message
+from hbcore.config.load import HBCORE_YAML, parse_draft
+from hbcore.config.parsers import hbcore_yaml
+from hbcore.config.syntax import values
+from hbcore.host.storage.config_versions import VERSIONED_FILES, FileContents
+from hbcore.messages.coded_text import coded, join_sentences
+from hbcore.model.config import Address, ClusterConfig, GroupDef
+from hbcore.redact import mask_config_line
+
+DEFAULT_PROFILE = "vm"  # tolerates the pauses of virtual machines, and is safe on hardware too
+
+
+class SetupOptions(Struct, frozen=True, kw_only=True):
+    """The requested cluster. A setting that is empty is chosen automatically, and matches any existing value.
+
+    Attributes:
+        servers: The SSH targets of the nodes that run groups. The group prefers the first.
+        witnesses: The SSH targets of the nodes that only vote.
+        address: The virtual IP, in haresources syntax.
+        services: The group's other resources. A bare name may also be that of a systemd service.
+        name: The group's display name.
+        interfaces: The first server's interfaces for heartbeats.
+        ping: The address of the ping node.
+        profile: The timing profile.
+        overwrite: Replace the configuration of hosts that belong to another cluster.
+        test_failover: Finally, move the group to every other server and back.
+    """
+
+    servers: tuple[str, ...]
+    witnesses: tuple[str, ...] = ()
+    address: str = ""
+    services: tuple[str, ...] = ()
+    name: str = ""
+    interfaces: tuple[str, ...] = ()
+    ping: str = ""
+    profile: str = ""
+    overwrite: bool = False
+    test_failover: bool = False
+
+
+def plan_setup(
+    options: SetupOptions, open_host: ChannelFactory, channels: ExitStack, on_progress: ProgressCallback
+) -> ProvisionPlan:
+    """Inspect the hosts and return what they need. The plan can be run until `channels` is closed.
+
+    Raises:
+        ControlError: An option is invalid, or a host is unreachable, unsuitable or a part of another cluster.
+    """
+    _check_options(options)
+    hosts = []
+    for target in (*options.servers, *options.witnesses):
+        on_progress(make_message("setup-connecting", host=target))
+        hosts.append(inspect_host(channels.enter_context(open_host(target))))
+    check_compatible(hosts)
+    source, files = _choose_configuration(options, hosts)
+    newcomers = [host for host in hosts if not host.is_member(files)]
+    drafts: dict[str, FileContents] = {host.node: host.files for host in hosts}
+    for host in newcomers:
+        drafts[host.node] = plan.complete_files(host, adapt_files(files, source, host))
+        _check_replaceable(host, drafts[host.node], options)
+    on_progress(make_message("setup-checking"))
+    findings, releases = check_hosts(hosts, drafts)
+    steps: list[ProvisionStep] = []
+    if not plan.has_errors(findings):
+        # In name order, so that the first host accepts only one of two concurrent setups.
+        for host in sorted(newcomers, key=lambda host: host.node):
+            steps += plan.plan_files(host, drafts[host.node])
+        steps += (step for host in hosts for step in plan.plan_unit(host))
+        steps += (step for host in hosts for step in plan.plan_release(host, releases[host.node]))
+        steps += (step for host in hosts for step in plan.plan_start(host))
+    return ProvisionPlan(
+        nodes=[host.node for host in hosts],
+        findings=findings,
+        steps=steps,
+        files={name: _list_settings(data) for name in VERSIONED_FILES if newcomers and (data := files.get(name))},
+        verify=lambda report, timeout_s: _verify(hosts, parse_draft(files), options, report, timeout_s),
+    )
+
+
+def _check_options(options: SetupOptions) -> None:
+    if len(options.servers) < 2:
+        raise ControlError("setup-too-few")
+    if not options.address and not options.services and (options.name or options.test_failover):
+        raise ControlError("setup-no-group", option="--name" if options.name else "--test-failover")
+    if options.address:
+        parse_address(options.address)
+    if options.ping:
+        parse_option("--ping", options.ping, values.parse_host_ipv4)
+    check_services(options.services)
+
+
+def _list_settings(data: bytes) -> list[str]:
+    lines = data.decode("utf-8", "replace").splitlines()
+    return [f"  {mask_config_line(line)}" for line in lines if line.partition("#")[0].strip()]
+
+
+# -- The configuration -------------------------------------------------------------------------------------------------
+
+
+def _choose_configuration(options: SetupOptions, hosts: Sequence[Host]) -> tuple[Host, FileContents]:
+    """Return the cluster's configuration, and the host whose interface names it has."""
+    requested = _resolve_options(options, hosts)
+    files = {name: text.encode() for name, text in render_files(requested).items()}
+    for host in sorted(hosts, key=lambda host: not host.survey.daemon_running):
+        if "ha.cf" in host.files and _is_as_requested(host.files, files, options):
+            return host, host.files
+    for host in hosts:  # it may have lost power while its files were being written
+        if "ha.cf" not in host.files and "authkeys" in host.files and _has_only(host, files, except_for="authkeys"):
+            return hosts[0], {**files, "authkeys": host.files["authkeys"]}
+    return hosts[0], files
+
+
+def _resolve_options(options: SetupOptions, hosts: Sequence[Host]) -> InitOptions:
+    first, servers = hosts[0], hosts[: len(options.servers)]
+    vip = _place_address(parse_address(options.address), servers) if options.address else None
+    links = tuple(
+        (subnet.device, tuple(found.ip for host in hosts if (found := host.find_subnet(subnet.network))))
+        for subnet in _select_networks(options, hosts, vip)
+    )
+    own_addresses = {subnet.ip for host in hosts for subnet in host.survey.subnets}
+    services = tuple(_resolve_service(service, first.survey.services) for service in options.services)
+    return InitOptions(
+        node=first.node,
+        peers=tuple(host.node for host in hosts[1:]),
+        witnesses=tuple(host.node for host in hosts[len(servers) :]),
+        links=links,
+        ping=options.ping or (None if first.survey.gateway in ("", *own_addresses) else first.survey.gateway),
+        address=vip.spec if vip else None,
+        services=services,
+        name=options.name or _derive_group_name(services),
+        profile=options.profile or DEFAULT_PROFILE,
+    )
+
+
+def _resolve_service(spec: str, available: Sequence[str]) -> str:
+    unit = f"systemd:{spec.removesuffix('.service')}"
+    return unit if unit in available and spec not in available else spec
+
+
+def _derive_group_name(services: Sequence[str]) -> str:
+    """Name a group after its last service: "apache2" for systemd:apache2.service."""
+    agent = services[-1].partition("::")[0] if services else "vip"
+    return agent.rpartition(":")[2].rpartition("/")[2].partition("@")[0].removesuffix(".service")
+
+
+def _place_address(vip: Address, servers: Sequence[Host]) -> Address:
+    """Fill in the prefix length, and the interface if it has the same name on all servers."""
+    if vip.prefix is not None and vip.device is not None:
+        return vip
+    subnets = [subnet for host in servers if (subnet := host.find_subnet_of(vip.ip))]
+    if len(subnets) < len(servers):
+        raise ControlError("setup-vip-not-on-subnet", ip=vip.ip, subnets=describe_subnets(servers))
+    device = subnets[0].device if len({subnet.device for subnet in subnets}) == 1 else None
+    return replace(vip, prefix=vip.prefix or ip_network(subnets[0].network).prefixlen, device=vip.device or device)
+
+
+def _select_networks(options: SetupOptions, hosts: Sequence[Host], vip: Address | None) -> Iterator[HostSubnet]:
+    """Yield the first host's subnet for each heartbeat link: by default the virtual IP's, or else the gateway's."""
+    common = list_common_networks(hosts)
+    likely = [hosts[0].find_subnet_of(ip) for ip in (vip and vip.ip, hosts[0].survey.gateway) if ip]
+    ranked = [*(subnet for subnet in likely if subnet is not None and subnet in common), *common]
+    for device in dict.fromkeys(options.interfaces) or [""]:
+        if (subnet := next((subnet for subnet in ranked if device in ("", subnet.device)), None)) is None:
+            code = "setup-interface-not-shared" if device else "setup-no-common-subnet"
+            raise ControlError(code, device=device, subnets=describe_subnets(hosts))
+        yield subnet
+
+
+def _is_as_requested(existing: FileContents, generated: FileContents, options: SetupOptions) -> bool:
+    """True if a configuration has the requested nodes and group, and every setting that the options give."""
+    config, wanted = parse_draft(existing), parse_draft(generated)
+    profile = hbcore_yaml.parse((existing.get(HBCORE_YAML) or b"").decode("utf-8", "replace"))[0].profile
+    group = _find_group(config, wanted.groups[0]) if wanted.groups else None
+    return (
+        (set(config.nodes), set(config.witnesses)) == (set(wanted.nodes), set(wanted.witnesses))
+        and (not wanted.groups or (group is not None and options.name in ("", group.title)))
+        and (not options.interfaces or {k.target for k in wanted.links} <= {k.target for k in config.links})
+        and options.ping in ("", *config.pings)
+        and options.profile in ("", profile or "standard")
+    )
+
+
+def _find_group(config: ClusterConfig, wanted: GroupDef) -> GroupDef | None:
+    """Return the group that has all the resources of `wanted`."""
+
+    def identify_resources(group: GroupDef) -> set[object]:
+        return {r.address.ip if r.address else (r.agent, r.kind, r.args) for r in group.resources}
+
+    return next((group for group in config.groups if identify_resources(wanted) <= identify_resources(group)), None)
+
+
+def _has_only(host: Host, files: FileContents, except_for: str = "") -> bool:
+    return all(files.get(name) == data for name, data in host.files.items() if name != except_for)
+
+
+def _check_replaceable(host: Host, files: FileContents, options: SetupOptions) -> None:
+    """Raise ControlError if installing `files` would overwrite a configuration against the user's will."""
+    config = parse_draft(host.files)
+    args = {
+        "node": host.node,
+        "nodes": ", ".join(config.nodes) or "-",
+        "groups": ", ".join(config.display_names.values()) or "-",
+    }
+    if host.survey.daemon_running:
+        raise ControlError("setup-other-cluster-running", **args)
+    if not options.overwrite and not _has_only(host, files):
+        raise ControlError("setup-other-cluster", **args)
+
+
+# -- The result --------------------------------------------------------------------------------------------------------
+
+
+def _verify(
+    hosts: Sequence[Host], config: ClusterConfig, options: SetupOptions, on_progress: ProgressCallback, timeout_s: float
+) -> ProvisionOutcome:
+    if idle := [host.node for host in hosts if not host.survey.has_systemd and not host.survey.daemon_running]:
+        raise ControlError("setup-start-manually", nodes=", ".join(idle))
+    on_progress(make_message("setup-waiting"))
+    first = hosts[0]
+    status = plan.await_status(first, lambda status: list(_list_pending(status, config)), timeout_s)
+    messages = [make_message("setup-ready", nodes=", ".join(config.nodes))]
+    messages += [
+        make_message("setup-group-running", group=group.display_name, node=group.node)
+        for group in status.groups
+        if group.state == "started"
+    ]
+    if options.test_failover:
+        groups = (g for g in config.groups if not options.address or _has_address(g, options.address))
+        request = RehearseFailover(group=next(groups).name)
+        messages += ProvisionStep(first.node, first.channel, request, "", []).run(on_progress)
+    return ProvisionOutcome(True, messages, [*_list_gaps(config), *plan.list_node_problems(status, config.nodes)])
+
+
+def _has_address(group: GroupDef, spec: str) -> bool:
+    return any(address.ip == parse_address(spec).ip for address in group.addresses)
+
+
+def _list_pending(status: ClusterStatus, config: ClusterConfig) -> Iterator[str]:
+    yield from plan.list_absent(status, config.nodes)
+    for group in status.groups:
+        if group.target_state == "started" and group.state not in ("started", "maintenance"):
+            reasons = [*group.reasons, *(reason for resource in group.resources for reason in resource.reasons)]
+            reason = join_sentences(message.coded for message in reasons)
+            if group.state == "failed":
+                raise ControlError("setup-group-failed", group=group.display_name, reason=reason)
+            yield coded("setup-group-pending", group=group.display_name, reason=reason)
+
+
+def _list_gaps(config: ClusterConfig) -> Iterator[Message]:
+    if any(group.exclusive for group in config.groups):
+        for node in config.nodes_without_fencing:
+            yield make_message("node-not-fenced", node=node)

@@ -1,0 +1,121 @@
+"""Requests with which `hbctl cluster setup` and `hbctl node add` inspect and prepare one host."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Annotated
+
+from msgspec import Meta
+
+from hbcore.api.node_facts import NodeFacts
+from hbcore.api.requests.base import ChangeRequest, QueryRequest
+from hbcore.api.requests.config_files import MAX_FILES
+from hbcore.api.schema import ApiStruct, ClusterStatus
+
+MAX_ITEMS = 512  # 32 nodes with 16 links
+_Ipv4Address = Annotated[str, Meta(pattern=r"\A\d{1,3}(\.\d{1,3}){3}\Z")]
+_Units = Annotated[list[Annotated[str, Meta(pattern=r"\A\w[\w:.@\\-]{0,254}\Z")]], Meta(max_length=MAX_ITEMS)]
+
+
+class HostSubnet(ApiStruct, frozen=True, kw_only=True):
+    """A directly connected subnet.
+
+    Attributes:
+        network: The subnet in CIDR notation.
+        device: The host's interface on it.
+        ip: The host's primary address in it; "" for IPv6.
+    """
+
+    network: str
+    device: str
+    ip: str = ""
+
+
+class HostSurvey(ApiStruct, frozen=True, kw_only=True):
+    """What a host offers, whatever its configuration.
+
+    Attributes:
+        node: Its node name.
+        version: Its hbtui release.
+        is_root: Requests run as root.
+        is_pacemaker: Pacemaker manages it.
+        has_systemd: systemd is its init system.
+        daemon_running: hbcored is running.
+        gateway: Its IPv4 default gateway, or "".
+        subnets: Its subnets, the most specific first.
+        services: Its resource scripts and systemd services, as haresources names them.
+    """
+
+    node: str
+    version: str
+    is_root: bool
+    is_pacemaker: bool
+    has_systemd: bool
+    daemon_running: bool
+    gateway: str
+    subnets: list[HostSubnet]
+    services: list[str]
+
+
+class SurveyHost(QueryRequest[HostSurvey], frozen=True, kw_only=True):
+    """Describe the host."""
+
+
+class InspectDraft(QueryRequest[NodeFacts], frozen=True, kw_only=True):
+    """Return the facts that `hbctl doctor` would collect after `InstallFiles` with these `files`."""
+
+    files: Annotated[dict[str, bytes | None], Meta(max_length=MAX_FILES)]
+
+
+class ProbeHeartbeats(QueryRequest[list[str]], frozen=True, kw_only=True):
+    """Exchange UDP datagrams with hosts that handle this request at the same time, and return the `sources` heard.
+
+    Attributes:
+        token: Identifies the datagrams of this probe.
+        port: The heartbeat port.
+        targets: The addresses to send to.
+        sources: The addresses to wait for. If there are none, the port is not bound.
+    """
+
+    token: Annotated[str, Meta(min_length=8, max_length=64)]
+    port: Annotated[int, Meta(ge=1, le=65535)]
+    targets: Annotated[list[_Ipv4Address], Meta(max_length=MAX_ITEMS)]
+    sources: Annotated[list[_Ipv4Address], Meta(max_length=MAX_ITEMS)]
+
+
+class ProbeAddress(QueryRequest[list[str]], frozen=True, kw_only=True):
+    """Return the MAC addresses of the other hosts that answer ARP or NDP for `ip` on the interface `device`."""
+
+    ip: Annotated[str, Meta(max_length=45)]
+    device: Annotated[str, Meta(max_length=15)]
+
+
+class ReadStatus(QueryRequest[ClusterStatus], frozen=True, kw_only=True):
+    """Return the status from the host's daemon."""
+
+
+class _SetupStep(ChangeRequest, frozen=True, kw_only=True):
+    """A step of `hbctl cluster setup`, which has no command of its own."""
+
+    COMMAND = "cluster setup"
+
+    def list_arguments(self) -> Iterator[str]:
+        return iter(())
+
+
+class ReleaseUnits(_SetupStep, frozen=True, kw_only=True):
+    """Leave systemd units to the cluster.
+
+    Attributes:
+        disable: The units that must not start at boot.
+        stop: The units to stop. This is refused while hbcored is running, because it may have started them.
+    """
+
+    disable: _Units = []
+    stop: _Units = []
+
+
+class RehearseFailover(_SetupStep, frozen=True, kw_only=True):
+    """Move the running group with the ID `group` to every other node that could run it, and then back."""
+
+    group: Annotated[str, Meta(max_length=255)]

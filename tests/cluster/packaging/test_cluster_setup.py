@@ -1,0 +1,214 @@
+"""`hbctl cluster setup` and `hbctl node add` on fresh servers with real systemd, sshd and Apache.
+
+Judged by the page that a client gets from the virtual IP, which names the node that serves it, and by the servers'
+files and units.
+"""
+
+from __future__ import annotations
+
+import itertools
+import json
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.support.cluster.containers import NET, NUMBERS, VIP, Container, Network, create_network
+from tests.support.cluster.queries import until
+
+pytestmark = [
+    pytest.mark.needs("/lib/systemd/systemd", "dbus-daemon", "sshd", "ssh-keygen", "apache2", "nft"),
+    pytest.mark.skipif(os.geteuid() != 0, reason="containers with their own systemd need root"),
+    pytest.mark.timeout(600),
+]
+SETUP = ("cluster", "setup", "node1", "node2", "--address", VIP, "--service", "apache2")
+OTHER_SETUP = ("cluster", "setup", "node1", "node2", "--address", f"{NET}.101")
+UNIT_STATES = "systemctl is-enabled hbcored apache2; systemctl is-active hbcored"
+BLOCK_HEARTBEATS = (
+    "nft 'add table t; add chain t c {type filter hook output priority 0;}; add rule t c udp dport 694 drop'"
+)
+
+
+class Workstation:
+    """The administrator's machine, from which hbctl reaches the servers over SSH."""
+
+    def __init__(self, network: Network) -> None:
+        self.network, self._key = network, network.directory / "key"
+        subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", self._key], check=True)
+        self._known_hosts, self._config = network.directory / "known_hosts", network.directory / "ssh_config"
+        self._config.write_text(
+            "".join(f"Host node{number}\n  HostName {NET}.{number}\n" for number in NUMBERS)
+            + f"Host *\n  User root\n  IdentityFile {self._key}\n  UserKnownHostsFile {self._known_hosts}\n"
+        )
+
+    def add_server(self, device: str = "eth0") -> Container:
+        server = self.network.add(device=device)
+        server.path("/etc/ssh/authorized_keys").write_text(self._key.with_suffix(".pub").read_text())
+        host_key = server.path("/etc/ssh/ssh_host_ed25519_key.pub").read_text()
+        with self._known_hosts.open("a") as file:
+            file.write(f"{NET}.{len(self.network.containers)} {host_key}")
+        return server
+
+    def start(self, *arguments: str) -> subprocess.Popen[str]:
+        environment = {"HBCORE_SSH_CONFIG": str(self._config), "XDG_STATE_HOME": str(self.network.directory)}
+        return subprocess.Popen(
+            [*self.network.prefix, sys.executable, "-m", "hbcore.cli.hbctl", *arguments],
+            env={**os.environ, **environment, "SSH_AUTH_SOCK": ""},
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        )
+
+    def run(self, *arguments: str, code: int = 0) -> str:
+        with self.start(*arguments) as process:
+            output = process.communicate()[0]
+        print("$ hbctl", *arguments, f"\n{output}")
+        assert process.returncode == code
+        return output
+
+    def run_json(self, *arguments: str, code: int = 0) -> Any:
+        return json.loads(self.run(*arguments, "--json", code=code))
+
+
+@pytest.fixture
+def admin(tmp_path: Path) -> Iterator[Workstation]:
+    with create_network(tmp_path) as network:
+        yield Workstation(network)
+
+
+def read_config(server: Container) -> dict[str, bytes]:
+    return {path.name: path.read_bytes() for path in server.path("/etc/ha.d").glob("*") if path.is_file()}
+
+
+def list_errors(report: Any) -> set[tuple[str, str]]:
+    findings = (finding for found in report["findings"].values() for finding in found)
+    return {(finding["node"], finding["code"]) for finding in findings if finding["severity"] == "error"}
+
+
+def test_setup_serves_a_page_and_then_changes_nothing(admin: Workstation) -> None:
+    servers = [admin.add_server(), admin.add_server("ens3")]
+    report = admin.run_json(*SETUP, "--yes")
+    assert report["changed"] and admin.network.fetch_page() == "node1"
+    configs = [read_config(server) for server in servers]
+    assert configs[0]["authkeys"].split()[-1].decode() not in json.dumps(report)
+    for server in servers:
+        assert server.run(UNIT_STATES, check=False).split() == ["enabled", "disabled", "active"]
+        assert len(server.run("getent group haclient haviewer").split()) == 2
+    assert not admin.run_json(*SETUP)["changed"]
+    refusal = admin.run_json(*OTHER_SETUP, "--yes", "--overwrite", code=1)
+    assert refusal["error"]["code"] == "setup-other-cluster-running"
+    assert [read_config(server) for server in servers] == configs
+
+
+@pytest.mark.slow
+@pytest.mark.needs("sudo")
+def test_cluster_that_a_sudo_user_sets_up_survives_a_reboot_of_both_nodes(admin: Workstation) -> None:
+    servers = [admin.add_server(), admin.add_server()]
+    for server in servers:
+        server.run("useradd -m -p '*' alice && echo 'alice ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/alice")
+    setup = [word.replace("node", "alice@node") for word in SETUP]
+    admin.run(*setup, "--yes", code=4)
+    started = time.monotonic()
+    admin.run(*setup, "--yes", "--sudo")
+    assert admin.network.fetch_page() == "node1"
+    print(f"first page after {time.monotonic() - started:.1f} s")
+    report = admin.run_json(*setup, "--sudo", "--test-failover")
+    assert [message["code"] for message in report["messages"]].count("setup-test-moved") == 2
+    assert servers[0].status()["location_overrides"] == []
+    for server in servers:
+        server.shut_down()
+    assert admin.network.fetch_page() == ""
+    for server in servers:
+        server.boot()
+    until(lambda: admin.network.fetch_page() == "node1", 120)
+    assert servers[1].run("systemctl is-active apache2", check=False) == "inactive\n"
+    servers[0].power_off()
+    until(lambda: admin.network.fetch_page() == "node2", 120)
+
+
+@pytest.mark.slow
+def test_failed_checks_and_dry_run_change_nothing(admin: Workstation) -> None:
+    node1, node2 = admin.add_server(), admin.add_server()
+    node1.run(BLOCK_HEARTBEATS)  # on the sender, where the receiver's rules do not show it
+    node2.run("rm /lib/systemd/system/apache2.service /etc/init.d/apache2")
+    report = admin.run_json(*SETUP[:5], f"{NET}.254", "--ping", f"{NET}.253", *SETUP[6:], "--yes", code=1)
+    assert {(node, code.removesuffix("-near")) for node, code in list_errors(report)} == {
+        ("node2", "setup-heartbeats-blocked"),
+        ("node2", "unit-missing"),
+        ("node1", "setup-address-in-use"),
+    }
+    node1.run("nft delete table t")
+    node2.path("/lib/systemd/system/apache2.service").write_text(node1.run("systemctl cat apache2"))
+    assert "stop apache2" in admin.run(*SETUP, "--dry-run")
+    assert admin.run_json(*SETUP, code=1)["error"]["code"] == "setup-needs-yes"
+    assert admin.run_json(*SETUP[:3], f"{NET}.1", code=1)["error"]["code"] == "setup-same-name"
+    for server in (node1, node2):
+        assert not server.path("/etc/ha.d").exists() and server.run("systemctl is-active apache2") == "active\n"
+
+
+@pytest.mark.slow
+def test_setup_that_is_killed_after_each_step_resumes(admin: Workstation) -> None:
+    servers = [admin.add_server(), admin.add_server()]
+    keys = set()
+    for _ in range(8):  # each of the two servers needs its files, its unit, its services released, and a start
+        with admin.start(*SETUP, "--yes") as process:
+            assert process.stdout is not None
+            output = list(itertools.takewhile(lambda line: not line.startswith("[2/"), process.stdout))
+            process.kill()
+        assert any(line.startswith("[1/") for line in output), output
+        keys.add(read_config(servers[0])["authkeys"])
+        until(lambda: not any(server.run("pgrep hbcore-job", check=False) for server in servers), 120)
+        if all(server.execute("systemctl is-active hbcored").returncode == 0 for server in servers):
+            break
+    admin.run(*SETUP, "--yes")
+    assert admin.network.fetch_page() == "node1"
+    assert [read_config(server)["authkeys"] for server in servers] == [*keys, *keys]
+    assert not admin.run_json(*SETUP)["changed"]
+
+
+@pytest.mark.slow
+def test_other_cluster_is_replaced_only_with_overwrite_and_is_backed_up(admin: Workstation) -> None:
+    _, node2 = admin.add_server(), admin.add_server()
+    node2.run(f"hbctl config init --peer elsewhere --address {NET}.99 && echo '# old' >/etc/ha.d/ldirectord.cf")
+    old = read_config(node2)
+    assert admin.run_json(*SETUP, "--yes", code=1)["error"]["code"] == "setup-other-cluster"
+    assert read_config(node2) == old
+    admin.run(*SETUP, "--yes", "--overwrite")
+    assert admin.network.fetch_page() == "node1"
+    new = read_config(node2)
+    assert {name.partition(".before-")[0]: data for name, data in new.items() if ".before-" in name} == old
+    assert "ldirectord.cf" not in new
+
+
+@pytest.mark.slow
+def test_added_node_is_started_with_its_secrets_and_its_missing_fence_device_is_flagged(admin: Workstation) -> None:
+    node1, node2, node3 = admin.add_server(), admin.add_server(), admin.add_server("ens3")
+    admin.run(*SETUP, "--yes")
+    devices = "".join(f"  node{n}: {{agent: fence_test, password_file: secrets/pdu}}\n" for n in (1, 2))
+    for server in (node1, node2, node3):
+        server.run("printf '#!/bin/sh\\n' >/usr/sbin/fence_test; chmod +x /usr/sbin/fence_test")
+    node1.run("cd /etc/ha.d; umask 077; mkdir secrets; echo hunter2 >secrets/pdu; sed -i s,/24/eth0,/24, haresources")
+    yaml = f"schema: 1\nprofile: vm\ngroups: {{{VIP}: {{exclusive: true}}}}\nfencing:\n{devices}"
+    node1.path("/etc/ha.d/hbcore.yaml").write_text(yaml)
+    admin.run("config", "copy", "--host", "node1", "--yes")
+    for server in (node1, node2):
+        server.run("hbctl system reload")
+    add = ("node", "add", "node3", "--host", "node1", "--yes")
+    report = admin.run_json(*add)
+    assert report["joined"] and [message["code"] for message in report["missing"]] == ["node-not-fenced"]
+    assert node3.run(UNIT_STATES, check=False).split() == ["enabled", "disabled", "active"]
+    assert node3.run("cat /etc/ha.d/secrets/pdu; stat -c %a /etc/ha.d/secrets/pdu") == "hunter2\n600\n"
+    assert "node-not-fenced" in node1.run("hbctl check --json", check=False)
+    assert "node-not-fenced" in node1.run("hbctl doctor --json", check=False)
+    assert "unfenced" in {gap["code"] for gap in node1.status()["protection"]["gaps"]}
+    assert "node3 has no fence device" in admin.run(*add)
+    node3.shut_down()
+    remove = ("node", "remove", "node3", "--host", "node1")
+    assert [admin.run_json(*remove)["changed"] for _ in range(2)] == [True, False]
+    assert admin.network.fetch_page() == "node1"
