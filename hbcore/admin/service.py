@@ -45,9 +45,8 @@ def require_pid() -> int:
     return pid
 
 
-def list_config_errors() -> list[str]:
+def list_config_errors(config_dir: Path) -> list[str]:
     """Return the errors that would keep hbcored from starting, each with its location."""
-    config_dir = get_config_dir()
     errors = [problem for problem in run_preflight(config_dir, get_local_node_name()).problems if has_errors([problem])]
     return format_problems(errors, f"{config_dir}/")
 
@@ -107,6 +106,18 @@ def start_service() -> bool:
     except ControlError:
         return False
     return True
+
+
+def request_stop() -> int:
+    """Ask hbcored to stop, and return its PID without waiting. Raises ControlError if that is not permitted."""
+    pid = find_pid()
+    if pid and has_systemd() and _read_unit_property("MainPID") == str(pid):
+        run_command("systemctl", "stop", "--no-block", UNIT_NAME)  # after a signal, systemd would restart it
+        return pid
+    try:
+        return instance_lock.signal_holder(get_runtime_dir(), signal.SIGTERM)
+    except PermissionError:
+        raise ControlError("not-permitted", coded("root-only")) from None
 
 
 def handle_unit_stop() -> None:
@@ -185,7 +196,7 @@ def _explain_failure(since_s: float) -> str:
     events = _query_restart_events(since_s)
     if events and not events[-1].code.endswith("-failed"):
         return events[-1].text
-    return "\n".join(list_config_errors()) or format_message("restart-log")
+    return "\n".join(list_config_errors(get_config_dir())) or format_message("restart-log")
 
 
 def _wait_for_successor(runtime: Path, old_pid: int, deadline: float) -> int:

@@ -13,6 +13,7 @@ from typing import TypeVar
 import msgspec
 
 from hbcore.admin.channel import AdminChannel
+from hbcore.admin.dispatch import ChangePlan, ProgressCallback
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.schema import ApplyResult, DraftResult, Message
@@ -42,20 +43,24 @@ def run_change(invocation: Invocation, request: ChangeRequest) -> int:
 
 def review_and_apply(invocation: Invocation, channel: AdminChannel, request: ChangeRequest) -> int:
     """Like `run_change`, on a channel that is already open."""
-    preview, result = channel.preview(request), ApplyResult()
+    preview = channel.preview(request)
+
+    def apply(on_progress: ProgressCallback) -> ApplyResult:
+        return channel.apply(request, preview.base, on_progress, reason=invocation.reason, wait=invocation.wait)
+
+    return review_plan(invocation, ChangePlan(preview, apply))
+
+
+def review_plan(invocation: Invocation, plan: ChangePlan) -> int:
+    """Like `run_change`, for a plan that was made in this process, such as one that involves several hosts."""
+    preview, result = plan.preview, ApplyResult()
     _raise_refusal(preview.refusal)
     if not invocation.json and not preview.has_errors:
         print_lines(format_preview(preview))
     if preview.changed and not preview.has_errors and not invocation.dry_run:
         if invocation.is_interactive and not ask_yes_no(format_message("action-confirm")):
             raise ControlError("action-no-changes")
-        result = channel.apply(
-            request,
-            preview.base,
-            lambda message: None if invocation.json else print_notice(message.text),
-            reason=invocation.reason,
-            wait=invocation.wait,
-        )
+        result = plan.apply(lambda message: None if invocation.json else print_notice(message.text))
         if not result.changed:
             _raise_refusal(result.refusal)
     _print_outcome(invocation, preview, result)

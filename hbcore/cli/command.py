@@ -121,10 +121,15 @@ class Invocation:
             raise KeyboardInterrupt from None
 
     def open_channel(self, host: str | None = None) -> AbstractContextManager[AdminChannel]:
-        """Open a channel for administrative requests to the target, or over SSH to `host` if it is given."""
+        """Open a channel for administrative requests to the target, or over SSH to `host` if it is given.
+
+        A `host` that names no user is reached as the user in --host.
+        """
         from hbcore.admin.channel import open_channel
         from hbcore.cli.prompts import get_host_key_prompt
 
+        if host and "@" not in host and self.host and (user := self.parse_host(self.host).user):
+            host = f"{user}@{host}"
         return open_channel(
             self.parse_host(host) if host else self.target,
             config_dir=None if host else self.config,

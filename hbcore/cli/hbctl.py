@@ -39,6 +39,8 @@ EXIT_CODES = {
     "config-dir-not-accepted": EXIT_USAGE,
     "not-a-config-file": EXIT_USAGE,
     "only-local": EXIT_USAGE,
+    "service-via-socket": EXIT_USAGE,
+    "usage-lvs-address": EXIT_USAGE,
     "password-in-arguments": EXIT_USAGE,
     "import-usage-source": EXIT_USAGE,
     "import-usage-peer": EXIT_USAGE,

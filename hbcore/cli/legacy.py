@@ -110,13 +110,9 @@ def _dispatch(args: argparse.Namespace) -> int:
             case "node":
                 raise NotImplementedError
             case "lvs" if args.act == "real-server":
-                from hbcore.cli.install import real_server
-
-                return real_server.run_real_server(args)
+                raise NotImplementedError
             case "key":
-                from hbcore.cli.configure import key
-
-                return key.run_key_renew(args)
+                raise NotImplementedError
             case "alert":
                 from hbcore.alerts import delivery
 
@@ -130,25 +126,17 @@ def _dispatch(args: argparse.Namespace) -> int:
             case "init":
                 raise NotImplementedError
             case "import":
-                from hbcore.cli.configure import import_config
-
-                return import_config.run_import(args)
+                raise NotImplementedError
             case "explain":
-                from hbcore.cli.diagnose import explain
-
-                return explain.run_explain(args)
+                raise NotImplementedError
             case "doctor":
                 raise NotImplementedError
             case "facts":
                 raise NotImplementedError
             case "drill":
-                from hbcore.cli.diagnose import drill
-
-                return drill.run_drill(args)
+                raise NotImplementedError
             case "replay":
-                from hbcore.cli.diagnose import replay
-
-                return replay.run_replay(args)
+                raise NotImplementedError
             case "stdio":
                 return _run_stdio(args)
             case "install-compat":
@@ -160,9 +148,7 @@ def _dispatch(args: argparse.Namespace) -> int:
             case "firewall":
                 raise NotImplementedError
             case "stop":
-                from hbcore.cli.operate import stop
-
-                return stop.run_stop(args)
+                raise NotImplementedError
             case "restart":
                 raise NotImplementedError
             case "receive":

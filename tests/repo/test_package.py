@@ -39,7 +39,8 @@ def test_maintainer_scripts_parse_and_use_valid_hbctl_commands() -> None:
     for name in ("steps", "postinst", "prerm", "postrm"):
         subprocess.run(["sh", "-n", str(SCRIPTS / name)], check=True)
     commands = re.findall(r"^[^#\n]*\bhbctl ([a-z][\w -]*)", (SCRIPTS / "steps").read_text(), re.MULTILINE)
-    assert {parse_command(command) for command in commands if "stop" not in command} == {
+    assert {parse_command(command) for command in commands} == {
+        "cluster stop",
         "system reload",
         "system install compat",
     }

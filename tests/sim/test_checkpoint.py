@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from hbcore.cli.diagnose.replay import replay_recording
+from hbcore.admin.replay import replay_recording
 from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
 from hbcore.history.recorder import split_by_file

@@ -18,7 +18,8 @@ from typing import Any
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.cli.diagnose.replay import ReplayResult, list_recordings, replay_recording
+from hbcore.admin.replay import list_recordings, replay_recording
+from hbcore.api.requests.simulation import ReplayResult
 from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
 from hbcore.history.quota import RECORDINGS_DIR

@@ -2,16 +2,23 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+from typing import TypeVar
+
 from msgspec import Struct
 
 from hbcore.admin.explain.monitoring import MessageSpec
+from hbcore.admin.load_config import load_valid_config
+from hbcore.api.errors import ControlError
+from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.config.syntax.values import format_time
 from hbcore.config.timing import LEGACY_DEADTIME_NS, LEGACY_KEEPALIVE_NS
 from hbcore.engine.groups.address_probe import ROUND_NS
 from hbcore.model.config import ClusterConfig, GroupDef
-from hbcore.model.timing import LeaseTiming, unfenced_takeover_ns
+from hbcore.model.timing import LeaseTiming, compute_lease_timing, unfenced_takeover_ns
 
 VIP_KINDS = ("gated", "open")  # non-exclusive groups with addresses
+T = TypeVar("T")
 UNFENCED_KINDS = ("unfenced", "unfenced-bare")
 
 
@@ -139,3 +146,23 @@ def describe_gap(code: str, groups: str = "", **args: object) -> MessageSpec:
     `code` is the gap's ID in safety.md, such as "H1". `groups` names the affected groups; "" means all.
     """
     return f"gap-{code}", {"groups": groups, **args}
+
+
+def load_description(path: Path) -> ClusterDescription:
+    """Describe the configuration directory at `path`. Raises ControlError if it is invalid."""
+    config, keys, problems = load_valid_config(path, "explain")
+    return ClusterDescription(
+        config,
+        compute_lease_timing(config.timing),
+        keys.weakest_bits,
+        any(problem.code == "respawn-built-in" and ("program", "ipfail") in problem.args for problem in problems),
+        frozenset(default.option for default in config.applied_defaults),
+    )
+
+
+def decode_model(data: bytes, model_type: type[T]) -> T:
+    """Decode a parsed configuration that a node has sent. Raises ControlError if its release has another format."""
+    try:
+        return decode(data, model_type)
+    except MalformedMessageError as error:
+        raise ControlError("explain-other-release", error=error) from None

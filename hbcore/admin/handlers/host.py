@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from hbcore.admin import firewall, service
+from hbcore.admin import firewall, group_suspension, local_daemon, service, shutdown
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import (
     AdminContext,
@@ -25,17 +26,23 @@ from hbcore.api.node_facts import ClockReply, NodeFacts
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.host import (
     CollectFacts,
+    DescribeNode,
     InstallCompat,
     InstallMonitoring,
     InstallService,
     ListFirewallRules,
+    NodeDescription,
     ReadClock,
     ReloadDaemon,
+    ResumeGroups,
     ShowServiceFiles,
     StartDaemon,
+    StopDaemon,
+    SuspendGroups,
 )
 from hbcore.api.schema import ApplyResult, DraftResult
 from hbcore.api.server.auth import GROUP_ROLES, lookup_gid
+from hbcore.config.load import parse_draft
 from hbcore.host.net.procfs_net import list_local_addresses
 from hbcore.paths import get_runtime_dir
 
@@ -45,6 +52,22 @@ from hbcore.paths import get_runtime_dir
 @answer_query.register
 def collect_facts(request: CollectFacts, context: AdminContext) -> NodeFacts:
     return collect.collect_facts(context.config_dir)
+
+
+@answer_query.register
+def describe_node(request: DescribeNode, context: AdminContext) -> NodeDescription:
+    if context.is_pacemaker:
+        raise ControlError("service-is-pacemaker")
+    is_running, config, status = bool(service.find_pid()), parse_draft(context.store.read_files()), None
+    with contextlib.suppress(ControlError):
+        status = local_daemon.get_status() if is_running else None
+    return NodeDescription(
+        node=get_local_node_name(),
+        cluster=config.cluster,
+        nodes=list(config.nodes),
+        is_running=is_running,
+        status=status,
+    )
 
 
 @answer_query.register
@@ -128,7 +151,7 @@ def plan_start(request: StartDaemon, context: AdminContext) -> ChangePlan:
     enable = request.enable and not collect.is_enabled_at_boot(service.UNIT_NAME, Path("/"))
     if start or enable:
         service.check_unit()
-    if start and (errors := service.list_config_errors()):
+    if start and (errors := service.list_config_errors(context.config_dir)):
         raise ControlError("start-invalid", node=node, error=errors[0])
     steps = [make_message("start-step-enable", node=node)] if enable else []
     steps += [make_message("start-step", node=node)] if start else []
@@ -138,9 +161,27 @@ def plan_start(request: StartDaemon, context: AdminContext) -> ChangePlan:
             service.run_command("systemctl", "enable", service.UNIT_NAME)
         if start:
             service.start()
-        return ApplyResult(changed=True, messages=[make_message("start-done", node=node)])
+        messages = [make_message("start-done", node=node)]
+        if group_suspension.list_suspended(local_daemon.get_status()):
+            messages.append(make_message("start-groups-suspended"))
+        return ApplyResult(changed=True, messages=messages)
 
     return ChangePlan(DraftResult(command=context.command, steps=steps), apply)
+
+
+@plan_change.register
+def plan_stop(request: StopDaemon, context: AdminContext) -> ChangePlan:
+    return shutdown.plan_shutdown(context.command, force=request.force, timeout_s=request.timeout)
+
+
+@plan_change.register
+def plan_suspend(request: SuspendGroups, context: AdminContext) -> ChangePlan:
+    return group_suspension.plan_suspension(context, request.timeout)
+
+
+@plan_change.register
+def plan_resume(request: ResumeGroups, context: AdminContext) -> ChangePlan:
+    return group_suspension.plan_resumption(context)
 
 
 @plan_change.register
@@ -164,6 +205,7 @@ def plan_reload(request: ReloadDaemon, context: AdminContext) -> ChangePlan:
 
 
 @plan_pacemaker_change.register(StartDaemon)
+@plan_pacemaker_change.register(StopDaemon)
 @plan_pacemaker_change.register(ReloadDaemon)
 def refuse_daemon_control(request: ChangeRequest, context: AdminContext) -> ChangePlan:
     raise ControlError("service-is-pacemaker")

@@ -8,8 +8,33 @@ from msgspec import Meta
 
 from hbcore.api.node_facts import ClockReply, NodeFacts
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
+from hbcore.api.schema import ApiStruct, ClusterStatus
 
 InstallPrefix = Annotated[str, Meta(pattern="^/", max_length=1024)]
+StopTimeout = Annotated[float, Meta(gt=0, le=3600)]
+DEFAULT_STOP_TIMEOUT_S = 300.0
+
+
+class NodeDescription(ApiStruct, frozen=True, kw_only=True):
+    """A host's place in its cluster.
+
+    Attributes:
+        node: Its node name.
+        cluster: The cluster name in its configuration.
+        nodes: The nodes in its configuration.
+        is_running: hbcored is running there.
+        status: What that hbcored reports; null if it is not running or does not answer.
+    """
+
+    node: str
+    cluster: str
+    nodes: list[str]
+    is_running: bool
+    status: ClusterStatus | None = None
+
+
+class DescribeNode(QueryRequest[NodeDescription], frozen=True, kw_only=True):
+    """Return the host's node name, the nodes of its cluster and the state of its hbcored."""
 
 
 class CollectFacts(QueryRequest[NodeFacts], frozen=True, kw_only=True):
@@ -90,6 +115,38 @@ class StartDaemon(ChangeRequest, frozen=True, kw_only=True):
     COMMAND = "cluster start"
 
     enable: bool = False
+
+
+class StopDaemon(ChangeRequest, frozen=True, kw_only=True):
+    """Stop hbcored, which moves its groups to other nodes, and wait until they run there.
+
+    Attributes:
+        force: Stop it even if groups go down.
+        timeout: How many seconds to wait.
+    """
+
+    COMMAND = "cluster stop"
+
+    force: bool = False
+    timeout: StopTimeout = DEFAULT_STOP_TIMEOUT_S
+
+
+class SuspendGroups(ChangeRequest, frozen=True, kw_only=True):
+    """Stop every group that is not in maintenance, as the first step of stopping all nodes.
+
+    Attributes:
+        timeout: How many seconds to wait for the groups to stop.
+    """
+
+    COMMAND = "cluster stop --all"
+
+    timeout: StopTimeout = DEFAULT_STOP_TIMEOUT_S
+
+
+class ResumeGroups(ChangeRequest, frozen=True, kw_only=True):
+    """Start the groups that `SuspendGroups` has stopped, as the last step of starting all nodes."""
+
+    COMMAND = "cluster start --all"
 
 
 class ReloadDaemon(ChangeRequest, frozen=True, kw_only=True):

@@ -1,23 +1,41 @@
-"""`hbctl import keepalived`: write a configuration that is translated from the nodes' keepalived.conf files."""
+"""`hbctl config import`: write a configuration that is translated from the nodes' keepalived.conf files."""
 
 from __future__ import annotations
 
-import argparse
 import shlex
+from collections.abc import Sequence
 from pathlib import Path
+
+import click
 
 from hbcore.admin import new_config
 from hbcore.admin.check import preflight
 from hbcore.admin.keepalived.importer import Twin, import_keepalived
 from hbcore.admin.keepalived.plan import PlannedGroup
 from hbcore.api.errors import ControlError
+from hbcore.cli.command import Invocation, argument, local_command, option
 from hbcore.cli.output import print_json, print_lines
 from hbcore.config.syntax import values
 from hbcore.messages import format_message
 from hbcore.model.config import Severity
 
+MAX_VRRP_PRIORITY = 255
 
-def run_import(args: argparse.Namespace) -> int:
+
+@local_command
+@argument("software", metavar="keepalived", type=click.Choice(["keepalived"]), help="help-import-format")
+@argument("sources", metavar="NODE=FILE...", nargs=-1, required=True, help="help-import-sources")
+@option("--output", metavar="DIR", required=True, help="help-import-output")
+@option("--peer", metavar="NODE", help="help-import-peer")
+@option("--peer-priority", metavar="N", type=click.IntRange(1, MAX_VRRP_PRIORITY), help="help-import-peer-priority")
+def import_config(
+    invocation: Invocation,
+    software: str,
+    sources: Sequence[str],
+    output: str,
+    peer: str | None,
+    peer_priority: int | None,
+) -> int:
     """Translate and write the configuration, and print what was not translated.
 
     Returns:
@@ -26,8 +44,8 @@ def run_import(args: argparse.Namespace) -> int:
     Raises:
         ControlError: The arguments are invalid, or a file exists or cannot be written.
     """
-    paths, twin = _parse_nodes(args)
-    directory = Path(args.output).absolute()
+    paths, twin = _parse_nodes(sources, peer, peer_priority)
+    directory = Path(output).absolute()
     new_config.refuse_existing(directory)
     result = import_keepalived(paths, twin)
     written = [str(directory / name) for name in result.texts]
@@ -48,9 +66,10 @@ def run_import(args: argparse.Namespace) -> int:
             *(format_message("init-wrote", path=path) for path in written),
             *steps,
         ]
-    if args.json:
+    if invocation.json:
         print_json(
             {
+                "changed": result.plan is not None,
                 "files": written,
                 "nodes": [*paths, *([twin.node] if twin else [])],
                 "groups": [_summarize_group(group) for group in groups],
@@ -63,17 +82,19 @@ def run_import(args: argparse.Namespace) -> int:
     return 0 if result.plan else 1
 
 
-def _parse_nodes(args: argparse.Namespace) -> tuple[dict[str, str], Twin | None]:
+def _parse_nodes(
+    sources: Sequence[str], peer: str | None, peer_priority: int | None
+) -> tuple[dict[str, str], Twin | None]:
     """Return the path of each node's file, and the node that --peer names."""
     paths: dict[str, str] = {}
-    for source in args.sources:
+    for source in sources:
         name, _, path = source.partition("=")
         if not path:
             raise ControlError("import-usage-source", value=source)
         paths[_parse_new_node(name, paths)] = path
-    if (len(paths) == 1) != (args.peer is not None) or (args.peer_priority and not args.peer):
+    if (len(paths) == 1) != (peer is not None) or (peer_priority and not peer):
         raise ControlError("import-usage-peer")
-    return paths, Twin(_parse_new_node(args.peer, paths), args.peer_priority) if len(paths) == 1 else None
+    return paths, Twin(_parse_new_node(peer, paths), peer_priority) if peer is not None else None
 
 
 def _parse_new_node(word: str, known: dict[str, str]) -> str:

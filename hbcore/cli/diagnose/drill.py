@@ -1,12 +1,11 @@
-"""`hbctl drill`: simulate this cluster's configuration under random faults and summarize the results.
+"""`hbctl simulate drill`: simulate this cluster's configuration under random faults and summarize the results.
 
-The simulations run on all available CPUs at the lowest priority, so that they do not delay production work. The same
-configuration and number of seeds always give the same results, apart from the reported speed.
+The simulations run in the client, on all CPUs at the lowest priority, so that they do not delay production work. The
+same configuration and number of seeds always give the same results, apart from the reported speed.
 """
 
 from __future__ import annotations
 
-import argparse
 import math
 import multiprocessing
 import os
@@ -17,14 +16,18 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from concurrent.futures.process import BrokenProcessPool
-from pathlib import Path
 from typing import Any
 
+import click
 from msgspec import Struct, field
 
 from hbcore.admin.explain import drill_transcript
-from hbcore.admin.explain.drill_scenario import DrillSetup, load_drill_setup
+from hbcore.admin.explain.drill_scenario import DrillSetup
+from hbcore.admin.explain.model import decode_model
 from hbcore.api.errors import ControlError
+from hbcore.api.requests.simulation import PrepareDrill
+from hbcore.cli.changes import run_query
+from hbcore.cli.command import Invocation, command, config_option, option
 from hbcore.cli.output import print_json, print_lines
 from hbcore.lab.machines.syscalls import die_with_parent
 from hbcore.messages import format_exclusivity, format_message
@@ -37,6 +40,7 @@ from hbcore.sim.scenario import draw_plan
 from hbcore.sim.shrink import MAX_SHRINK_RUNS, shrink_plan
 
 NICE = 19
+MAX_SEEDS = 1_000_000
 MAX_FAILURES_SHOWN = 3
 MAX_TRANSCRIPT_LINES = 40
 _EXIT_INTERRUPTED = 130  # 128 + SIGINT, as in shells
@@ -86,7 +90,10 @@ class DrillTotals(Struct):
             self.failed_runs.sort(key=lambda failed: failed.seed)
 
 
-def run_drill(args: argparse.Namespace) -> int:
+@command
+@option("--seeds", metavar="N", type=click.IntRange(1, MAX_SEEDS), default=200, help="help-seeds")
+@config_option
+def drill(invocation: Invocation, seeds: int) -> int:
     """Run the simulations, print the report and return the exit code.
 
     Ctrl-C stops the simulations or the shrinking of failed runs, and the results so far are still printed.
@@ -97,7 +104,7 @@ def run_drill(args: argparse.Namespace) -> int:
     Raises:
         ControlError: The configuration is invalid, or a worker process died.
     """
-    setup = load_drill_setup(Path(args.config))
+    setup = decode_model(run_query(invocation, PrepareDrill()), DrillSetup)
     os.nice(NICE)  # this may be a production node; the workers inherit the priority
     started = time.monotonic()
     elapsed_s = 0.0
@@ -105,11 +112,11 @@ def run_drill(args: argparse.Namespace) -> int:
     examples: list[TwoNodeRunResult | MajorityRunResult] = []
     exit_code = 0
     try:
-        _print_status_line(_format_progress(totals, args.seeds, elapsed_s))
-        for result in _run_seeds(setup, args.seeds):
+        _print_status_line(_format_progress(totals, seeds, elapsed_s))
+        for result in _run_seeds(setup, seeds):
             totals.add(result)
             elapsed_s = time.monotonic() - started
-            _print_status_line(_format_progress(totals, args.seeds, elapsed_s))
+            _print_status_line(_format_progress(totals, seeds, elapsed_s))
         for result in totals.failed_runs[:MAX_FAILURES_SHOWN]:
             examples.append(_shrink_run(result))
     except KeyboardInterrupt:
@@ -117,8 +124,8 @@ def run_drill(args: argparse.Namespace) -> int:
     _print_status_line("")
     examples += totals.failed_runs[len(examples) : MAX_FAILURES_SHOWN]
     speed = _compute_speed(totals, elapsed_s)
-    if args.json:
-        print_json({"requested_runs": args.seeds, **_to_json(setup, totals, examples, speed)})
+    if invocation.json:
+        print_json({"requested_runs": seeds, **_to_json(setup, totals, examples, speed)})
     elif totals.runs:
         print_lines(list(_format_report(setup, totals, examples, speed)))
     return 1 if totals.failed_runs else exit_code

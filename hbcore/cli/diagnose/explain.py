@@ -1,4 +1,4 @@
-"""`hbctl explain`: describe how this cluster responds to each fault, compared with heartbeat 3.
+"""`hbctl simulate explain`: describe how this cluster responds to each fault, compared with heartbeat 3.
 
 `hbcore.admin.explain.two_node` and `hbcore.admin.explain.majority` select the messages that apply to the configuration;
 this module formats them.
@@ -6,41 +6,36 @@ this module formats them.
 
 from __future__ import annotations
 
-import argparse
+import dataclasses
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 from msgspec.structs import replace
 
 from hbcore.admin.explain import majority, monitoring, two_node
-from hbcore.admin.explain.model import ClusterDescription, FaultExplanation, describe_gap
+from hbcore.admin.explain.model import ClusterDescription, FaultExplanation, decode_model, describe_gap
 from hbcore.admin.explain.monitoring import MessageSpec
-from hbcore.admin.load_config import load_valid_config
+from hbcore.api.requests.simulation import DescribeConfig
+from hbcore.cli.changes import run_query
+from hbcore.cli.command import Invocation, argument, command, config_option
 from hbcore.cli.output import print_json, print_lines
 from hbcore.config.parsers.haresources import format_resource
 from hbcore.config.syntax.values import format_time
 from hbcore.messages import format_exclusivity, format_message
-from hbcore.model.config import GroupDef, LinkConfig, Media, Problem
+from hbcore.model.config import GroupDef, LinkConfig, Media
 from hbcore.model.keys import MIN_STRONG_KEY_BITS
 from hbcore.model.serial_timing import frame_bytes, send_interval_ns
-from hbcore.model.timing import compute_lease_timing
 from hbcore.redact import mask_secrets
 
 
-def run_explain(args: argparse.Namespace) -> int:
-    """Print the explanation and return 0. Raise ControlError if the configuration is invalid."""
-    path = Path(args.dir)
-    config, keys, problems = load_valid_config(path, "explain")
-    view = ClusterDescription(
-        config,
-        compute_lease_timing(config.timing),
-        keys.weakest_bits,
-        uses_ipfail(problems),
-        frozenset(c.option for c in config.applied_defaults),
-    )
+@command
+@argument("directory", metavar="[DIR]", required=False, help="help-explain-dir")
+@config_option
+def explain(invocation: Invocation, directory: str | None) -> int:
+    invocation = dataclasses.replace(invocation, config=directory or invocation.config)
+    view = decode_model(run_query(invocation, DescribeConfig()), ClusterDescription)
     faults = _explain_faults(view)
-    if args.json:
+    if invocation.json:
         print_json(_to_json(view, faults))
     else:
         print_lines(list(_format_report(view, faults)))
@@ -53,14 +48,9 @@ def _explain_faults(view: ClusterDescription) -> list[FaultExplanation]:
     With majority voting there is no comparison, because heartbeat 3's resource groups supported only two nodes.
     """
     if view.config.uses_majority:
-        explanations = [explain(view) for explain in majority.EXPLAINERS]
+        explanations = [explainer(view) for explainer in majority.EXPLAINERS]
         return [replace(fault, hb_behavior=()) for fault in explanations if fault is not None]
-    return [fault for explain in two_node.EXPLAINERS if (fault := explain(view)) is not None]
-
-
-def uses_ipfail(problems: tuple[Problem, ...]) -> bool:
-    """True if ha.cf starts ipfail, without which heartbeat ignored ping nodes."""
-    return any(p.code == "respawn-built-in" and ("program", "ipfail") in p.args for p in problems)
+    return [fault for explainer in two_node.EXPLAINERS if (fault := explainer(view)) is not None]
 
 
 # -- Output ------------------------------------------------------------------------------------------------------------

@@ -1,233 +1,41 @@
-"""`hbctl replay`: run a recording through this release's engine and compare the decisions.
-
-A recording is untrusted input. Replaying it changes nothing on this host, and a malformed one results in an error
-message, not a traceback.
-"""
+"""`hbctl replay`: run recordings through a node's engine, and print the decisions and any differences."""
 
 from __future__ import annotations
 
-import argparse
 import os
 import time
-from collections.abc import Iterator, Mapping, Sequence
-from pathlib import Path
+from collections.abc import Iterator
 
-from msgspec import Struct, field
+import msgspec
 
 from hbcore import __version__
-from hbcore.api.errors import ControlError
+from hbcore.api.requests.simulation import ReplayRecordings, ReplayResult
 from hbcore.api.sanitize import sanitize_text
+from hbcore.cli.changes import run_query
+from hbcore.cli.command import Invocation, argument, command, option
 from hbcore.cli.operate.status import parse_time_option
-from hbcore.cli.output import print_json, print_lines
-from hbcore.engine import checkpoint
-from hbcore.engine.engine import Engine
-from hbcore.history import recording_retention
-from hbcore.history.quota import RECORDINGS_DIR
-from hbcore.history.recording_format import (
-    InvalidRecordingError,
-    RecordedStep,
-    RecordingHeader,
-    has_header,
-    read_recording,
-)
+from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, print_json, print_lines
 from hbcore.messages import format_message
-from hbcore.messages.group_names import name_groups
 from hbcore.messages.time_format import format_datetime
-from hbcore.model.config import SECOND
-from hbcore.model.effects import Effect, FenceNode, LogEvent, RunOperation, Shutdown
 
 DEFAULT_SINCE_S = 3600.0
-MAX_TEXT_CHARS = 2000  # limits output lines and raw text, such as exceptions and effects without a message
+MAX_LINE_CHARS = 2000
 
 
-class ReplayDecision(Struct, frozen=True):
-    """A decision of the engine, as a message code and text. `at` is in Unix seconds."""
-
-    at: float
-    code: str
-    text: str
-
-
-class ReplayDifference(Struct, frozen=True):
-    """A step whose replayed effects differ from the recorded ones.
-
-    Attributes:
-        at: The time of the step in Unix seconds.
-        recorded: Descriptions of the effects that only the recording has.
-        replayed: Descriptions of the effects that only the replay has.
-    """
-
-    at: float
-    recorded: list[str]
-    replayed: list[str]
-
-
-class ReplayResult(Struct):
-    """The result of replaying one recording.
-
-    Attributes:
-        path: The recording's file.
-        node: The node that made the recording.
-        release: The software version that made the recording.
-        steps: The number of steps replayed.
-        decisions: The replayed decisions within the requested period.
-        differing: The number of steps that differ from the recording.
-        first_difference: The first such step, if any.
-        error: The error that ended the replay early, or "".
-    """
-
-    path: str
-    node: str
-    release: str
-    steps: int = 0
-    decisions: list[ReplayDecision] = field(default_factory=list)
-    differing: int = 0
-    first_difference: ReplayDifference | None = None
-    error: str = ""
-
-    @property
-    def is_identical(self) -> bool:
-        return not self.differing and not self.error
-
-
-def run_replay(args: argparse.Namespace) -> int:
-    """Replay the given file or this node's recent recordings. Return 0 if all steps match, otherwise 1."""
-    since = parse_time_option(args.since, time.time()) if args.since else time.time() - DEFAULT_SINCE_S
-    files = [Path(args.file)] if args.file else _require_local_recordings(since)
-    identical = True
-    for path in files:
-        result = replay_recording(path, since if not args.file or args.since else 0.0)
-        identical = identical and result.is_identical
-        if args.json:
-            print_json(
-                {"identical": result.is_identical, **{name: getattr(result, name) for name in result.__struct_fields__}}
-            )
+@command
+@argument("file", required=False, help="help-replay-file")
+@option("--since", metavar="TIME", help="help-replay-since")
+def replay(invocation: Invocation, file: str | None, since: str | None) -> int:
+    """Return 0 if all steps match, otherwise 1."""
+    since_s = parse_time_option(since, time.time()) if since else 0.0 if file else time.time() - DEFAULT_SINCE_S
+    path = os.path.abspath(file) if file and not invocation.host else file or ""
+    results = run_query(invocation, ReplayRecordings(file=path, since=since_s))
+    for result in results:
+        if invocation.json:
+            print_json({"identical": result.is_identical, **msgspec.structs.asdict(result)})
         else:
-            print_lines([sanitize_text(line, MAX_TEXT_CHARS) for line in _format_result(result)])
-    return 0 if identical else 1
-
-
-def _require_local_recordings(since: float) -> list[Path]:
-    """Return this node's recordings since `since`. Raise ControlError if there are none."""
-    directory = Path(os.environ.get("HBCORE_STATE", "/var/lib/hbcore")) / RECORDINGS_DIR
-    paths = list_recordings(directory, since)
-    if not paths:
-        raise ControlError("replay-none", path=directory)
-    return paths
-
-
-def list_recordings(directory: Path, since: float) -> list[Path]:
-    """Return the recordings in `directory` that have a header and ended at or after `since` (Unix seconds).
-
-    Raises:
-        OSError: The directory cannot be read.
-    """
-    return [
-        recording.path
-        for recording in recording_retention.list_recordings(directory)
-        if recording.ended_at >= since and has_header(recording.path)
-    ]
-
-
-def replay_recording(path: Path, since: float = 0.0) -> ReplayResult:
-    """Replay a whole recording, and collect the decisions made at or after `since` (Unix seconds).
-
-    Raises:
-        ControlError: The file is not a recording that this release can read.
-        OSError: The file cannot be read.
-    """
-    try:
-        header, steps = read_recording(path)
-    except InvalidRecordingError as error:
-        raise ControlError("replay-no-recording", path=path, release=__version__, reason=error) from None
-    result = ReplayResult(str(path), header.node, header.release)
-    try:
-        engine = Engine.resume(checkpoint.decode(bytes(header.checkpoint)))
-        for step in steps:
-            _replay_step(engine, header, step, result, since)
-    except Exception as error:  # an untrusted recording can make any part of the engine fail
-        result.error = f"{type(error).__name__}: {error}"[:MAX_TEXT_CHARS]
-    return result
-
-
-def _replay_step(
-    engine: Engine, header: RecordingHeader, step: RecordedStep, result: ReplayResult, since: float
-) -> None:
-    at = (step.at_ns + header.wall_ns) / SECOND
-    effects: Sequence[Effect] = ()
-    failure = ""
-    try:
-        effects = engine.step(step.at_ns, *step.events)
-    except Exception as error:
-        failure = type(error).__name__
-        if not step.failure:
-            raise
-    result.steps += 1
-    node, names = header.node, engine.state.config.display_names
-    if at >= since:
-        result.decisions += [ReplayDecision(at, code, text) for code, text in _iter_decisions(node, names, effects)]
-        if failure:
-            result.decisions.append(
-                ReplayDecision(at, "replay-failure", format_message("replay-failure", error=failure))
-            )
-    if list(effects) == list(step.effects) and failure == step.failure:
-        return
-    result.differing += 1
-    if result.first_difference is None:
-        only_recorded, only_replayed = (
-            [item for item in step.effects if item not in effects],
-            [e for e in effects if e not in step.effects],
-        )
-        failures = [[format_message("replay-failure", error=item)] if item else [] for item in (step.failure, failure)]
-        result.first_difference = ReplayDifference(
-            at,
-            failures[0] + _format_effects(node, names, only_recorded),
-            failures[1] + _format_effects(node, names, only_replayed),
-        )
-
-
-# -- Output ------------------------------------------------------------------------------------------------------------
-
-
-def _iter_decisions(
-    node: str, display_names: Mapping[str, str], effects: Sequence[Effect]
-) -> Iterator[tuple[str, str]]:
-    """Yield (code, text) for each log event, resource start or stop, fencing action and shutdown.
-
-    Routine effects, such as reports, probes and state writes, are skipped. Log events come first because they explain
-    the actions.
-    """
-    for effect in sorted(effects, key=lambda item: not isinstance(item, LogEvent)):
-        match effect:
-            case LogEvent(code, args):
-                yield code, _format_event(node, code, name_groups(args, display_names))
-            case RunOperation(group=group, resource=resource, operation="start" | "stop" as operation):
-                yield (
-                    f"replay-{operation}",
-                    format_message(
-                        f"replay-{operation}", group=display_names.get(group, group), resource=resource.name
-                    ),
-                )
-            case FenceNode(name, status_only=False):
-                yield "replay-fence", format_message("replay-fence", node=name)
-            case Shutdown():
-                yield "replay-shutdown", format_message("replay-shutdown")
-            case _:
-                pass
-
-
-def _format_event(node: str, code: str, args: dict[str, str]) -> str:
-    if "why" in args:
-        args["why"] = format_message(f"cause-{args['why']}")
-    return format_message(code, **{"node": node, **args})
-
-
-def _format_effects(node: str, display_names: Mapping[str, str], effects: Sequence[Effect]) -> list[str]:
-    """Return a message for each effect, or its repr if it has none."""
-    return [
-        next((text for _, text in _iter_decisions(node, display_names, [effect])), repr(effect)[:MAX_TEXT_CHARS])
-        for effect in effects
-    ]
+            print_lines([sanitize_text(line, MAX_LINE_CHARS) for line in _format_result(result)])
+    return EXIT_OK if all(result.is_identical for result in results) else EXIT_FAILURE
 
 
 def _format_result(result: ReplayResult) -> Iterator[str]:

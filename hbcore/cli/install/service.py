@@ -5,7 +5,6 @@ from __future__ import annotations
 import dataclasses
 import os
 
-from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.host import (
     InstallCompat,
     InstallMonitoring,
@@ -59,7 +58,11 @@ def install_monitoring(invocation: Invocation, prefix: str, remove: bool) -> int
     return _install(invocation, request, "" if remove else "monitoring-next")
 
 
-def _install(invocation: Invocation, request: ChangeRequest, next_steps_code: str = "") -> int:
+def _install(
+    invocation: Invocation, request: InstallService | InstallCompat | InstallMonitoring, next_steps_code: str = ""
+) -> int:
+    if request.prefix != "/":  # like an offline configuration, a staging tree needs no access to the runtime directory
+        invocation = dataclasses.replace(invocation, config=request.prefix)
     exit_code = run_change(dataclasses.replace(invocation, yes=True), request)  # interrupts nothing, so do not ask
     if next_steps_code and exit_code == EXIT_OK and not invocation.json and not invocation.dry_run:
         print_lines(format_message(next_steps_code).splitlines())

@@ -113,6 +113,11 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "node-change-local-only": "only the local configuration was written; it has not been loaded",
     "help-key": "manage the key that signs heartbeats",
     "help-key-renew": "rotate the key on all nodes over SSH, without missing a heartbeat",
+    "help-cluster-rotate-key": "Replace the key that signs heartbeats on all nodes. Each node is reached over SSH, and "
+    "no heartbeat is lost. An interrupted rotation is harmless, and can be run again.",
+    "example-cluster-rotate-key": "hbctl cluster rotate-key\nhbctl cluster rotate-key --host admin@node1 --sudo",
+    "key-plan": "Replace the key in authkeys on {nodes}",
+    "key-rotated": "The new key is in place on {nodes}.",
     "help-key-nodes": "SSH targets of the other nodes, if they differ from the node names",
     "key-config-invalid": "The configuration in {path} has errors, so the key was not renewed. Run `hbctl check "
     "{path}`.",
@@ -135,6 +140,9 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "help-fence": "power off a node through its fence device, or confirm that it is off so that its groups can fail "
     "over",
     "help-drill": "simulate failures with this cluster's configuration and report the results",
+    "help-simulate-drill": "Simulate random failures with the cluster's configuration. The report shows recovery times "
+    "and any data risks. The simulation runs on this machine, and the real cluster is not affected.",
+    "example-simulate-drill": "hbctl simulate drill\nhbctl simulate drill --host root@node1 --seeds 1000",
     "help-seeds": "number of runs; each simulates two minutes, or more if deadtime exceeds 3 s (default 200)",
     "help-drill-config": "configuration directory (default /etc/ha.d)",
     "severity-error": "error",

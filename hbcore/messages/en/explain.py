@@ -181,6 +181,11 @@ HEARTBEAT = {
 
 COMMAND_OUTPUT = {
     "help-explain": "describe how this cluster handles each fault, compared with heartbeat 3",
+    "help-simulate-explain": "Describe how the cluster handles each kind of fault. The description follows from the "
+    "configuration, and is compared with the behavior of heartbeat 3.",
+    "example-simulate-explain": "hbctl simulate explain\nhbctl simulate explain --host root@node1",
+    "explain-other-release": "The node's configuration cannot be read by this release of hbctl ({error}). Run the "
+    "command on the node.",
     "help-explain-dir": "configuration directory (default: /etc/ha.d)",
     "explain-config-error": "{location}: {error} (fix this and try again; `hbctl check {path}` lists all errors)",
     "explain-cluster": "cluster {cluster}: {nodes}",

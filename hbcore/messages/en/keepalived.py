@@ -24,6 +24,10 @@ FILE_COMMENTS = {
 
 COMMAND_OUTPUT = {
     "help-import": "translate the configuration of a keepalived cluster",
+    "help-config-import": "Translate the configuration of a keepalived cluster. This reads each node's keepalived.conf "
+    "from this machine, writes a new configuration to a directory, and lists what could not be translated.",
+    "example-config-import": "hbctl config import keepalived lb1=lb1.conf lb2=lb2.conf --output ha.d\nhbctl config "
+    "import keepalived lb1=/etc/keepalived/keepalived.conf --peer lb2 --output /etc/ha.d",
     "help-import-format": "the software whose configuration is read",
     "help-import-sources": "a node's name, as printed by its `uname -n`, and its keepalived.conf",
     "help-import-output": "directory for the new configuration; existing files are never overwritten",

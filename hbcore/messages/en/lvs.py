@@ -50,6 +50,10 @@ MESSAGES: dict[str, str] = {
     "lvs-file-invalid": "Line {line} of {path} is invalid, so nothing was changed. Run `hbctl check` for details.",
     "lvs-service-ambiguous": "{path} has several services: select one of {known} with --service.",
     "lvs-no-service": "{path} has no service {service} (available: {known}).",
+    "help-lb-setup-backend": "Set up a host as a real server for direct routing. This adds the virtual IP to lo and "
+    "suppresses ARP replies for it, now and at every boot. The host needs hbctl, but not hbcored.",
+    "example-lb-setup-backend": "hbctl lb setup-backend 192.168.100.100\nhbctl lb setup-backend 192.168.100.100 --host "
+    "root@web1",
     "help-lvs-address": "the load balancer's virtual IP",
     "help-lvs-undo": "undo the setup; the ARP settings are restored when the last address is removed",
     "usage-lvs-address": "{value} is not a valid virtual IP: use an address without a netmask, such as "
@@ -62,12 +66,10 @@ MESSAGES: dict[str, str] = {
     "lvs-remove-address": "remove {address} from lo",
     "lvs-add-address": "add {address} to lo",
     "lvs-set": "set net.ipv4.conf.all.{key} to {value}",
-    "lvs-write": "write {path}:",
+    "lvs-write": "write {path}",
     "lvs-delete": "delete {path}",
     "lvs-no-systemd": "This machine does not use systemd, so the script will not run at boot: add `sh {path}` to "
     "/etc/rc.local or an equivalent boot script.",
-    "lvs-already-set-up": "This machine is already a real server for {ip}. Nothing to do.",
-    "lvs-not-set-up": "hbctl has not set up this machine as a real server for {ip}. Nothing to do.",
     "lvs-done": "This machine is now a real server for {ip}. To undo: `hbctl lvs real-server {ip} --undo`",
     "lvs-undone": "This machine is no longer a real server for {ip}.",
     "lvs-unfinished": "The setup is incomplete: {reason}. To undo the completed steps: `hbctl lvs real-server {ip} "

@@ -110,7 +110,9 @@ MESSAGES: dict[str, str] = {
     ),
     # The recorder and `hbctl replay`
     "recording-disabled": "recording for `hbctl replay` is disabled until hbcored restarts: {error}",
-    "help-replay": "replay recorded cluster events and check whether hbcored makes the same decisions",
+    "help-replay": "Replay a node's recorded events through the engine. This prints its decisions, and checks that "
+    "they match the recorded ones.",
+    "example-replay": "hbctl replay --since 10m\nhbctl replay --host root@node1",
     "help-replay-file": "recording file, e.g. from a bug report (default: this node's recordings)",
     "help-replay-since": "replay this node's recordings from this time, e.g. 10m, 3d or 03:15 (default: the last hour)",
     "replay-none": "no recording in {path} for that period; hbcored keeps only the last hour and the time around "

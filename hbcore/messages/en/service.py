@@ -21,8 +21,18 @@ MESSAGES: dict[str, str] = {
     "program from disk and takes over, while heartbeats, virtual IPs and services continue. If the configuration is "
     "invalid, the old process keeps running. To restart a service, use `hbctl group restart`.",
     "example-system-reload": "hbctl system reload\nhbctl system reload --host root@node2",
-    "help-cluster-start": "Start hbcored on one node or on all nodes. It is started through systemd.",
-    "example-cluster-start": "hbctl cluster start --enable",
+    "help-cluster-start": "Start hbcored on one node, or the whole cluster. With --all, every node is started over "
+    "SSH, and then the groups that `hbctl cluster stop --all` has stopped. Standby, pins, maintenance and groups that "
+    "an operator has stopped are as they were.",
+    "example-cluster-start": "hbctl cluster start\nhbctl cluster start --all\nhbctl cluster start --host root@node2 "
+    "--enable",
+    "help-cluster-stop": "Stop hbcored on one node, or the whole cluster. The groups of one node first move to other "
+    "nodes, and the command is refused if one would go down. With --all, every group stops where it is, and then every "
+    "node, over SSH. The groups then stay stopped, even after a reboot, until `hbctl cluster start --all`. Groups in "
+    "maintenance keep running.",
+    "example-cluster-stop": "hbctl cluster stop\nhbctl cluster stop --host root@node2\nhbctl cluster stop --all --yes",
+    "help-start-all": "start all nodes, and the groups that `hbctl cluster stop --all` has stopped",
+    "help-stop-all": "stop all groups, without failovers, and then all nodes",
     "help-start-enable": "also start hbcored at boot",
     "install-step": "Install {path}",
     "install-step-remove": "Remove {path}",
@@ -55,13 +65,41 @@ MESSAGES: dict[str, str] = {
     "help-stop": "move this node's groups to other nodes and stop hbcored; refused if a group would go down",
     "help-stop-force": "stop without confirmation, even if groups go down",
     "help-stop-timeout": "how long to wait for hbcored to exit (default 300)",
-    "stop-in-progress": "hbctl: hbcored is still stopping its resources ({seconds} s elapsed)",
+    "stop-in-progress": "hbcored is still stopping its resources ({seconds} s elapsed)",
     "stop-timed-out": "hbcored (PID {pid}) is still stopping its resources after {seconds} s. Run `hbctl status` to "
     "see which one it is waiting for.",
     "stop-warning": "warning: {text}",
-    "stop-refused": "refused: {text}\nUse `hbctl stop --force` to stop hbcored anyway.",
+    "stop-refused": "refused: {text}\nAdd --force to stop hbcored anyway.",
     "stop-no-preview": "cannot determine the impact of stopping hbcored: {error}",
-    "stop-done": "hbcored stopped on this node after {duration} s. Start it again with `systemctl start hbcored`.",
+    "stop-done": "hbcored stopped on {node} after {duration} s. Start it again with `hbctl cluster start`.",
+    "stop-step": "Stop hbcored on {node}",
+    "stop-groups-down": "Not every group is confirmed to be running. Run `hbctl status` on another node.",
+    "stop-all-step": "Stop {groups} until `hbctl cluster start --all`",
+    "stop-all-stopping": "Stopping {groups}",
+    "stop-all-node": "Stopping hbcored on {node}",
+    "stop-all-not-stopped": "{group} has not stopped; its state is {state}. Run `hbctl status` to see why.",
+    "stop-all-unreachable": "Nothing was stopped, because {node} may be running and cannot be reached: {error} Add "
+    "--force to stop the other nodes anyway.",
+    "stop-all-incomplete": "The cluster is only partly stopped: {error} Run the command again to continue, or `hbctl "
+    "cluster start --all` to go back.",
+    "stop-all-done": "hbcored stopped on {nodes}. The groups stay stopped, even after a reboot, until you run `hbctl "
+    "cluster start --all`.",
+    "start-groups-suspended": "The groups are still stopped by `hbctl cluster stop --all`. Run `hbctl cluster start "
+    "--all` to start them.",
+    "start-all-step": "Start {groups}",
+    "start-all-step-groups": "Start any groups that `hbctl cluster stop --all` has stopped",
+    "start-all-node": "Starting hbcored on {node}",
+    "start-all-joining": "Waiting for the nodes to join",
+    "start-all-starting": "Starting {groups}",
+    "start-all-not-joined": "{nodes} did not reach the other nodes within {seconds} s. Run `hbctl doctor --peer`.",
+    "start-all-not-running": "Not running: {groups}. Run `hbctl status` to see why.",
+    "start-all-incomplete": "The groups were not started: {error} Then run `hbctl cluster start --all` again.",
+    "start-all-failed": "Could not start {nodes}: {error}",
+    "service-via-socket": "The daemon behind {path} cannot be started or stopped through its own socket. Use --host.",
+    "nodes-not-configured": "{node} is not a node of a cluster. Run the command on a node, or name one with --host.",
+    "nodes-wrong-host": "{host} leads to the host {node}, which is not the expected node of the cluster {cluster}.",
+    "nodes-config-error": "{location}: {error}.",
+    "nodes-skipped": "{node} was skipped: {error}",
     "stop-group-running": "  {group}: running on {node}",
     "stop-group-not-running": "  {group}: NOT RUNNING ({state})",
     "stop-group-unknown": "  {group}: UNKNOWN; run `hbctl status` on another node",

@@ -1,4 +1,4 @@
-"""`hbctl stop` refuses to cause an outage and reports where the groups really are. Real daemons."""
+"""`hbctl cluster stop` refuses to cause an outage and reports where the groups really are. Real daemons."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def assert_refused(c: Cluster, node: str, reason: str) -> None:
     result = c.hbctl(node, "stop", "--json")
     assert result.code == 1 and json.loads(result.out)["error"]["code"] == "stop-refused", result
     preview = c.hbctl(node, "stop", "--dry-run", "--json")
-    assert preview.code == 1 and json.loads(preview.out)["refusal"]["code"] == reason, preview
+    assert preview.code == 1 and reason in json.dumps(json.loads(preview.out)["error"]["text_ref"]), preview
     assert owner(c, node) is not None
 
 
@@ -89,6 +89,8 @@ def test_stop_reports_the_new_owner_and_protects_quorum() -> None:
         assert stop(c, "node3", "--force")["state"] == "stopped"
         assert owner(c, "node2") is None
         assert stop(c, "node2")["state"] == "unknown"  # nothing left to lose, and no node left to ask
+        again = c.hbctl("node2", "cluster", "stop", "--json")
+        assert (again.code, json.loads(again.out)["changed"]) == (0, False)
 
 
 def test_stop_fails_if_the_group_does_not_start_elsewhere() -> None:

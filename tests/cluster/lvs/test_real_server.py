@@ -121,13 +121,13 @@ def test_real_server_setup_is_silent_idempotent_persistent_and_reversible(bare: 
     after = host_state(c)
     assert after != before
     assert [probe(c, ip), probe(c, ip, NODE1_MAC)] == [",unclaimed", "node1,unclaimed"]
-    assert "Nothing to do" in real_server(c, "node1", ip) and host_state(c) == after
+    assert not json.loads(real_server(c, "node1", ip, "--json"))["changed"] and host_state(c) == after
     sh(c, "node1", f"ip addr del {ip}/{host_prefix(ip)} dev lo; echo 0 >{CONF}/arp_ignore; echo 0 >{CONF}/arp_announce")
     sh(c, "node1", f"sh {SCRIPT_PATH}")
     assert host_state(c) == after, "the boot script must restore the setup"
     real_server(c, "node1", ip, "--undo")
     assert host_state(c) == before
-    assert "Nothing to do" in real_server(c, "node1", ip, "--undo")
+    assert not json.loads(real_server(c, "node1", ip, "--undo", "--json"))["changed"]
 
 
 def test_address_on_lo_answers_arp_until_real_server_is_set_up(lab: Cluster) -> None:

@@ -114,7 +114,9 @@ def test_systemd_restart_keeps_resources_and_stop_releases_them(two: UmlCluster)
     assert two.run("one", "systemctl is-active web").strip() == "inactive"
     until(lambda: two.run("two", "systemctl is-active web").strip() == "active", 30)  # it starts after the address
     assert two.run("one", "pgrep -fc hbcore.daemon").strip() == "0"
-    two.run("one", "systemctl start hbcored")
+    two.run("one", "HBCORE_CONFIG=/run/ha.d python -m hbcore.cli.hbctl cluster start --enable")
+    assert two.run("one", "systemctl is-enabled hbcored").strip() == "enabled"
+    assert len(two.run("one", "getent group haclient haviewer").split()) == 2
     two.wait_served("one", 90)
 
 

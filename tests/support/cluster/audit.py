@@ -13,8 +13,8 @@ from pathlib import Path
 
 import msgspec
 
+from hbcore.admin.replay import list_recordings, replay_recording
 from hbcore.api.schema import HistoryRecord
-from hbcore.cli.diagnose.replay import list_recordings, replay_recording
 from hbcore.history import quota
 from hbcore.history.quota import RECORDINGS_DIR
 from hbcore.host.storage import atomic_file, node_state

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hbcore.cli.diagnose.replay import replay_recording
+from hbcore.admin.replay import replay_recording
 from hbcore.engine.engine import Engine
 from hbcore.history import recorder as module
 from hbcore.history.recording_format import GZIP_WBITS

@@ -68,11 +68,6 @@ def test_missing_directory_is_a_usage_error(tmp_path: Path) -> None:
     assert result.stderr == f"hbctl: {tmp_path}/none does not exist. Run `hbctl init` to create a configuration.\n"
 
 
-def test_host_option_is_rejected(tmp_path: Path) -> None:
-    result = drill(write_config(tmp_path / "ha.d", BASE), "--host", "root@127.0.0.1")
-    assert (result.returncode, result.stdout) == (2, "") and "only on the local host" in result.stderr
-
-
 # -- fault selection ---------------------------------------------------------------------------------------------------
 
 TWO_NETWORKS = {

@@ -282,9 +282,8 @@ def test_invalid_configuration_is_not_explained(tmp_path: Path, files: dict[str,
     assert result.stderr.startswith(f"hbctl: {directory}/{word}") and "fix this and try again" in result.stderr
 
 
-def test_missing_directory_and_host_option_are_usage_errors(tmp_path: Path) -> None:
+def test_missing_directory_is_a_usage_error(tmp_path: Path) -> None:
     assert hbctl("explain", str(tmp_path / "none")).returncode == 2
-    assert hbctl("explain", "--host", "node1").returncode == 2
 
 
 # -- fencing and majority voting ---------------------------------------------------------------------------------------

@@ -1,0 +1,90 @@
+"""Open a channel to every node of a cluster, for operations that the client orchestrates."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import ExitStack
+
+from msgspec import Struct
+
+from hbcore.admin.channel import AdminChannel, ChannelFactory
+from hbcore.admin.dispatch import ProgressCallback
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.base import ChangeRequest
+from hbcore.api.requests.host import DescribeNode, NodeDescription
+from hbcore.api.schema import ApplyResult, DraftResult
+
+
+class ClusterNodes(Struct, frozen=True):
+    """The nodes of a cluster. Each mapping is ordered by node name.
+
+    Attributes:
+        first: The node whose configuration named the others.
+        channels: An open channel to each node that was reached.
+        descriptions: What each of them reported when it was reached.
+        errors: Why each other node was not reached.
+    """
+
+    first: str
+    channels: dict[str, AdminChannel]
+    descriptions: dict[str, NodeDescription]
+    errors: dict[str, ControlError]
+
+
+def open_nodes(
+    stack: ExitStack, first: AdminChannel, open_host: ChannelFactory, hosts: Sequence[str] = ()
+) -> ClusterNodes:
+    """Connect to the other nodes in the configuration of the node behind `first`.
+
+    Args:
+        stack: Closes the new channels.
+        first: A channel to any node.
+        open_host: Opens the other channels.
+        hosts: The SSH targets of nodes that cannot be reached by their names.
+
+    Raises:
+        ControlError: The first node or one of `hosts` cannot be reached, or is not a node of the cluster.
+    """
+    own = first.query(DescribeNode())
+    if own.node not in own.nodes:
+        raise ControlError("nodes-not-configured", node=own.node)
+    channels, descriptions, errors = {own.node: first}, {own.node: own}, {}
+
+    def add_node(host: str, expected: Sequence[str]) -> None:
+        channel = stack.enter_context(open_host(host))
+        description = channel.query(DescribeNode())
+        if description.node not in expected or description.cluster != own.cluster:
+            raise ControlError("nodes-wrong-host", host=host, node=description.node, cluster=own.cluster)
+        channels.setdefault(description.node, channel)
+        descriptions.setdefault(description.node, description)
+
+    for host in hosts:
+        add_node(host, own.nodes)
+    for node in sorted(set(own.nodes) - set(channels)):
+        try:
+            add_node(node, [node])
+        except ControlError as error:
+            errors[node] = error
+    return ClusterNodes(own.node, dict(sorted(channels.items())), dict(sorted(descriptions.items())), errors)
+
+
+def require_preview(channel: AdminChannel, request: ChangeRequest) -> DraftResult:
+    """Return the preview of a change. Raise ControlError with its refusal or its first error, if it has one."""
+    preview = channel.preview(request)
+    if preview.refusal is not None:
+        raise ControlError(preview.refusal.code, preview.refusal.coded)
+    for findings in preview.findings.values():
+        for finding in findings:
+            if finding.severity == "error":
+                raise ControlError("nodes-config-error", location=finding.location, error=finding)
+    return preview
+
+
+def require_applied(
+    channel: AdminChannel, request: ChangeRequest, on_progress: ProgressCallback, base: str = ""
+) -> ApplyResult:
+    """Apply a change and return its result. Raise ControlError if it is refused or does not take effect."""
+    result = channel.apply(request, base, on_progress)
+    if result.refusal is not None:
+        raise ControlError(result.refusal.code, result.refusal.coded)
+    return result

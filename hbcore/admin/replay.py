@@ -1,0 +1,155 @@
+"""Run a recording through this release's engine and compare the decisions.
+
+A recording is untrusted input. Replaying it changes nothing on this host, and a malformed one results in an error
+message, not a traceback.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+
+from hbcore import __version__
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.simulation import ReplayDecision, ReplayDifference, ReplayResult
+from hbcore.engine import checkpoint
+from hbcore.engine.engine import Engine
+from hbcore.history import recording_retention
+from hbcore.history.quota import RECORDINGS_DIR
+from hbcore.history.recording_format import (
+    InvalidRecordingError,
+    RecordedStep,
+    RecordingHeader,
+    has_header,
+    read_recording,
+)
+from hbcore.messages import format_message
+from hbcore.messages.group_names import name_groups
+from hbcore.model.config import SECOND
+from hbcore.model.effects import Effect, FenceNode, LogEvent, RunOperation, Shutdown
+
+MAX_TEXT_CHARS = 2000  # limits raw text, such as exceptions and effects without a message
+
+
+def require_local_recordings(since: float) -> list[Path]:
+    """Return this node's recordings since `since`. Raise ControlError if there are none."""
+    directory = Path(os.environ.get("HBCORE_STATE", "/var/lib/hbcore")) / RECORDINGS_DIR
+    paths = list_recordings(directory, since)
+    if not paths:
+        raise ControlError("replay-none", path=directory)
+    return paths
+
+
+def list_recordings(directory: Path, since: float) -> list[Path]:
+    """Return the recordings in `directory` that have a header and ended at or after `since` (Unix seconds).
+
+    Raises:
+        OSError: The directory cannot be read.
+    """
+    return [
+        recording.path
+        for recording in recording_retention.list_recordings(directory)
+        if recording.ended_at >= since and has_header(recording.path)
+    ]
+
+
+def replay_recording(path: Path, since: float = 0.0) -> ReplayResult:
+    """Replay a whole recording, and collect the decisions made at or after `since` (Unix seconds).
+
+    Raises:
+        ControlError: The file is not a recording that this release can read.
+        OSError: The file cannot be read.
+    """
+    try:
+        header, steps = read_recording(path)
+    except InvalidRecordingError as error:
+        raise ControlError("replay-no-recording", path=path, release=__version__, reason=error) from None
+    result = ReplayResult(str(path), header.node, header.release)
+    try:
+        engine = Engine.resume(checkpoint.decode(bytes(header.checkpoint)))
+        for step in steps:
+            _replay_step(engine, header, step, result, since)
+    except Exception as error:  # an untrusted recording can make any part of the engine fail
+        result.error = f"{type(error).__name__}: {error}"[:MAX_TEXT_CHARS]
+    return result
+
+
+def _replay_step(
+    engine: Engine, header: RecordingHeader, step: RecordedStep, result: ReplayResult, since: float
+) -> None:
+    at = (step.at_ns + header.wall_ns) / SECOND
+    effects: Sequence[Effect] = ()
+    failure = ""
+    try:
+        effects = engine.step(step.at_ns, *step.events)
+    except Exception as error:
+        failure = type(error).__name__
+        if not step.failure:
+            raise
+    result.steps += 1
+    node, names = header.node, engine.state.config.display_names
+    if at >= since:
+        result.decisions += [ReplayDecision(at, code, text) for code, text in _iter_decisions(node, names, effects)]
+        if failure:
+            result.decisions.append(
+                ReplayDecision(at, "replay-failure", format_message("replay-failure", error=failure))
+            )
+    if list(effects) == list(step.effects) and failure == step.failure:
+        return
+    result.differing += 1
+    if result.first_difference is None:
+        only_recorded, only_replayed = (
+            [item for item in step.effects if item not in effects],
+            [e for e in effects if e not in step.effects],
+        )
+        failures = [[format_message("replay-failure", error=item)] if item else [] for item in (step.failure, failure)]
+        result.first_difference = ReplayDifference(
+            at,
+            failures[0] + _format_effects(node, names, only_recorded),
+            failures[1] + _format_effects(node, names, only_replayed),
+        )
+
+
+# -- Descriptions ------------------------------------------------------------------------------------------------------
+
+
+def _iter_decisions(
+    node: str, display_names: Mapping[str, str], effects: Sequence[Effect]
+) -> Iterator[tuple[str, str]]:
+    """Yield (code, text) for each log event, resource start or stop, fencing action and shutdown.
+
+    Routine effects, such as reports, probes and state writes, are skipped. Log events come first because they explain
+    the actions.
+    """
+    for effect in sorted(effects, key=lambda item: not isinstance(item, LogEvent)):
+        match effect:
+            case LogEvent(code, args):
+                yield code, _format_event(node, code, name_groups(args, display_names))
+            case RunOperation(group=group, resource=resource, operation="start" | "stop" as operation):
+                yield (
+                    f"replay-{operation}",
+                    format_message(
+                        f"replay-{operation}", group=display_names.get(group, group), resource=resource.name
+                    ),
+                )
+            case FenceNode(name, status_only=False):
+                yield "replay-fence", format_message("replay-fence", node=name)
+            case Shutdown():
+                yield "replay-shutdown", format_message("replay-shutdown")
+            case _:
+                pass
+
+
+def _format_event(node: str, code: str, args: dict[str, str]) -> str:
+    if "why" in args:
+        args["why"] = format_message(f"cause-{args['why']}")
+    return format_message(code, **{"node": node, **args})
+
+
+def _format_effects(node: str, display_names: Mapping[str, str], effects: Sequence[Effect]) -> list[str]:
+    """Return a message for each effect, or its repr if it has none."""
+    return [
+        next((text for _, text in _iter_decisions(node, display_names, [effect])), repr(effect)[:MAX_TEXT_CHARS])
+        for effect in effects
+    ]

@@ -1,0 +1,165 @@
+"""Stop or start a whole cluster. This runs in the client, with a channel to each node.
+
+Both operations can be repeated after an interruption, and either one undoes the other.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection
+
+from hbcore.admin.cluster_nodes import ClusterNodes, require_applied, require_preview
+from hbcore.admin.dispatch import ChangePlan, ProgressCallback
+from hbcore.admin.group_suspension import list_suspended
+from hbcore.api.errors import ControlError, make_message
+from hbcore.api.requests.host import DescribeNode, ResumeGroups, StartDaemon, StopDaemon, SuspendGroups
+from hbcore.api.schema import ApplyResult, ClusterStatus, DraftResult, Message
+
+JOIN_TIMEOUT_S = 60.0
+POLL_INTERVAL_S = 0.25
+LIVE_CONTACTS = ("self", "two-way", "one-way")
+
+
+def plan_stop(nodes: ClusterNodes, request: StopDaemon) -> ChangePlan:
+    """Plan stopping all groups where they are, and then sending `request` to every node.
+
+    Raises:
+        ControlError: Without `request.force`, a running node cannot be reached or a group cannot be stopped.
+    """
+    running = {name: node.status for name, node in nodes.descriptions.items() if node.is_running}
+    statuses = {name: status for name, status in running.items() if status is not None}
+    for name, error in nodes.errors.items():
+        if not request.force and not _is_known_down(name, statuses.values()):
+            raise ControlError("stop-all-unreachable", node=name, error=error)
+    suspend = SuspendGroups(timeout=request.timeout)
+    # In a partition, the groups run on the side that has quorum.
+    coordinator = max(statuses, key=lambda name: statuses[name].quorum.quorate, default=None)
+    suspension = DraftResult(command="")
+    try:
+        if coordinator is not None:
+            suspension = require_preview(nodes.channels[coordinator], suspend)
+    except ControlError as error:
+        if not request.force:
+            raise ControlError("stop-refused", text=error) from None
+    steps = [*suspension.steps, *(make_message("stop-step", node=name) for name in running)]
+
+    def apply(on_progress: ProgressCallback) -> ApplyResult:
+        try:
+            if coordinator is not None and suspension.changed:
+                _apply_unless_forced(nodes, coordinator, suspend, on_progress, force=request.force)
+            for name in running:
+                on_progress(make_message("stop-all-node", node=name))
+                result = nodes.channels[name].apply(request, "", on_progress)
+                if result.refusal is not None:
+                    raise ControlError(result.refusal.code, result.refusal.coded)
+        except ControlError as error:
+            return ApplyResult(changed=True, refusal=make_message("stop-all-incomplete", error=error))
+        skipped = [make_message("nodes-skipped", node=name, error=error) for name, error in nodes.errors.items()]
+        return ApplyResult(changed=True, messages=[*skipped, make_message("stop-all-done", nodes=", ".join(running))])
+
+    preview = DraftResult(
+        command=f"{request.format_command()} --all",
+        effects=suspension.effects,
+        steps=steps,
+        display_names=suspension.display_names,
+        details={"nodes": list(running)},
+    )
+    return ChangePlan(preview, apply)
+
+
+def _apply_unless_forced(
+    nodes: ClusterNodes, node: str, request: SuspendGroups, on_progress: ProgressCallback, *, force: bool
+) -> None:
+    try:
+        require_applied(nodes.channels[node], request, on_progress)
+    except ControlError as error:
+        if not force:
+            raise
+        on_progress(make_message("stop-warning", text=error))
+
+
+def _is_known_down(name: str, statuses: Collection[ClusterStatus]) -> bool:
+    """True if there is a running node, and none hears the node `name`."""
+    contacts = [node.contact for status in statuses for node in status.nodes if node.name == name]
+    return bool(contacts) and not any(contact in LIVE_CONTACTS for contact in contacts)
+
+
+def plan_start(nodes: ClusterNodes, request: StartDaemon) -> ChangePlan:
+    """Plan sending `request` to every node, and then starting the groups that `plan_stop` has stopped.
+
+    A node that cannot be reached or started does not hold up the others, but the result then has a refusal.
+
+    Raises:
+        ControlError: There is such a node, and nothing else to do.
+    """
+    statuses = [node.status for node in nodes.descriptions.values() if node.status is not None]
+    errors = {name: error for name, error in nodes.errors.items() if _is_needed(name, statuses, request)}
+    previews: dict[str, DraftResult] = {}
+    for name, channel in nodes.channels.items():
+        try:
+            previews[name] = require_preview(channel, request)
+        except ControlError as error:
+            errors[name] = error
+    steps = [step for preview in previews.values() for step in preview.steps]
+    if any(not nodes.descriptions[name].is_running for name in previews) or any(map(list_suspended, statuses)):
+        steps.append(make_message("start-all-step-groups"))
+    if not steps and (refusal := _describe_errors(errors)):
+        raise ControlError(refusal.code, refusal.coded)
+
+    def apply(on_progress: ProgressCallback) -> ApplyResult:
+        for name in (name for name, preview in previews.items() if preview.changed):
+            try:
+                on_progress(make_message("start-all-node", node=name))
+                require_applied(nodes.channels[name], request, on_progress)
+            except ControlError as error:
+                errors[name] = error
+        started = [name for name in previews if name not in errors]
+        messages = [make_message("start-done", node=", ".join(started))] if started else []
+        try:
+            resumed = _resume_groups(nodes, started, on_progress)
+        except ControlError as error:
+            resumed = ApplyResult(refusal=make_message("start-all-incomplete", error=error))
+        refusal = _describe_errors(errors) or resumed.refusal
+        also = [resumed.refusal] if resumed.refusal is not None and resumed.refusal is not refusal else []
+        return ApplyResult(changed=True, messages=[*messages, *resumed.messages, *also], refusal=refusal)
+
+    command = f"{request.format_command()} --all"
+    return ChangePlan(DraftResult(command=command, steps=steps, details={"nodes": list(previews)}), apply)
+
+
+def _is_needed(name: str, statuses: Collection[ClusterStatus], request: StartDaemon) -> bool:
+    """True unless the node `name` is known to be running, and that is all that `request` asks for."""
+    return request.enable or not statuses or _is_known_down(name, statuses)
+
+
+def _describe_errors(errors: dict[str, ControlError]) -> Message | None:
+    if not errors:
+        return None
+    return make_message("start-all-failed", nodes=", ".join(errors), error=next(iter(errors.values())))
+
+
+def _resume_groups(nodes: ClusterNodes, names: Collection[str], on_progress: ProgressCallback) -> ApplyResult:
+    """Wait until the nodes have joined each other, so that every group can start on its preferred node."""
+    on_progress(make_message("start-all-joining"))
+    deadline = time.monotonic() + JOIN_TIMEOUT_S
+    while True:
+        statuses = {name: nodes.channels[name].query(DescribeNode()).status for name in names}
+        waiting = [name for name, status in statuses.items() if status is None or not _has_joined(status, names)]
+        if not waiting:
+            break
+        if time.monotonic() > deadline:
+            raise ControlError("start-all-not-joined", nodes=", ".join(waiting), seconds=round(JOIN_TIMEOUT_S))
+        time.sleep(POLL_INTERVAL_S)
+    for name, status in statuses.items():
+        if status is not None and list_suspended(status):
+            result = nodes.channels[name].apply(ResumeGroups(), "", on_progress)
+            if result.refusal is not None and not result.changed:
+                raise ControlError(result.refusal.code, result.refusal.coded)
+            return result
+    return ApplyResult()
+
+
+def _has_joined(status: ClusterStatus, names: Collection[str]) -> bool:
+    return all(
+        node.contact in ("self", "two-way") and node.state != "joining" for node in status.nodes if node.name in names
+    )
