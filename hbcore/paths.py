@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+DEFAULT_RUNTIME_DIR = "/run/hbcore"
+
 
 def get_config_dir() -> Path:
     """Return HBCORE_CONFIG, or /etc/ha.d."""
@@ -13,4 +15,9 @@ def get_config_dir() -> Path:
 
 def get_runtime_dir() -> Path:
     """Return HBCORE_RUNTIME, or /run/hbcore."""
-    return Path(os.environ.get("HBCORE_RUNTIME") or "/run/hbcore")
+    return Path(os.environ.get("HBCORE_RUNTIME") or DEFAULT_RUNTIME_DIR)
+
+
+def get_state_dir() -> Path:
+    """Return HBCORE_STATE, or /var/lib/hbcore."""
+    return Path(os.environ.get("HBCORE_STATE") or "/var/lib/hbcore")

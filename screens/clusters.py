@@ -17,9 +17,9 @@ from textual.widgets import Input
 from hbcore.api.client.public import ControlError
 from hbcore.messages import format_message
 from hbtui import settings
+from hbtui.data.store import StatusSource
 from hbtui.state.feed import StatusFeed
 from hbtui.state.model import AppModel
-from hbtui.state.store import StatusSource
 from hbtui.views import clusters
 from hbtui.views.rows import Column, Row, ViewContext
 from hbtui.widgets.live_table import LiveTable

@@ -15,10 +15,10 @@ from hbcore.api.client.public import ApiClient
 from hbcore.api.requests.load_balancer import AddServer, DrainServer, RemoveServer, RestoreServer
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
 from hbcore.messages import format_message
+from hbtui.data.latency_history import SampleSeries
 from hbtui.state.model import AppModel
 from hbtui.views import real_servers
 from hbtui.views.rows import Column, Row, ViewContext
-from hbtui.views.sparkline import SampleSeries
 from screens.base import InputPage, TablePage
 from screens.dialogs.review_change import ReviewDialog
 

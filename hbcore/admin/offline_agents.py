@@ -15,9 +15,9 @@ from hbcore.agents.catalog import AgentCatalog
 from hbcore.agents.lookup import AgentPaths
 from hbcore.agents.script import build_environment
 from hbcore.api.schema import AgentDetails
-from hbcore.cli.parser import get_default_config_dir
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 from hbcore.daemon.api.agent_info import to_api_agent
+from hbcore.paths import get_config_dir
 
 
 async def list_agents(kind: str | None) -> list[str]:
@@ -32,7 +32,7 @@ async def describe_agent(name: str) -> AgentDetails:
 
 @contextmanager
 def _open_catalog() -> Iterator[AgentCatalog]:
-    node, config_dir = os.uname().nodename.lower(), Path(get_default_config_dir())
+    node, config_dir = os.uname().nodename.lower(), get_config_dir()
     with tempfile.TemporaryDirectory() as temp_dir:
         yield AgentCatalog(
             AgentPaths(config_dir), UNIT_SUFFIXES, build_environment(node, config_dir, {}), Path(temp_dir)

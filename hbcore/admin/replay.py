@@ -6,7 +6,6 @@ message, not a traceback.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
@@ -28,13 +27,14 @@ from hbcore.messages import format_message
 from hbcore.messages.group_names import name_groups
 from hbcore.model.config import SECOND
 from hbcore.model.effects import Effect, FenceNode, LogEvent, RunOperation, Shutdown
+from hbcore.paths import get_state_dir
 
 MAX_TEXT_CHARS = 2000  # limits raw text, such as exceptions and effects without a message
 
 
 def require_local_recordings(since: float) -> list[Path]:
     """Return this node's recordings since `since`. Raise ControlError if there are none."""
-    directory = Path(os.environ.get("HBCORE_STATE", "/var/lib/hbcore")) / RECORDINGS_DIR
+    directory = get_state_dir() / RECORDINGS_DIR
     paths = list_recordings(directory, since)
     if not paths:
         raise ControlError("replay-none", path=directory)

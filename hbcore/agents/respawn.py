@@ -13,7 +13,7 @@ import math
 import os
 import signal
 import subprocess
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from enum import StrEnum
 from pathlib import Path
 
@@ -21,6 +21,7 @@ from hbcore.agents import orphans
 from hbcore.agents.output import OutputCapture, summarize_output
 from hbcore.agents.script import UserAccount, lookup_user, spawn_program, wait_for_exit
 from hbcore.model.config import Respawn
+from hbcore.model.effects import LogCallback
 
 NO_RESPAWN_EXIT_CODE = 100  # heartbeat's convention for "do not restart this program"
 SHORT_RUN_S = 30.0  # a program is abandoned after more than MAX_SHORT_RUNS consecutive runs shorter than this
@@ -29,8 +30,6 @@ BACKOFF_S = 10.0  # with `retry_forever`, the restart delay for a program that w
 USER_RETRY_S = 5.0  # the interval between lookups of a user that does not exist yet
 STOP_TIMEOUT_S = 5.0  # from SIGTERM to SIGKILL
 _OUTPUT_POLL_INTERVAL_S = 1.0  # how often the size of a program's output is checked
-
-LogCallback = Callable[[str, Mapping[str, str], str], None]  # message code, arguments, severity
 
 
 class RespawnAction(StrEnum):

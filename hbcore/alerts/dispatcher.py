@@ -40,6 +40,7 @@ RETRY_DELAYS_S = (5.0, 15.0, 60.0, 300.0)  # after consecutive failed deliveries
 MAX_DELIVERIES_PER_PERIOD, RATE_LIMIT_PERIOD_S = 10, 600.0
 MAX_QUEUED_MESSAGES, MAX_MESSAGE_AGE_S = 50, 3 * 86400.0
 RESTART_DELAY_S = 60.0
+WARM_UP_S = 20.0  # after a reload, the monitors need this long to raise their alarms again
 
 
 class AlertState(Struct):
@@ -94,6 +95,7 @@ class AlertDispatcher:
         self._delivery_needed = asyncio.Event()
         self._state = AlertState()
         self._saved_state = b""
+        self._warm_up_until = 0.0  # monotonic
 
     def record_event(self, event: ClusterEvent) -> None:
         """Queue an event from any node for the next poll, if it is relevant to alerting."""
@@ -113,6 +115,8 @@ class AlertDispatcher:
                 for subject, incident in self._state.incidents.items()
                 if max(incident.first_seen_at, incident.cleared_at) <= now
             }
+            if any(not incident.resolved for incident in self._state.incidents.values()):
+                self._warm_up_until = now + WARM_UP_S
         while True:
             try:
                 async with asyncio.TaskGroup() as tasks:
@@ -145,7 +149,9 @@ class AlertDispatcher:
             if incarnations.get(node) == incarnation
         }
         planned = {node for node in incarnations if self._is_standby(node)} | state.manually_fenced.keys()
-        incidents, to_notify = update_incidents(state.incidents, status, planned, takeovers, now)
+        incidents, to_notify = update_incidents(
+            state.incidents, status, planned, takeovers, now, warming_up=now < self._warm_up_until
+        )
         state.incidents = dict(incidents)
         for incident in to_notify:
             self._drop_superseded(incident.subject, resolved=incident.resolved)

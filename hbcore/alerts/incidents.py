@@ -116,7 +116,13 @@ WARNING, CRITICAL, DOWN = range(3)  # incident levels; DOWN means that the group
 
 
 def update_incidents(
-    incidents: IncidentTable, status: ClusterStatus, planned: Collection[str], takeovers: Collection[Alarm], now: float
+    incidents: IncidentTable,
+    status: ClusterStatus,
+    planned: Collection[str],
+    takeovers: Collection[Alarm],
+    now: float,
+    *,
+    warming_up: bool = False,
 ) -> tuple[IncidentTable, list[Incident]]:
     """Update the incidents from the current status, and select those that this node must report now.
 
@@ -126,6 +132,7 @@ def update_incidents(
         planned: The nodes that an operator has taken out of service.
         takeovers: An alarm for each takeover by this node since the previous call.
         now: The monotonic time in seconds.
+        warming_up: The daemon has just started, and may not have found a persisting problem again yet.
 
     Returns:
         The new table, and the incidents whose start, escalation or end must be reported.
@@ -142,7 +149,7 @@ def update_incidents(
         )
         if incident is None:
             continue
-        if _should_notify_resolution(incident, status, now):
+        if not warming_up and _should_notify_resolution(incident, status, now):
             incident = replace(incident, resolved=True)
             to_notify.append(incident)
         elif _should_notify(incident, status, now):
@@ -252,6 +259,9 @@ def _should_notify_resolution(incident: Incident, status: ClusterStatus, now: fl
     if incident.resolved or not incident.notified_by or not incident.cleared_at:
         return False
     if incident.notified_by != status.node and (incident.notified_by in reachable or not incident.first_seen_at):
+        return False
+    is_unverified = any(node.unverified for node in status.nodes if node.contact == "self")
+    if is_unverified and now - incident.cleared_at < MAX_RESOLVE_DELAY_S:  # the alarm may return with the next result
         return False
     position = 0 if incident.notified_by == status.node else reachable.index(status.node)
     return (

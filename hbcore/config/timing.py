@@ -17,9 +17,8 @@ from msgspec.structs import replace
 
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.config.syntax.values import format_config_time, format_time
-from hbcore.engine.membership.peer import MAX_DEADTIME_MS
 from hbcore.model.config import MS, SECOND, AppliedDefault, Timing
-from hbcore.model.timing import PROFILES, STANDARD, compute_lease_timing
+from hbcore.model.timing import MAX_DEADTIME_MS, PROFILES, STANDARD, compute_lease_timing
 
 MIN_KEEPALIVE_NS = 10 * MS  # half that of the fast profile; any shorter and heartbeats would saturate the host
 MAX_KEEPALIVE_NS = 600 * SECOND  # five intervals fit into the maximum deadtime

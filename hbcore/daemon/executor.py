@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
-from typing import Any, Protocol
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -33,17 +33,18 @@ from hbcore.model.effects import (
     SendProbe,
     SetLeases,
 )
-from hbcore.model.events import Event, OperationFinished, OperationOutcome, ProbeFinished, ProbeReply, StatePersisted
+from hbcore.model.events import (
+    EngineStep,
+    OperationFinished,
+    OperationOutcome,
+    ProbeFinished,
+    ProbeReply,
+    StatePersisted,
+)
 
 RUNNING_OUTCOMES = (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED)
 MAX_PROBED_NEIGHBORS = 3  # extra probe targets; a reply from any one of them is sufficient
 LATE_START_PRIORITY = 1  # the lowest real-time priority, so pulse still comes first
-
-
-class EngineStep(Protocol):
-    """A callback that passes events to the engine in one step and executes the resulting effects."""
-
-    def __call__(self, *events: Event) -> None: ...
 
 
 class EffectExecutor:

@@ -11,7 +11,7 @@ import errno
 import os
 import time
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
@@ -19,7 +19,7 @@ from hbcore.host.process import threads
 from hbcore.host.storage import node_state
 from hbcore.host.timer_alignment import sleep_until_tick
 from hbcore.messages.coded_text import coded
-from hbcore.model.effects import StoredState
+from hbcore.model.effects import LogCallback, StoredState
 from hbcore.model.heartbeat import AlarmFlag
 
 RETRY_INTERVAL_S = 5.0  # interval of retries, and of the check for a read-only file system
@@ -32,8 +32,6 @@ _FLAG_BY_ERRNO = {
     errno.EDQUOT: AlarmFlag.DISK_FULL,
     errno.EROFS: AlarmFlag.DISK_READ_ONLY,
 }
-
-LogCallback = Callable[[str, Mapping[str, str], str], None]  # message code, its arguments, severity
 
 
 class StateWriter:

@@ -17,7 +17,6 @@ from pathlib import Path
 import msgspec
 
 from hbcore import __version__
-from hbcore.daemon.state_writer import LogCallback
 from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
 from hbcore.history import recording_retention
@@ -26,7 +25,7 @@ from hbcore.history.recording_format import RecordedStep, RecordingEncoder, Reco
 from hbcore.host import clock
 from hbcore.host.process import threads
 from hbcore.model.config import SECOND
-from hbcore.model.effects import Effect, LogEvent, RunOperation
+from hbcore.model.effects import Effect, LogCallback, LogEvent, RunOperation
 from hbcore.model.events import Event
 
 IDLE_FLUSH_INTERVAL_S = 60.0  # while the engine does nothing notable

@@ -8,11 +8,16 @@ Each `tag` identifies the effect in IPC and recordings, and must not change when
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
+
 from msgspec import Struct
 
 from hbcore.model.config import GroupDef, Hook, HookEvent, Resource
 from hbcore.model.events import Actor
 from hbcore.model.heartbeat import NodeReport, Override
+
+# Logs an event on behalf of a component outside the engine: message code, its arguments, severity.
+LogCallback = Callable[[str, Mapping[str, str], str], None]
 
 
 class PublishReport(Struct, frozen=True, tag="publish-report"):

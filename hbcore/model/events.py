@@ -8,6 +8,7 @@ Each `tag` identifies the event in IPC and recordings, and must not change when 
 from __future__ import annotations
 
 from enum import StrEnum
+from typing import Protocol
 
 from msgspec import Struct
 
@@ -357,3 +358,9 @@ ObservedEvent = (
     | Tick
 )
 Event = ObservedEvent | StatePersisted | CommandReceived
+
+
+class EngineStep(Protocol):
+    """A callback that passes events to the engine in one step and executes the resulting effects."""
+
+    def __call__(self, *events: Event) -> None: ...

@@ -473,7 +473,7 @@ async def _call_worker(method: str, params: schema.ApiStruct) -> msgspec.Raw:
     if method in REQUEST_METHODS:
         argv = low_priority_argv("hbcore.admin.serve", "pacemaker", method)
     else:
-        argv = low_priority_argv("hbcore.admin.change.cib_worker", method)
+        argv = low_priority_argv("hbcore.admin.cib_worker", method)
     timeout_s = REQUEST_TIMEOUT_S if method in REQUEST_METHODS else WORKER_TIMEOUT_S
     try:
         return check_helper_reply(

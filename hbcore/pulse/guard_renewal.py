@@ -13,13 +13,14 @@ import socket
 from collections.abc import Callable, Iterable, Sequence
 
 from hbcore.engine.pulse.effects import LeaseRenewal
-from hbcore.engine.pulse.leases import GateUpdate, RenewalResult, RenewalResults, RenewalSteps, run_renewals
+from hbcore.engine.pulse.leases import RenewalResults, RenewalSteps, run_renewals
 from hbcore.host import clock
 from hbcore.host.firewall.guard import Gate, Guard, LeasedAddresses
 from hbcore.host.netlink import rtnetlink
 from hbcore.host.process.worker_thread import Job
 from hbcore.ipc.protocol import AddressBinding
 from hbcore.model.config import MS, NEVER
+from hbcore.model.renewal import GateUpdate, RenewalResult
 
 CHECK_INTERVAL_NS = 105 * MS  # a flushed ruleset is detected only by polling (decision 4)
 # A permanent IPv6 address could not be given a lifetime again. The kernel's route timers overflow after 497 days.

@@ -33,7 +33,7 @@ from hbcore.engine.pulse.effects import (
     SendPing,
     UnguardAddresses,
 )
-from hbcore.engine.pulse.leases import RenewalResult, RenewalResults
+from hbcore.engine.pulse.leases import RenewalResults
 from hbcore.engine.pulse.peer_session import HeartbeatClass
 from hbcore.engine.pulse.renumbering import renumber_state
 from hbcore.host import clock
@@ -50,6 +50,7 @@ from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.effects import PublishReport, ReportEvidence, SetLeases
 from hbcore.model.events import DuplicateNodeName, GuardStatus, PingReplied, ProcessStalled, WatchdogStatus
 from hbcore.model.keys import Keyring
+from hbcore.model.renewal import RenewalResult
 from hbcore.model.tcp_flows import FlowPage
 from hbcore.pulse.counters import PulseCounters
 from hbcore.pulse.flow_relay import FlowRelay

@@ -1,9 +1,8 @@
 """The TUI's state, independent of any widget.
 
 `feed` keeps a session open to every target (a node's control socket or SSH address) and writes its updates into
-`store`, which also records round-trip times in `latency_history`. `node_views` compares the statuses of all nodes to
-detect split brain, and `history_cursor` fetches past statuses.
+`hbtui.data.store`. `history_cursor` fetches past statuses.
 
-`model.AppModel` combines these with the selection, the row `filter` and the `command_log`. Screens read from the model
+`model.AppModel` combines these with the selection, the row filter and the `command_log`. Screens read from the model
 and send all commands through it.
 """

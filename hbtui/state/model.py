@@ -28,11 +28,11 @@ from hbcore.api.schema import (
     Message,
     NodeStatus,
 )
-from hbtui.state import filter
+from hbtui.data import filter
+from hbtui.data.node_views import AlarmEntry, NodeViewSet
+from hbtui.data.store import STALE_AFTER_S, StatusSource, StatusStore
 from hbtui.state.command_log import CommandLog
 from hbtui.state.history_cursor import HistoryPoint
-from hbtui.state.node_views import AlarmEntry, NodeViewSet
-from hbtui.state.store import STALE_AFTER_S, StatusSource, StatusStore
 from hbtui.views import formatting, split_brain_banner
 from hbtui.views.glyphs import UNICODE, Glyphs
 from hbtui.views.rows import CachedGroupRows, Cell, ViewContext

@@ -24,8 +24,8 @@ from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
 from hbcore.messages.time_format import format_time
-from hbtui.state.node_views import AlarmEntry, DualRun
-from hbtui.state.store import STALE_AFTER_S
+from hbtui.data.node_views import AlarmEntry, DualRun
+from hbtui.data.store import STALE_AFTER_S
 from hbtui.views import formatting
 from hbtui.views.glyphs import CONTACT_STYLES, Glyphs
 from hbtui.views.rows import Cell

@@ -6,7 +6,7 @@ from hbcore.api.client.public import evaluate_health
 from hbcore.api.schema import ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
-from hbtui.state.store import StatusSource, sort_alarms
+from hbtui.data.store import StatusSource, sort_alarms
 from hbtui.views import formatting, header
 from hbtui.views.rows import Column, Row, ViewContext, cell, join_messages
 

@@ -27,6 +27,7 @@ from hbcore.messages import format_exclusivity, format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
 from hbcore.messages.time_format import format_datetime, format_iso_datetime
+from hbtui.data.latency_history import LOST_SAMPLE, MAX_BUCKETS, link_key
 from hbtui.views import formatting
 from hbtui.views.glyphs import (
     CHECK_STYLES,
@@ -50,10 +51,9 @@ from hbtui.views.rows import (
     get_timing_ms,
     is_displaced,
     is_event_about,
-    link_key,
     seconds_since,
 )
-from hbtui.views.sparkline import LOST_SAMPLE, MAX_BUCKETS, render_sparkline
+from hbtui.views.sparkline import render_sparkline
 
 Lines = list[Cell]
 LABEL_WIDTH = 11

@@ -16,7 +16,7 @@ from hbcore.api.schema import Alarm, ClusterStatus
 from hbcore.messages import format_message, text_width
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_datetime, format_time
-from hbtui.state.store import STALE_AFTER_S, StatusSource, sort_alarms
+from hbtui.data.store import STALE_AFTER_S, StatusSource, sort_alarms
 from hbtui.views import formatting
 from hbtui.views.glyphs import PROTECTION_TONES, Glyphs
 from hbtui.views.rows import Cell

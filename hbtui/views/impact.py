@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import Protocol
+
 from hbcore.api.schema import PlannedEffect
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
 from hbcore.messages.time_format import format_estimate
-from hbtui.state.model import AppModel
 from hbtui.views.rows import Cell
 from hbtui.views.wrap import wrap_runs
 
@@ -22,8 +24,19 @@ _EFFECT_STYLES = {
 }
 
 
+class NameSource(Protocol):
+    """The part of `hbtui.state.model.AppModel` that provides the names to display."""
+
+    @property
+    def display_names(self) -> Mapping[str, str]: ...
+
+    def short_name(self, name: str, /) -> str: ...
+
+    def shorten_names(self, text: str, /) -> str: ...
+
+
 def render_effect(
-    effect: PlannedEffect, model: AppModel, width: int, mark: tuple[str, str] = ("  ", "text")
+    effect: PlannedEffect, model: NameSource, width: int, mark: tuple[str, str] = ("  ", "text")
 ) -> list[Cell]:
     """Return a line for one planned effect, followed by the planner's explanation wrapped to `width`.
 

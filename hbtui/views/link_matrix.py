@@ -11,12 +11,12 @@ from collections.abc import Mapping, Sequence
 from hbcore.api.schema import ClusterStatus, LinkStatus
 from hbcore.messages import format_message
 from hbcore.messages.text_width import pad
-from hbtui.state.latency_history import LatencyHistory
+from hbtui.data.latency_history import MAX_BUCKETS, LatencyHistory, link_key
 from hbtui.views import formatting
 from hbtui.views.detail import Lines
 from hbtui.views.glyphs import LINK_STYLES, PING_STYLES, Glyphs, StateStyle, get_state_style
-from hbtui.views.rows import Cell, Column, Row, ViewContext, best_link, cell, get_thresholds, link_key
-from hbtui.views.sparkline import MAX_BUCKETS, render_sparkline
+from hbtui.views.rows import Cell, Column, Row, ViewContext, best_link, cell, get_thresholds
+from hbtui.views.sparkline import render_sparkline
 
 StatusByNode = Mapping[str, ClusterStatus]  # each node's own status, by node name
 LATENCY_WIDTH = 8  # cells

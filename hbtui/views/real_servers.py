@@ -9,10 +9,11 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
 from hbcore.messages import format_message
+from hbtui.data.latency_history import SampleSeries
 from hbtui.views import formatting
 from hbtui.views.glyphs import SERVER_STYLES, get_state_style
 from hbtui.views.rows import EMPTY_CELL, Cell, Column, Row, ViewContext, cell, note_rows
-from hbtui.views.sparkline import SampleSeries, render_sparkline
+from hbtui.views.sparkline import render_sparkline
 
 SPARKLINE_WIDTH = 12  # cells
 SCALE_MAX_CONNECTIONS = 1e6  # open connections at the top of the sparkline's scale

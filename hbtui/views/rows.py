@@ -24,7 +24,8 @@ from hbcore.api.schema import (
 from hbcore.messages import format_exclusivity, format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_iso_datetime, format_time
-from hbtui.state.filter import RowFilter
+from hbtui.data.filter import RowFilter
+from hbtui.data.latency_history import SampleSeries, link_key
 from hbtui.views import formatting
 from hbtui.views.glyphs import (
     CONTACT_STYLES,
@@ -37,7 +38,7 @@ from hbtui.views.glyphs import (
     Glyphs,
     get_state_style,
 )
-from hbtui.views.sparkline import SampleSeries, TextRun, render_sparkline
+from hbtui.views.sparkline import TextRun, render_sparkline
 from hbtui.views.wrap import wrap_runs
 
 Cell = tuple[TextRun, ...]
@@ -129,10 +130,6 @@ def best_link(links: Iterable[LinkStatus]) -> LinkStatus | None:
     """Return the fastest link that is not down, or None. Its latency is shown as the node's latency."""
     usable = [link for link in links if link.state != "down"]
     return min(usable, key=lambda link: link.rtt_ms if link.rtt_ms is not None else 1e9, default=None)
-
-
-def link_key(link: LinkStatus) -> str:
-    return f"link:{link.peer}/{link.name}"
 
 
 def seconds_since(status: ClusterStatus, view: ViewContext, since: float | None) -> float | None:

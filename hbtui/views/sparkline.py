@@ -1,4 +1,4 @@
-"""Keep a short history of samples and draw it as a sparkline on a fixed logarithmic scale.
+"""Draw a `SampleSeries` as a sparkline on a fixed logarithmic scale.
 
 Each cell covers `BUCKET_S` seconds and shows the worst sample in that time. The scale never adapts to the data, so that
 1 ms of jitter does not look like a serious problem.
@@ -7,42 +7,14 @@ Each cell covers `BUCKET_S` seconds and shows the worst sample in that time. The
 from __future__ import annotations
 
 import math
-from collections import deque
 from functools import lru_cache
 
+from hbtui.data.latency_history import LOST_SAMPLE
 from hbtui.views.glyphs import Glyphs
 
-BUCKET_S = 5.0
-MAX_BUCKETS = 36  # three minutes
 SCALE_MIN_MS = 0.1
-LOST_SAMPLE = math.inf  # a lost heartbeat or a link that is down
 
 TextRun = tuple[str, str]  # text, tone
-
-
-class SampleSeries:
-    """The highest sample in each of the last `MAX_BUCKETS` time buckets. Times are monotonic seconds."""
-
-    __slots__ = ("_buckets",)
-
-    def __init__(self) -> None:
-        self._buckets: deque[tuple[int, float]] = deque(maxlen=MAX_BUCKETS)
-
-    def add(self, now: float, rtt_ms: float | None) -> None:
-        """Record a sample. None (no measurement) is ignored, and `LOST_SAMPLE` marks the link as down."""
-        if rtt_ms is None:
-            return
-        slot = int(now // BUCKET_S)
-        if self._buckets and self._buckets[-1][0] >= slot:
-            self._buckets[-1] = (self._buckets[-1][0], max(self._buckets[-1][1], rtt_ms))
-        else:
-            self._buckets.append((slot, rtt_ms))
-
-    def recent(self, now: float, count: int) -> tuple[float | None, ...]:
-        """Return the last `count` buckets up to `now`, oldest first, with None for those without a sample."""
-        last = int(now // BUCKET_S)
-        by_slot = dict(self._buckets)
-        return tuple(by_slot.get(slot) for slot in range(last - count + 1, last + 1))
 
 
 def scale_step(rtt_ms: float, high_ms: float, steps: int) -> int:

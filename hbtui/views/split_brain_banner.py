@@ -14,7 +14,7 @@ from rich.cells import cell_len, set_cell_size
 from hbcore.api.client.public import Contradiction, NodeView, find_partitions
 from hbcore.messages import format_message
 from hbcore.messages.i18n import first_sentence
-from hbtui.state.node_views import AlarmEntry, DualRun
+from hbtui.data.node_views import AlarmEntry, DualRun
 from hbtui.views import formatting
 from hbtui.views.glyphs import Glyphs
 from hbtui.views.rows import Cell

@@ -19,14 +19,15 @@ PACKAGES = ("hbcore", "hbtui", "screens")
 
 # Every module that the product starts with `python -m`, directly or in a systemd unit that it writes.
 ENTRY_POINTS = {
-    "hbcore.admin.change.cib_worker",
-    "hbcore.admin.change.worker",
+    "hbcore.admin.cib_worker",
+    "hbcore.admin.worker",
     "hbcore.admin.serve",
     "hbcore.alerts.delivery",
     "hbcore.checker",
     "hbcore.cli.format_status",
     "hbcore.cli.hbcored",
     "hbcore.cli.hbctl",
+    "hbcore.cli.install.documentation",
     "hbcore.daemon",
     "hbcore.lab",
     "hbcore.lab.pacemaker",

@@ -6,6 +6,8 @@ tests show that the probe does catch violations. This module must not import the
 
 from __future__ import annotations
 
+import ast
+import graphlib
 import json
 import re
 import subprocess
@@ -13,6 +15,7 @@ import sys
 import textwrap
 from pathlib import Path
 
+import grimp
 import pytest
 from msgspec import Struct
 
@@ -134,8 +137,7 @@ def test_messages_package_imports_only_itself_and_the_stdlib() -> None:
 def test_low_level_packages_load_only_the_model(room: str) -> None:
     trace = probe(f"hbcore.{room}")
     packages = {name.split(".")[1] for name in trace.loaded if name.startswith("hbcore.")}
-    exceptions = {"engine"} if room in ("config", "host") else set()  # listed in the layers contract
-    assert packages <= {room, "model", "redact"} | exceptions
+    assert packages <= {room, "model", "redact"}
 
 
 def test_hbcore_loads_no_tui_or_ssh_library() -> None:
@@ -154,7 +156,7 @@ def test_only_one_module_imports_paramiko() -> None:
 def test_tui_loads_no_engine_and_no_ssh_library(package: str) -> None:
     trace = probe(package)
     core_modules = {name for name in trace.loaded if name.startswith("hbcore.")}
-    assert {name.split(".")[1] for name in core_modules} <= {"api", "messages", "redact"}
+    assert {name.split(".")[1] for name in core_modules} <= {"api", "messages", "paths", "redact"}
     assert (ROOT / "hbcore/api/server/server.py").exists() and "hbcore.api.server.server" not in core_modules
     assert trace.roots() & {"paramiko", "pyroute2", "cryptography"} == set()
     requested = {imported for _, imported in trace.asked if imported.partition(".")[0] == "hbcore"}
@@ -191,3 +193,27 @@ def test_every_source_folder_is_a_package_without_eager_project_imports() -> Non
     eager = re.compile(r"^(from|import) (hbcore|hbtui|screens)\b", re.MULTILINE)
     importing = {folder for folder in folders if eager.search((folder / "__init__.py").read_text("utf-8"))}
     assert importing == {ROOT / "hbcore/messages"}
+
+
+def test_engine_and_sim_have_no_import_cycle_at_run_time() -> None:
+    """The contract against cycles skips these packages, because it counts imports for annotations too."""
+    graph = grimp.build_graph("hbcore", exclude_type_checking_imports=True, cache_dir=None)
+    modules = graph.find_descendants("hbcore.engine") | graph.find_descendants("hbcore.sim")
+    imports = {module: graph.find_modules_directly_imported_by(module) for module in modules}
+    assert len(list(graphlib.TopologicalSorter(imports).static_order())) > 20  # raises CycleError
+
+
+def uses_terminal(source: str) -> bool:
+    """True if the code prints or prompts. A helper process may exchange bytes through a stream's `buffer`."""
+    nodes = list(ast.walk(ast.parse(source)))
+    binary = {node.value for node in nodes if isinstance(node, ast.Attribute) and node.attr == "buffer"}
+    names = {ast.unparse(node) for node in nodes if isinstance(node, ast.Name | ast.Attribute) and node not in binary}
+    return bool(names & {"print", "input", "sys.stdin", "sys.stdout", "sys.stderr"})
+
+
+def test_admin_neither_prints_nor_prompts() -> None:
+    assert uses_terminal("sys.stderr.write('')") and not uses_terminal("sys.stdout.buffer.flush()")
+    sources = {path: path.read_text("utf-8") for path in (ROOT / "hbcore/admin").rglob("*.py")}
+    assert not [
+        path for path, text in sources.items() if re.search(r"print|input|sys\.std", text) and uses_terminal(text)
+    ]

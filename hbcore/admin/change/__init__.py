@@ -2,10 +2,10 @@
 
 `changeset.prepare` validates a change on every node that is up, in a temporary copy of the configuration directory
 (`staging`). The resulting `Changeset` is shown for review, written, reloaded and verified; `rollout` makes the API
-calls to the nodes. hbctl uses these modules directly, while the daemon runs them in the helper process `worker` on
-behalf of API clients and peers.
+calls to the nodes. hbctl uses these modules directly, while the daemon runs them in the helper process
+`hbcore.admin.worker` on behalf of API clients and peers.
 
-On a Pacemaker cluster, `cib_worker` and `cib` serve the same API methods by patching the CIB.
+On a Pacemaker cluster, `hbcore.admin.cib_worker` and `cib` serve the same API methods by patching the CIB.
 
 `receive` and `reload_keys` are the remote end of commands that copy whole files over SSH, such as `hbctl config copy`.
 They do not need a running cluster.

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import signal
 import time
-from pathlib import Path
 
 from hbcore.api.client.public import ConnectionTarget, ControlError, connect
 from hbcore.api.server.listener import SOCKET_NAME
 from hbcore.host.process import instance_lock
 from hbcore.messages import format_message
+from hbcore.paths import get_runtime_dir
 
 RELOAD_TIMEOUT_S = 20.0
 POLL_INTERVAL_S = 0.05
@@ -24,7 +23,7 @@ async def reload_authkeys() -> str:
     Returns:
         An error message, or "" if the new keys are in use or hbcored is not running.
     """
-    runtime_dir = Path(os.environ.get("HBCORE_RUNTIME", "/run/hbcore"))
+    runtime_dir = get_runtime_dir()
     try:
         if not instance_lock.find_holder(runtime_dir):
             return ""

@@ -1,14 +1,13 @@
 """The API calls and waits that a configuration change needs on the nodes of a running cluster.
 
 `hbcore.admin.change.changeset` decides their order. Peers are reached through the daemon's tunnel. A node that is down
-fetches the change when it returns (`hbcore.admin.change.worker.catch_up`).
+fetches the change when it returns (`hbcore.admin.worker.catch_up`).
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from functools import partial
@@ -38,6 +37,7 @@ from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.engine.operator.config_forecast import ProposedGroups
 from hbcore.messages.coded_text import coded, join_sentences
 from hbcore.model.config import SECOND
+from hbcore.paths import get_config_dir, get_runtime_dir
 from hbcore.tunnel.protocol import node_socket_path
 
 TRANSITION_TIMEOUT_S = 300.0  # a database may take minutes to stop
@@ -108,8 +108,8 @@ class Rollout:
     @classmethod
     def from_config_dir(cls, config_dir: Path) -> Rollout | None:
         """Return a rollout for the local daemon, or None if it is not running or uses another directory."""
-        runtime_dir = Path(os.environ.get("HBCORE_RUNTIME", "/run/hbcore"))
-        if config_dir.resolve() != Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d")).resolve():
+        runtime_dir = get_runtime_dir()
+        if config_dir.resolve() != get_config_dir().resolve():
             return None
         try:
             return cls(runtime_dir, local_daemon.get_status())

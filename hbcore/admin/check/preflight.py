@@ -31,7 +31,7 @@ from hbcore.config.load import load_config
 from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.config.syntax.values import format_time
 from hbcore.engine.groups.log_buffer import abbreviate_names
-from hbcore.host.net import vip_placement
+from hbcore.host import vip_placement
 from hbcore.host.net.procfs_net import (
     PROC,
     Subnets,

@@ -40,8 +40,8 @@ def list_service_files(*, pacemaker: bool) -> list[InstallFile]:
     """Return hbcored's unit and log rotation, or the unit of the Pacemaker API backend."""
     substitutions = {
         "@MARK@": f"{MARKER}-service",
-        "@HBCORED@": _find_program("hbcored"),
-        "@HBCTL@": _find_program("hbctl"),
+        "@HBCORED@": _find_program("hbcored", python_argv("hbcore.cli.hbcored")),
+        "@HBCTL@": _find_program("hbctl", python_argv("hbcore.cli.hbctl")),
         "@PACEMAKER@": " ".join(python_argv("hbcore.pacemaker", "--listen")),
     }
     paths = (
@@ -116,7 +116,7 @@ def _fill_template(name: str, substitutions: Mapping[str, str]) -> str:
     return text
 
 
-def _find_program(name: str) -> str:
-    """Return the path of the program installed next to this interpreter, or else a command that runs its module."""
+def _find_program(name: str, fallback: list[str]) -> str:
+    """Return the path of the program installed next to this interpreter, or else the `fallback` command line."""
     path = Path(sys.executable).with_name(name)
-    return str(path) if path.exists() else " ".join(python_argv(f"hbcore.cli.{name}"))
+    return str(path) if path.exists() else " ".join(fallback)

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import sys
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from ipaddress import ip_address
@@ -27,18 +26,18 @@ METRICS_PATH = b"/metrics"
 MetricsCollector = Callable[[], Awaitable[Sequence[Metric]]]
 
 
-def serve(host: str, port: int, collect: MetricsCollector) -> int:
-    """Serve the metrics from `collect` until canceled, then return exit code 0.
+def serve(host: str, port: int, collect: MetricsCollector, on_notice: Callable[[str], object]) -> int:
+    """Serve the metrics from `collect` until canceled, then return exit code 0. `on_notice` receives the URL.
 
     Raises:
         ControlError: The address cannot be bound, or the first call of `collect` fails.
     """
     with contextlib.suppress(asyncio.CancelledError):
-        asyncio.run(_serve(host, port, collect))
+        asyncio.run(_serve(host, port, collect, on_notice))
     return 0
 
 
-async def _serve(host: str, port: int, collect: MetricsCollector) -> None:
+async def _serve(host: str, port: int, collect: MetricsCollector, on_notice: Callable[[str], object]) -> None:
     await collect()
     try:
         server = await asyncio.start_server(
@@ -49,9 +48,8 @@ async def _serve(host: str, port: int, collect: MetricsCollector) -> None:
     url_host = f"[{host}]" if ":" in host else host
     bound_port = server.sockets[0].getsockname()[1]
     if not ip_address(host).is_loopback:
-        sys.stderr.write(format_message("metrics-exposed", address=url_host) + "\n")
-    sys.stderr.write(format_message("metrics-served", url=f"http://{url_host}:{bound_port}/metrics") + "\n")
-    sys.stderr.flush()
+        on_notice(format_message("metrics-exposed", address=url_host))
+    on_notice(format_message("metrics-served", url=f"http://{url_host}:{bound_port}/metrics"))
     async with server:
         await server.serve_forever()
 

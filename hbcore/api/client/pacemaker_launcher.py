@@ -12,7 +12,8 @@ import subprocess
 from pathlib import Path
 
 from hbcore import python_argv
-from hbcore.api.server.listener import DEFAULT_RUNTIME_DIR, SOCKET_NAME
+from hbcore.api.server.listener import SOCKET_NAME
+from hbcore.paths import DEFAULT_RUNTIME_DIR, get_config_dir
 
 COROSYNC_CONF = Path("/etc/corosync/corosync.conf")
 
@@ -43,7 +44,7 @@ def is_pacemaker_host() -> bool:
     """
     if shutil.which("crm_mon", path=f"{os.environ.get('PATH', '')}:/usr/sbin") is None:
         return False
-    ha_cf = Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d"), "ha.cf")
+    ha_cf = get_config_dir() / "ha.cf"
     return _is_pacemakerd_running() or (COROSYNC_CONF.exists() and not ha_cf.exists())
 
 

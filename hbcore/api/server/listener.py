@@ -20,9 +20,9 @@ from pathlib import Path
 from typing import Any
 
 from hbcore.api.errors import ControlError
+from hbcore.paths import get_runtime_dir
 
 SOCKET_NAME = "hbcore.sock"
-DEFAULT_RUNTIME_DIR = "/run/hbcore"
 MAX_PATH_BYTES = 107  # sun_path has 108 bytes, one of them the final NUL: unix(7)
 _BACKLOG = 64
 
@@ -34,7 +34,7 @@ ACL_READ, ACL_WRITE, ACL_EXECUTE = 4, 2, 1
 
 def default_socket_path() -> Path:
     """Return the path of the local control socket, in $HBCORE_RUNTIME or /run/hbcore."""
-    return Path(os.environ.get("HBCORE_RUNTIME") or DEFAULT_RUNTIME_DIR) / SOCKET_NAME
+    return get_runtime_dir() / SOCKET_NAME
 
 
 def check_socket_path(path: Path) -> None:

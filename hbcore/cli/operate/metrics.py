@@ -23,7 +23,7 @@ from hbcore.api.client.public import ApiClient, ControlError, connect, parse_tar
 from hbcore.api.schema import LvsDirector
 from hbcore.cli.command import Invocation, command, option
 from hbcore.cli.hbctl import EXIT_CODES
-from hbcore.cli.output import EXIT_NO_DAEMON, EXIT_OK, print_json
+from hbcore.cli.output import EXIT_NO_DAEMON, EXIT_OK, print_json, print_notice
 from hbcore.cli.prompts import get_host_key_prompt
 from hbcore.host.storage import atomic_file
 from hbcore.messages import format_message
@@ -61,7 +61,7 @@ def metrics(invocation: Invocation, output: str | None, listen: tuple[str, int] 
     if listen:
         from hbcore.admin.metrics import http_server
 
-        return http_server.serve(*listen, lambda: collect_metrics(invocation))
+        return http_server.serve(*listen, lambda: collect_metrics(invocation), print_notice)
     collected = invocation.run_until_interrupted(collect_metrics(invocation))
     if output:
         write_textfile(Path(output), prometheus.format_metrics(collected))

@@ -1,7 +1,7 @@
 """Serve the API's configuration methods through helper processes.
 
 Short-lived processes read, validate and write the configuration, so the daemon never blocks on its disk:
-`hbcore.admin.serve` for administrative requests, and `hbcore.admin.change.worker` for the other methods.
+`hbcore.admin.serve` for administrative requests, and `hbcore.admin.worker` for the other methods.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from hbcore.api.errors import ControlError, check_helper_reply
 from hbcore.api.job_log import JobLogs
 from hbcore.api.methods import REQUEST_METHODS
 from hbcore.api.schema import ApiStruct, EmptyPayload, JobParams, SecretsParams, SecretsResult
-from hbcore.daemon.state_writer import LogCallback
 from hbcore.host.process import instance_lock
 from hbcore.host.process.run import call_helper
 from hbcore.host.timer_alignment import sleep_until_tick
 from hbcore.messages.coded_text import MessageRef, with_ref
+from hbcore.model.effects import LogCallback
 
 CONFIG_WRITTEN_CODE = "config-written"  # the event that is logged when hbctl has changed the configuration
 MAX_WORKERS = 4  # concurrent helper processes
@@ -160,7 +160,7 @@ class ConfigWorkerClient:
         if method in REQUEST_METHODS:
             argv = low_priority_argv("hbcore.admin.serve", "hbcore", method)
         else:
-            argv = low_priority_argv("hbcore.admin.change.worker", method)
+            argv = low_priority_argv("hbcore.admin.worker", method)
         return await call_helper(argv, request, timeout_s, self._environment, keep_running=method in WRITE_METHODS)
 
 

@@ -40,9 +40,9 @@ from hbcore.api.schema import (
     OutputParams,
     SecretsResult,
 )
-from hbcore.daemon.state_writer import LogCallback
 from hbcore.host.process.run import kill_process
 from hbcore.model.config import ClusterConfig, Media
+from hbcore.model.effects import LogCallback
 from hbcore.model.keys import MIN_STRONG_KEY_BITS, Keyring
 from hbcore.tunnel.protocol import (
     ListenEndpoint,

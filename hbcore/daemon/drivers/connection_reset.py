@@ -14,7 +14,6 @@ import errno
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from math import ceil
 
-from hbcore.daemon.state_writer import LogCallback
 from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
@@ -23,6 +22,7 @@ from hbcore.host.process import threads
 from hbcore.host.timer_alignment import seconds_until_tick
 from hbcore.ipc.protocol import ClientFlows
 from hbcore.model.config import SECOND
+from hbcore.model.effects import LogCallback
 from hbcore.model.tcp_flows import Flow, FlowsByAddress, FlowTracker
 
 MIN_POLL_INTERVAL_S, MAX_POLL_INTERVAL_S = 1.0, 5.0

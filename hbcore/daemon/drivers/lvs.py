@@ -17,13 +17,14 @@ from pathlib import Path
 from hbcore import python_argv
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import NO_DIRECTOR_FILE, AgentPaths, ResolvedAgent, find_agent
-from hbcore.agents.respawn import LogCallback, RespawnSupervisor
+from hbcore.agents.respawn import RespawnSupervisor
 from hbcore.agents.runner import OperationResult
 from hbcore.api.errors import make_message
 from hbcore.api.schema import LvsDirector
 from hbcore.lvs import control_socket
 from hbcore.messages.coded_text import join_reasons, with_ref
 from hbcore.model.config import ClusterConfig, Respawn
+from hbcore.model.effects import LogCallback
 from hbcore.model.events import OperationOutcome
 
 PROC_IP_VS = Path("/proc/net/ip_vs")

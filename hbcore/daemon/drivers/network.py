@@ -6,13 +6,13 @@ from collections.abc import Callable
 
 from hbcore.daemon.drivers.connection_reset import ConnectionResetter, find_started_ips
 from hbcore.daemon.drivers.guard import GateManager
-from hbcore.daemon.state_writer import LogCallback
 from hbcore.engine.engine import Engine
 from hbcore.host.neighbor.arp_frames import UNMARKED
 from hbcore.host.neighbor.service import NeighborService
 from hbcore.host.net.vip import VipManager
 from hbcore.host.netlink.client import NetlinkClient
 from hbcore.ipc import protocol
+from hbcore.model.effects import LogCallback
 from hbcore.model.events import AddressObserved
 
 

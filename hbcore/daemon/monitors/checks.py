@@ -25,12 +25,12 @@ from hbcore.agents import orphans
 from hbcore.agents.output import summarize_output
 from hbcore.api.schema import CheckState, CheckStatus
 from hbcore.checker.protocol import MAX_LINE_BYTES, MAX_OUTPUT_CHARS, CheckerSetup, CheckReport, CheckRequest
-from hbcore.daemon.state_writer import LogCallback
 from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.state import EngineState
 from hbcore.host.process.run import KILL_TIMEOUT_S, kill_process
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import SECOND, CheckDef, CheckKind
+from hbcore.model.effects import LogCallback
 from hbcore.model.events import CheckChanged
 from hbcore.redact import KNOWN_SECRETS, redact_secrets
 

@@ -18,8 +18,8 @@ from hbcore.agents.lookup import AgentPaths, MissingAgent, find_agent
 from hbcore.engine.groups.blockers import DISK_LOCKED, SCRIPT_MISSING, SECRET_MISSING
 from hbcore.host.net import vip
 from hbcore.host.net.interface_table import InterfaceTable
-from hbcore.host.net.vip_placement import HostAddress, VipPlacement, parse_network
 from hbcore.host.storage.secret_files import read_secret
+from hbcore.host.vip_placement import HostAddress, VipPlacement, parse_network
 from hbcore.ipc.protocol import AddressBinding
 from hbcore.model.config import ClusterConfig, GroupDef
 from hbcore.model.events import GroupEnvironment, InterfacesRead

@@ -10,7 +10,6 @@ import asyncio
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from hbcore.daemon.executor import EngineStep
 from hbcore.daemon.monitors import host_facts
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.log_buffer import abbreviate_names
@@ -22,6 +21,7 @@ from hbcore.ipc import protocol
 from hbcore.model import events
 from hbcore.model.config import ClusterConfig, GroupDef
 from hbcore.model.effects import LogEvent
+from hbcore.model.events import EngineStep
 
 DEBOUNCE_S = 0.25
 

@@ -9,23 +9,31 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping
 from ipaddress import ip_address
+from typing import Protocol
 
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from hbcore.daemon.api.status import StatusInputs
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
 from hbcore.host.firewall import inspect_nftables
 from hbcore.host.firewall.inspect_nftables import SimulatedPacket
 from hbcore.host.net.vip import VipManager
-from hbcore.host.net.vip_placement import HostInterface as Interface
+from hbcore.host.vip_placement import HostInterface as Interface
 from hbcore.model.config import SECOND, LinkConfig, Media
 
 FIREWALL_CACHE_NS = 10 * SECOND  # how long the result of a firewall inspection is reused
 IPV6_MEDIA = (Media.MCAST6, Media.UCAST6)
 STATES_BEST_FIRST = ("up", "late", "one-way", "down")
 LinkCause = tuple[str, Mapping[str, str]]  # message code and its arguments
+
+
+class LinkInputs(Protocol):
+    """What pulse has reported about the links: their errors, rejected traffic, and those that lead to this node."""
+
+    link_errors: Mapping[str, LinkCause]
+    rejected: Mapping[str, LinkCause]
+    own_links: tuple[str, ...]
 
 
 class LinkDiagnoser(Struct):
@@ -36,11 +44,10 @@ class LinkDiagnoser(Struct):
     _firewall_cache: dict[SimulatedPacket, LinkCause] = field(default_factory=dict)
     _cached_ns: int = 0
 
-    async def diagnose(self, state: EngineState, inputs: StatusInputs) -> dict[str, LinkCause]:
+    async def diagnose(self, state: EngineState, inputs: LinkInputs) -> dict[str, LinkCause]:
         """Return the likely cause, by link name, for each heartbeat link that works with none of the peers.
 
-        A link is omitted if no cause is found. `inputs` provides the link errors and rejected traffic that pulse
-        reported.
+        A link is omitted if no cause is found.
         """
         now, timing = clock.now_ns(), state.config.timing
         peer_states = [

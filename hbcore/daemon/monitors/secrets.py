@@ -16,10 +16,10 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 
 from hbcore.api.schema import SecretsParams, SecretsResult
-from hbcore.daemon.state_writer import LogCallback
 from hbcore.host.storage.secret_files import encode_secret, read_secret, write_secret
 from hbcore.host.timer_alignment import sleep_until_tick
 from hbcore.model.config import ClusterConfig, is_shared_secret
+from hbcore.model.effects import LogCallback
 from hbcore.redact import KNOWN_SECRETS, find_secrets
 
 POLL_INTERVAL_S = 5.0

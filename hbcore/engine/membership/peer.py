@@ -22,11 +22,10 @@ from hbcore.model.heartbeat import (
     NodeReport,
     OwnershipState,
 )
-from hbcore.model.timing import LeaseTiming
+from hbcore.model.timing import MAX_DEADTIME_MS, LeaseTiming
 
 LATE_WINDOW_NS = 300 * SECOND  # period over which late heartbeats are counted
 MAX_LATE_RECORDS = 256  # per link
-MAX_DEADTIME_MS = 3_600_000  # upper limit for the deadtime that a peer advertises
 ONE_WAY_ALARM_NS = 2 * SECOND  # shorter one-way periods are normal while a peer restarts
 INFINITE_AGE_NS = 1 << 62
 

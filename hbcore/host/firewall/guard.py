@@ -23,7 +23,6 @@ from ipaddress import ip_address
 
 from msgspec import Struct
 
-from hbcore.engine.pulse.leases import GateUpdate, RenewalResult
 from hbcore.host.firewall import guard_ruleset, guard_update
 from hbcore.host.firewall.guard_ruleset import (
     ALIVE_KEYS,
@@ -50,6 +49,7 @@ from hbcore.host.firewall.guard_update import (
 from hbcore.host.netlink import nftables
 from hbcore.host.netlink.nftables import ARP, NftMessage
 from hbcore.host.netlink.nftables_socket import NftRejection, NftSocket, suppress_enoent
+from hbcore.model.renewal import GateUpdate, RenewalResult
 from hbcore.model.timing import timeout_ms
 
 MS = 1_000_000

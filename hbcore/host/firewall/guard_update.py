@@ -18,7 +18,6 @@ from collections.abc import Set as AbstractSet
 
 from msgspec import Struct
 
-from hbcore.engine.pulse.leases import GateUpdate
 from hbcore.host.firewall.guard_ruleset import (
     ALIVE_KEYS,
     IPV4_SETS,
@@ -30,6 +29,7 @@ from hbcore.host.firewall.guard_ruleset import (
 )
 from hbcore.host.netlink.nftables import NftMessage
 from hbcore.host.netlink.rtnetlink import pack_ip
+from hbcore.model.renewal import GateUpdate
 from hbcore.model.timing import timeout_ms
 
 MIN_SHARED_ADDRESSES = 8  # fewer addresses are just as cheap to renew individually

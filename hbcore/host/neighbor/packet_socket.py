@@ -12,10 +12,9 @@ import socket
 import struct
 from collections.abc import Callable, Collection
 
-from hbcore.host import clock
+from hbcore.host import bpf, clock
 from hbcore.host.neighbor.arp_frames import SNAPLEN_BYTES, NeighborPacket
 from hbcore.host.neighbor.protocol import NeighborCodec
-from hbcore.host.net import bpf
 
 _SO_RCVBUFFORCE, _SO_TIMESTAMPNS = 33, 35  # asm-generic/socket.h
 # Enough for the replies of a host with 1,000 addresses while this process is not scheduled.

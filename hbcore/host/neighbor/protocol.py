@@ -7,7 +7,7 @@ from typing import Protocol
 
 from hbcore.host.neighbor import arp_frames, ndp
 from hbcore.host.neighbor.arp_frames import NeighborPacket
-from hbcore.host.net.vip_placement import is_ipv6
+from hbcore.host.vip_placement import is_ipv6
 
 
 class NeighborCodec(Protocol):

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from hbcore.host.net import vip_placement
-from hbcore.host.net.vip_placement import HostAddress, HostInterface, LabelAllocator, PlacementFailure, VipPlacement
+from hbcore.host import vip_placement
+from hbcore.host.vip_placement import HostAddress, HostInterface, LabelAllocator, PlacementFailure, VipPlacement
 from hbcore.model.config import Address
 from hbcore.model.heartbeat import MAX_MACS, InterfaceInfo
 

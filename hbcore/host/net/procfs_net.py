@@ -14,8 +14,8 @@ from collections.abc import Sequence
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 from pathlib import Path
 
-from hbcore.host.net.vip_placement import MAX_LABEL_CHARS
 from hbcore.host.procfs import read_text
+from hbcore.host.vip_placement import MAX_LABEL_CHARS
 
 PROC = Path("/proc")
 # Connected subnets and their interfaces, most specific first.

@@ -28,9 +28,9 @@ from msgspec import Struct
 
 from hbcore.host import sysctl
 from hbcore.host.net.interface_table import InterfaceTable
-from hbcore.host.net.vip_placement import HostAddress, is_ipv6
 from hbcore.host.netlink import rtnetlink
 from hbcore.host.storage import atomic_file
+from hbcore.host.vip_placement import HostAddress, is_ipv6
 
 SCRIPT_PATH = "/etc/lvs-real-server.sh"
 UNIT_PATH = "/etc/systemd/system/lvs-real-server.service"

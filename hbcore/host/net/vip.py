@@ -14,12 +14,11 @@ from typing import Protocol
 
 from msgspec import Struct
 
-from hbcore.host import clock, sysctl
-from hbcore.host.net import vip_placement
+from hbcore.host import clock, sysctl, vip_placement
 from hbcore.host.net.interface_table import InterfaceTable
-from hbcore.host.net.vip_placement import HostAddress, PlacementFailure, VipPlacement
 from hbcore.host.netlink.client import AddAddressRequest, NetlinkClient, NetlinkEvent, NetlinkRequestError
 from hbcore.host.netlink.dump import NeighborEntry
+from hbcore.host.vip_placement import HostAddress, PlacementFailure, VipPlacement
 from hbcore.model.config import Address
 from hbcore.model.events import OperationOutcome
 

@@ -17,11 +17,10 @@ from typing import TypeVar
 
 from msgspec import Struct
 
-from hbcore.host import clock
-from hbcore.host.net import bpf
-from hbcore.host.net.vip_placement import HostAddress, HostInterface, VipPlacement, is_ipv6
+from hbcore.host import bpf, clock
 from hbcore.host.netlink import codec, dump, rtnetlink
 from hbcore.host.netlink.dump import NeighborEntry, NetlinkDumper
+from hbcore.host.vip_placement import HostAddress, HostInterface, VipPlacement, is_ipv6
 
 T = TypeVar("T")
 _NODAD, _NOPREFIXROUTE = 0x02, 0x200

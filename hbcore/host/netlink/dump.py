@@ -16,9 +16,9 @@ import struct
 
 from msgspec import Struct
 
-from hbcore.host.net.vip_placement import HostAddress, HostInterface
 from hbcore.host.netlink import codec
 from hbcore.host.process import threads
+from hbcore.host.vip_placement import HostAddress, HostInterface
 
 NEW_LINK, DEL_LINK, _GET_LINK, NEW_ADDRESS, DEL_ADDRESS, _GET_ADDRESS = 16, 17, 18, 20, 21, 22
 _NEW_NEIGHBOR, _GET_NEIGHBOR = 28, 30

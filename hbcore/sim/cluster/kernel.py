@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from msgspec import Struct, field
 
-from hbcore.engine.pulse.leases import RenewalResult
 from hbcore.model.effects import StoredState
+from hbcore.model.renewal import RenewalResult
 
 NO_EXPIRY_NS = 1 << 62  # an nftables set element with no timeout, or a timeout of 0, never expires
 

@@ -26,19 +26,13 @@ from hbcore.engine.pulse.effects import (
     SendPing,
     UnguardAddresses,
 )
-from hbcore.engine.pulse.leases import (
-    GateUpdate,
-    RenewalResult,
-    RenewalResults,
-    RenewalSteps,
-    RenewalToken,
-    run_renewals,
-)
+from hbcore.engine.pulse.leases import RenewalResults, RenewalSteps, run_renewals
 from hbcore.engine.pulse.peer_session import HeartbeatClass
 from hbcore.model.config import NEVER, SECOND
 from hbcore.model.effects import PublishReport, ReportEvidence, SetLeases
 from hbcore.model.events import PingReplied
 from hbcore.model.heartbeat import Heartbeat
+from hbcore.model.renewal import GateUpdate, RenewalResult, RenewalToken
 
 if TYPE_CHECKING:
     from hbcore.sim.cluster.machine import SimMachine

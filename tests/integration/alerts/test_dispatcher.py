@@ -16,7 +16,7 @@ from hbcore.alerts import delivery, dispatcher, incidents
 from hbcore.alerts.compose import AlertMessage, DeliveryRequest, compose_alert
 from hbcore.alerts.dispatcher import AlertDispatcher, AlertState
 from hbcore.alerts.incidents import NODE_STAGGER_S, RESOLVE_DELAY_S, TAKEN_OVER
-from hbcore.api.schema import Acknowledgment, Alarm, ClusterEvent, ClusterStatus
+from hbcore.api.schema import Acknowledgment, Alarm, ClusterEvent, ClusterStatus, Message
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.model.config import AlertTarget, Severity, SourceLocation
 from hbcore.model.effects import LogEvent
@@ -319,6 +319,47 @@ async def test_failed_delivery_is_retried_after_restart_and_marked_late(
     assert by_hook["title"] == by_mail["title"] == "alarm-lost-node" and "delayed" in by_mail["text"]
     assert [event.code for event in events].count("alert-sent") == 1
     assert state_file.stat().st_mode & 0o077 == 0
+
+
+def test_incident_is_not_resolved_while_a_local_check_has_no_result() -> None:
+    node, clear = IncidentCollector(), status({"node2": "self", "node3": "two-way"})
+    broken = msgspec.structs.replace(clear, alarms=[alarm("alarm-fence-device", "node1")])
+    pending = msgspec.structs.replace(clear.nodes[0], unverified=[Message(code="unverified-fencing", text="")])
+    reloaded = msgspec.structs.replace(clear, nodes=[pending, clear.nodes[1]])
+    assert [incident.resolved for _, incident in node.observe(broken, 30)] == [False]
+    assert node.observe(reloaded, 60) == [] and node.observe(broken, 30) == []
+    assert [incident.resolved for _, incident in node.observe(clear, 30)] == [True]
+
+
+async def test_reloaded_daemon_waits_for_its_monitors_before_resolving(
+    tmp_path: Path, hurry: None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(incidents, "RESOLVE_DELAY_S", 0.0)
+    path, polls = tmp_path / "alerts.json", list[ClusterStatus]()
+    open_incident = incidents.Incident("web", 1.0, 1.0, (alarm("alarm-secret-differs", "web"),), notified_by="node2")
+
+    def get_status() -> ClusterStatus:
+        polls.append(status(BOTH_UP))
+        return polls[-1]
+
+    for warm_up_s, resolved in ((3600.0, False), (0.0, True)):
+        monkeypatch.setattr(dispatcher, "WARM_UP_S", warm_up_s)
+        path.write_bytes(msgspec.json.encode(AlertState({"web": open_incident})))
+        polls.clear()
+        task = asyncio.create_task(
+            AlertDispatcher(
+                (AlertTarget("http://127.0.0.1:9/hook"),),
+                path,
+                get_status=get_status,
+                get_generation=lambda: 1,
+                is_standby=lambda _: False,
+                log_event=lambda _: None,
+            ).run()
+        )
+        await async_until(lambda: len(polls) > 3)
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+        assert msgspec.json.decode(path.read_bytes(), type=AlertState).incidents["web"].resolved is resolved
 
 
 async def test_alert_sent_by_a_peer_is_removed_from_the_queue(tmp_path: Path, hurry: None) -> None:

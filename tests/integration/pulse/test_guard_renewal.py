@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from hbcore.daemon.drivers.guard import GateManager
 from hbcore.engine.pulse.effects import LeaseRenewal, RenewLeases
-from hbcore.engine.pulse.leases import LeaseTable, RenewalResult
+from hbcore.engine.pulse.leases import LeaseTable
 from hbcore.host import clock
 from hbcore.host.firewall.guard import MS, Guard, LeasedAddresses
 from hbcore.ipc.protocol import AddressBinding
@@ -16,6 +16,7 @@ from hbcore.links.udp import run_inline
 from hbcore.model.config import Address, Resource, Timing
 from hbcore.model.config import GuardMode as Wanted
 from hbcore.model.effects import HeldLease
+from hbcore.model.renewal import RenewalResult
 from hbcore.model.timing import compute_lease_timing
 from hbcore.pulse.guard_renewal import GuardRenewer
 from tests.support.net.guard_renewal import TOKEN_NS, WEB, make_renewer, renew_lease

@@ -37,7 +37,7 @@ from hbcore.engine.pulse.effects import (
     SendHeartbeat,
     SendPing,
 )
-from hbcore.engine.pulse.leases import GateUpdate, RenewalResults, RenewalToken, run_renewals
+from hbcore.engine.pulse.leases import RenewalResults, run_renewals
 from hbcore.model.config import (
     MS,
     SECOND,
@@ -79,6 +79,7 @@ from hbcore.model.events import (
     WallClockRead,
 )
 from hbcore.model.heartbeat import Heartbeat, InterfaceInfo
+from hbcore.model.renewal import GateUpdate, RenewalToken
 from hbcore.model.timing import compute_lease_timing
 from hbcore.sim.cluster.kernel import SimKernel
 

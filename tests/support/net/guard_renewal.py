@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from hbcore.engine.pulse.effects import LeaseRenewal
-from hbcore.engine.pulse.leases import RenewalResult
 from hbcore.host import clock
 from hbcore.host.firewall.guard import MS
 from hbcore.ipc.protocol import AddressBinding
 from hbcore.links.udp import run_inline
 from hbcore.model.config import Address, GroupDef, Resource
+from hbcore.model.renewal import RenewalResult
 from hbcore.pulse.guard_renewal import GuardRenewer
 from tests.support.net.guard_testbed import OTHER4, V4
 

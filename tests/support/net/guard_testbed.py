@@ -18,9 +18,9 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from hbcore.engine.pulse.leases import GateUpdate, RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard
 from hbcore.host.neighbor import arp_frames
+from hbcore.model.renewal import GateUpdate, RenewalResult
 from tests.support import programs
 from tests.support.net.netns import NetNamespace, ip
 from tests.support.wait import until

@@ -16,8 +16,8 @@ import struct
 import sys
 import time
 
-from hbcore.engine.pulse.leases import GateUpdate, RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard
+from hbcore.model.renewal import GateUpdate, RenewalResult
 
 V4, V6 = "10.9.0.100", "fd09::100"
 BOTH = (V4, V6)

@@ -15,9 +15,9 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 
-from hbcore.engine.pulse.leases import GateUpdate, RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard
 from hbcore.host.process import realtime
+from hbcore.model.renewal import GateUpdate, RenewalResult
 from tests.support.net.guard_testbed import begin_renewal, close_gates, commit_renewal
 from tests.support.paths import ROOT
 

@@ -21,7 +21,7 @@ from hbcore.host.net.procfs_net import (
     list_local_addresses,
     read_arp_ignore,
 )
-from hbcore.host.net.vip_placement import format_names
+from hbcore.host.vip_placement import format_names
 from hbcore.model import serial_timing
 from hbcore.model.config import Severity
 from hbcore.model.timing import STANDARD

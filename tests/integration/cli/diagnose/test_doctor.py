@@ -15,10 +15,7 @@ from typing import Any, Literal
 import msgspec
 import pytest
 
-from hbcore.admin.channel import LocalChannel
-from hbcore.admin.dispatch import AdminContext
 from hbcore.admin.doctor import collect
-from hbcore.admin.doctor.examine import examine_node
 from hbcore.admin.doctor.rules import DoctorFinding, diagnose_node, diagnose_pair, has_problems, sort_findings
 from hbcore.api.node_facts import (
     AlarmFact,
@@ -400,12 +397,6 @@ def test_every_finding_has_a_fully_formatted_message_and_fix() -> None:
 
 
 # -- command line ------------------------------------------------------------------------------------------------------
-
-
-def test_examined_node_has_the_facts_of_its_configuration_and_no_clock_offset(tmp_path: Path) -> None:
-    node = examine_node(LocalChannel(AdminContext(config_dir=write_config(tmp_path / "ha.d", BASE))))
-    assert node.facts.nodes == ["node1", "node2"]
-    assert abs(node.offset_ns) - node.uncertainty_ns < SECOND
 
 
 @pytest.mark.parametrize(

@@ -14,10 +14,10 @@ import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 
-from hbcore.engine.pulse.leases import GateUpdate, RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard
 from hbcore.host.netlink.nftables import NftMessage
 from hbcore.host.netlink.nftables_socket import NftRejection
+from hbcore.model.renewal import GateUpdate, RenewalResult
 from tests.support.net.guard_testbed import (
     CLIENT4,
     LONG_NS,
@@ -602,7 +602,7 @@ def test_large_foreign_transaction_cannot_extend_a_gate_beyond_its_lease() -> No
 
 _KILLED_PROGRAM = """
 import os, signal, sys
-from hbcore.engine.pulse.leases import RenewalResult
+from hbcore.model.renewal import RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard
 from tests.support.net.guard_testbed import begin_renewal, commit_renewal
 guard = Guard()

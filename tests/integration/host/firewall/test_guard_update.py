@@ -12,10 +12,10 @@ from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from ipaddress import IPv6Address
 
-from hbcore.engine.pulse.leases import GateUpdate, RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard, LeasedAddresses
 from hbcore.host.netlink.nftables import NftMessage
 from hbcore.host.netlink.nftables_socket import NftRejection
+from hbcore.model.renewal import GateUpdate, RenewalResult
 from tests.support.net.guard_testbed import (
     OTHER4,
     V4,

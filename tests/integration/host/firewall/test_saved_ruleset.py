@@ -8,10 +8,10 @@ import subprocess
 from msgspec.structs import replace
 
 from hbcore.daemon.drivers.guard import GateManager
-from hbcore.engine.pulse.leases import RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard
 from hbcore.model.config import GuardMode as GuardMode
 from hbcore.model.config import Timing
+from hbcore.model.renewal import RenewalResult
 from tests.support.net import guard_renewal
 from tests.support.net.guard_testbed import (
     NFT,

@@ -21,14 +21,12 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.daemon.drivers.guard import GateManager
-from hbcore.engine.pulse.leases import RenewalResult
 from hbcore.host import clock, sysctl
 from hbcore.host.firewall.guard import Guard
 from hbcore.host.neighbor.announcer import VERIFICATION_TTL_NS
 from hbcore.host.neighbor.probe import ProbeResult
 from hbcore.host.neighbor.service import NeighborService
 from hbcore.host.net.vip import VipManager, find_default_gateway
-from hbcore.host.net.vip_placement import HostAddress, PlacementFailure, VipPlacement
 from hbcore.host.netlink import rtnetlink
 from hbcore.host.netlink.client import (
     AddAddressRequest,
@@ -38,10 +36,12 @@ from hbcore.host.netlink.client import (
     NetlinkEvent,
     NetlinkOverrun,
 )
+from hbcore.host.vip_placement import HostAddress, PlacementFailure, VipPlacement
 from hbcore.messages import format_message
 from hbcore.model.config import MS, SECOND, Address, GroupDef, Resource, Timing
 from hbcore.model.effects import RunOperation
 from hbcore.model.events import OperationFinished, OperationOutcome
+from hbcore.model.renewal import RenewalResult
 from tests.support.net.guard_testbed import begin_renewal, commit_renewal, foreign_guard_table
 from tests.support.net.vip_testbed import (
     BASE_IP,

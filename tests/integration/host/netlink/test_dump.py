@@ -7,8 +7,8 @@ from typing import Any
 
 from pyroute2 import IPRoute
 
-from hbcore.host.net.vip_placement import HostAddress, HostInterface
 from hbcore.host.netlink.dump import NetlinkDumper
+from hbcore.host.vip_placement import HostAddress, HostInterface
 from tests.support.net.netns import in_namespace, ip
 
 

@@ -64,7 +64,7 @@ def commit_change(store: VersionStore, text: bytes, id: str = "") -> StoredVersi
 
 
 def catch_up(local: VersionStore, remote: VersionStore) -> None:
-    """Apply the remote version if the local store is behind, as `hbcore.admin.change.worker` does."""
+    """Apply the remote version if the local store is behind, as `hbcore.admin.worker` does."""
     local_refs, remote_refs = local.list_refs(), remote.list_refs()
     if config_versions.compare_histories(local_refs, remote_refs) is VersionRelation.BEHIND:
         local.apply_remote(remote.list_versions()[0], local_refs[0].digest)

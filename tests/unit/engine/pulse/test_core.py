@@ -12,7 +12,6 @@ from msgspec.structs import replace
 from hbcore.engine.membership.peer import PeerLink, PeerView
 from hbcore.engine.pulse.core import MAX_SEND_TIMES, PulseCore
 from hbcore.engine.pulse.effects import ForwardEvent, PulseEffect, RemoveAddresses, RenewLeases, SendHeartbeat, SendPing
-from hbcore.engine.pulse.leases import RenewalResult
 from hbcore.engine.pulse.peer_session import LISTEN_INTERVALS, MAX_INCARNATIONS, HeartbeatClass
 from hbcore.ipc import protocol
 from hbcore.model.config import MS, SECOND, Timing, Voters
@@ -36,6 +35,7 @@ from hbcore.model.heartbeat import (
     NodeReport,
     OwnershipState,
 )
+from hbcore.model.renewal import RenewalResult
 from hbcore.model.timing import DAEMON_GRACE_NS, PROFILES, LeaseEvidence, compute_lease_expiry, compute_lease_timing
 
 CLUSTER_ID = b"cluster!"

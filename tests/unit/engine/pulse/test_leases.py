@@ -19,11 +19,12 @@ from hbcore.engine.pulse.effects import (
     RemoveAddresses,
     RenewLeases,
 )
-from hbcore.engine.pulse.leases import GateUpdate, LeaseTable, RenewalResult, RenewalToken, run_renewal, run_renewals
+from hbcore.engine.pulse.leases import LeaseTable, run_renewal, run_renewals
 from hbcore.model.config import MS, SECOND, Timing
 from hbcore.model.effects import HeldLease, PublishReport, SetLeases
 from hbcore.model.events import GuardStatus, LeaseExpired
 from hbcore.model.heartbeat import GroupReport, NodeMode, NodeReport, OwnershipState
+from hbcore.model.renewal import GateUpdate, RenewalResult, RenewalToken
 from hbcore.model.timing import compute_lease_timing
 
 LEASE = compute_lease_timing(Timing())

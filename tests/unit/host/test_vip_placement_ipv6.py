@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from hbcore.host.neighbor import arp_frames, ndp, protocol
 from hbcore.host.neighbor.arp_frames import REPLY, REQUEST, NeighborPacket
 from hbcore.host.net.interface_table import InterfaceTable
-from hbcore.host.net.vip_placement import HostAddress, HostInterface, PlacementFailure, VipPlacement, find_dependents
+from hbcore.host.vip_placement import HostAddress, HostInterface, PlacementFailure, VipPlacement, find_dependents
 from hbcore.model.config import Address
 from tests.support.net.bpf import run_filter
 

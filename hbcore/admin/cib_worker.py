@@ -1,7 +1,7 @@
 """The helper process that serves configuration requests on a Pacemaker cluster.
 
-`hbcore.pacemaker.backend` runs it as `python -m hbcore.admin.change.cib_worker METHOD`. It reads the parameters from
-stdin and writes the reply to stdout, both as JSON. `hbcore.admin.change.worker` is the equivalent for hbcored.
+`hbcore.pacemaker.backend` runs it as `python -m hbcore.admin.cib_worker METHOD`. It reads the parameters from
+stdin and writes the reply to stdout, both as JSON. `hbcore.admin.worker` is the equivalent for hbcored.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ import msgspec
 
 from hbcore.admin import inventory, offline_agents
 from hbcore.admin.change import cib
-from hbcore.admin.change.worker import write_reply
 from hbcore.admin.groups import cib_editor
+from hbcore.admin.worker import write_reply
 from hbcore.api.errors import ControlError
 from hbcore.api.methods import decode_params
 from hbcore.api.schema import (

@@ -9,7 +9,7 @@ import pytest
 
 from hbcore.api.client.public import ControlError, resolve_node_target
 from hbcore.api.schema import ClusterEvent
-from hbtui.state.store import MAX_EVENTS, STALE_AFTER_S, StatusStore
+from hbtui.data.store import MAX_EVENTS, STALE_AFTER_S, StatusStore
 from tests.support.tui.memory_cluster import NODE1, NODE2, healthy_status, large_status
 
 

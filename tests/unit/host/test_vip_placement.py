@@ -9,7 +9,7 @@ import pytest
 
 from hbcore.host.neighbor import arp_frames
 from hbcore.host.net.interface_table import InterfaceTable
-from hbcore.host.net.vip_placement import (
+from hbcore.host.vip_placement import (
     HostAddress,
     HostInterface,
     LabelAllocator,

@@ -13,7 +13,7 @@ from typing import Literal
 from msgspec import Struct, field
 
 from hbcore.api.schema import Alarm, BackendCapabilities, ClusterEvent, ClusterStatus, Role
-from hbtui.state.latency_history import LatencyHistory
+from hbtui.data.latency_history import LatencyHistory
 
 STALE_AFTER_S = 3.0  # three missed updates: the server sends at least one a second (hbcore.api.schema)
 MAX_EVENTS = 2000

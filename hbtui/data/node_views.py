@@ -26,7 +26,7 @@ from hbcore.api.client.public import (
 )
 from hbcore.api.schema import Acknowledgment, Alarm, GroupStatus
 from hbcore.messages import format_message
-from hbtui.state.store import StatusSource, StatusStore, sort_alarms
+from hbtui.data.store import StatusSource, StatusStore, sort_alarms
 
 
 class AlarmEntry(NamedTuple):

@@ -2,13 +2,46 @@
 
 from __future__ import annotations
 
+import math
+from collections import deque
 from collections.abc import Mapping
 
 from msgspec import Struct, field
 
-from hbcore.api.schema import ClusterStatus
-from hbtui.views.rows import link_key
-from hbtui.views.sparkline import LOST_SAMPLE, SampleSeries
+from hbcore.api.schema import ClusterStatus, LinkStatus
+
+BUCKET_S = 5.0
+MAX_BUCKETS = 36  # three minutes
+LOST_SAMPLE = math.inf  # a lost heartbeat or a link that is down
+
+
+class SampleSeries:
+    """The highest sample in each of the last `MAX_BUCKETS` time buckets. Times are monotonic seconds."""
+
+    __slots__ = ("_buckets",)
+
+    def __init__(self) -> None:
+        self._buckets: deque[tuple[int, float]] = deque(maxlen=MAX_BUCKETS)
+
+    def add(self, now: float, rtt_ms: float | None) -> None:
+        """Record a sample. None (no measurement) is ignored, and `LOST_SAMPLE` marks the link as down."""
+        if rtt_ms is None:
+            return
+        slot = int(now // BUCKET_S)
+        if self._buckets and self._buckets[-1][0] >= slot:
+            self._buckets[-1] = (self._buckets[-1][0], max(self._buckets[-1][1], rtt_ms))
+        else:
+            self._buckets.append((slot, rtt_ms))
+
+    def recent(self, now: float, count: int) -> tuple[float | None, ...]:
+        """Return the last `count` buckets up to `now`, oldest first, with None for those without a sample."""
+        last = int(now // BUCKET_S)
+        by_slot = dict(self._buckets)
+        return tuple(by_slot.get(slot) for slot in range(last - count + 1, last + 1))
+
+
+def link_key(link: LinkStatus) -> str:
+    return f"link:{link.peer}/{link.name}"
 
 
 class LatencyHistory(Struct):

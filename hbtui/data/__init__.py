@@ -1,0 +1,5 @@
+"""The data that the views render. It depends on neither views nor widgets.
+
+`store` holds the latest status of each node, and records round-trip times in `latency_history`. `node_views` compares
+the statuses of all nodes to detect split brain, and `filter` selects rows.
+"""
