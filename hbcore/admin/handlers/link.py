@@ -31,15 +31,18 @@ def plan_add(request: AddLink, context: AdminContext) -> ChangePlan:
         raise ControlError("link-mcast-option")
     if len(request.addresses) > {"ucast": len(request.addresses), "mcast": 1}.get(request.media, 0):
         raise ControlError("link-unexpected-address", media=request.media, address=request.addresses[-1])
-    edits = [
-        DirectiveEdit(node=node, add=_build_directives(request, config, node, device))
-        for node, device in _map_devices(request, config).items()
-    ]
+    devices = _map_devices(request, config)
+    edits = [DirectiveEdit(node=node, add=_build_directives(request, config, node, devices[node])) for node in devices]
     for directive in (directive for edit in edits if edit.node == get_local_node_name() for directive in edit.add):
         for link in config.links:
             if link.directive != directive and link.directive.split()[:4] == directive.split()[:4]:
                 raise ControlError("link-exists", link=link.directive, device=link.device, group=link.target)
-    return _plan_edits(context, before, config, edits)
+    plan = _plan_edits(context, before, config, edits)
+    for node, findings in plan.preview.findings.items():
+        # This is only a warning elsewhere, because an interface may appear after hbcored has started.
+        if node and any(item.code.startswith("device-missing") and devices[node] in item.values for item in findings):
+            raise ControlError("link-device-absent", node=node, device=devices[node])
+    return plan
 
 
 @plan_change.register

@@ -108,6 +108,8 @@ MESSAGES: dict[str, str] = {
     "link-unexpected-address": "Unexpected argument for a link of type {media}: {address}",
     "link-bad-pair": "Expected {form}, but got {value}. The nodes are {nodes}.",
     "link-address-missing": "A ucast link needs the address of every node. Add {node}=ADDRESS.",
+    "link-device-absent": "{node} has no interface {device}. If it has another name there, add --node-device "
+    "{node}=DEVICE.",
     "link-exists": "This link exists with other options: {link}. Remove it first with `hbctl link remove mcast "
     "{device} {group}`.",
     "link-absent": "no such link. The links are: {links}",

@@ -108,9 +108,7 @@ def test_heartbeats_move_to_another_link_and_back_without_losing_a_request(count
     with run_cluster(count) as c:
         before = read_files(c, nodes)
         addresses = " ".join(f"{node}=10.0.0.{node[-1]}" for node in nodes)
-        assert (
-            hbctl(c, "node1", f"link add ucast eth1 {addresses}")["error"]["code"] == "review-refused"
-        )  # not on node2
+        assert hbctl(c, "node1", f"link add ucast eth1 {addresses}")["error"]["code"] == "link-device-absent"
         change(c, "node1", f"link add ucast eth1 {addresses} --node-device node2=ens4")
         change(c, "node1", "link remove mcast eth0")
         assert list_links(c, "node2") == {f"ucast ens4 10.0.0.{node[-1]}" for node in nodes if node != "node2"}

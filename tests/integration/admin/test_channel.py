@@ -18,6 +18,7 @@ from hbcore.host.storage.config_versions import VersionStore
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.api.sshd import HBCTL, USER, SshNode, place
 from tests.support.cluster.queries import HOST
+from tests.support.forking import run_module
 
 __all__ = ["place"]  # fixtures
 
@@ -64,6 +65,22 @@ def test_change_is_applied_over_ssh_although_sshd_restarts(
         assert not channel.preview(DRAIN).changed
     version = VersionStore(config).list_versions()[0]
     assert (version.by, version.command, version.reason) == (USER, "hbctl lb drain 10.9.0.1", "ticket 7")
+
+
+def test_files_are_checked_exported_edited_and_restored_from_the_client(config: Path, tmp_path: Path) -> None:
+    def hbctl(*words: str) -> str:
+        result = run_module("hbcore.cli.hbctl", ["--host", "node1", *words], env={**os.environ, "VISUAL": editor})
+        assert result.returncode == 0, result
+        return result.stdout
+
+    editor, original = "sed -i '$a # edited'", (config / "haresources").read_text()
+    assert str(config) in hbctl("check").splitlines()[-1]
+    remote_dir = ("--config", str(config))  # otherwise another test's pacemakerd would select that backend
+    hbctl("config", "export", str(tmp_path), *remote_dir)
+    hbctl("config", "edit", "haresources", *remote_dir)
+    assert (config / "haresources").read_text() == original + "# edited\n"
+    hbctl("config", "apply", str(tmp_path), *remote_dir)
+    assert (config / "haresources").read_text() == original
 
 
 def test_other_directory_is_that_of_the_remote_host(config: Path) -> None:
