@@ -30,6 +30,7 @@ from tests.support.paths import ROOT
 
 PAGES = sorted((ROOT / "docs/guide").glob("*.md"))
 MARKER = re.compile(r"# /etc/ha\.d/([\w.]+)")
+PLAYBOOK_MARKER = "# deploy.yml"  # tests/cluster/config/test_ansible.py runs this block
 PLACEHOLDER_KEY = "YOUR-KEY"
 KEY = "6b1f0c9a7e2d4f58b3a1c0d9e8f70615"
 BASE = {
@@ -67,7 +68,7 @@ def iter_snippets(markdown: str) -> Iterator[Snippet]:
         line = token.map[0] + 1 if token.map else line
         if token.type == "heading_open":
             section = line
-        elif token.type in ("fence", "code_block"):
+        elif token.type in ("fence", "code_block") and not token.content.startswith(PLAYBOOK_MARKER):
             yield Snippet(token.content, True, section, line)
         for child in token.children or ():
             if child.type == "code_inline":
