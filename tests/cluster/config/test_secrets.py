@@ -211,8 +211,10 @@ def test_node_that_accepts_a_weak_key_takes_no_secret_from_a_peer(c: Cluster) ->
 def test_node_that_was_down_receives_the_secret_with_the_change(c: Cluster) -> None:
     c.power_off(SERVER2)
     until(lambda: c.status(SERVER1)["nodes"][1]["state"] == "offline")
-    added = _edit_group(c, PASSWORD, "edit", "vault", "--set", "vault", VAULT)
+    added = _edit_group(c, "CANARY three", "edit", "vault", "--set", "vault", VAULT)
     assert added.code == 0, added
+    restored = _edit_group(c, PASSWORD, "edit", "vault", "--set", "vault", VAULT)  # this makes a second file for it
+    assert restored.code == 0, restored
     c.power_on(SERVER2)
     until(lambda: len(_find_secret_files(c, SERVER2, PASSWORD)) == 2, 60)
     until(lambda: len({node["config_digest"] for node in c.status(SERVER1)["nodes"]}) == 1, 60)
