@@ -214,7 +214,6 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "This is a bug in hbctl; please report it and include the configuration.",
     "group-last-resource": "{group} would have no resources left. To delete it, run `hbctl group delete {group}`.",
     "review-refused": "Nothing was written: the new configuration has errors.",
-    "review-ask": "Write these changes to {path}? [y/N]",
     "change-no-quorum": "configuration changes need quorum, and this node cannot reach {nodes}. Make the change on a "
     "node that has quorum. If the other nodes are down for good, see `hbctl cluster force-quorum`",
     "change-peer-unknown": "{node} is unreachable and may be running, so the configuration cannot be changed. Restore "
