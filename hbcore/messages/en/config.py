@@ -132,6 +132,7 @@ HA_CF = {
     "ping-is-peer": "{value} is a node's address (line {other}), but a ping node must be outside the cluster: use the "
     "router's address",
     "ping-is-local": "ping node {value} is a local address and always replies: use the router's address",
+    "ping-no-reply": "ping node {value} does not answer. A node that cannot reach its ping node gives up its groups",
     "ping-hostname": "ping node {value} must be an IP address or a name in /etc/hosts: DNS is not used, because name "
     "resolution may fail in an outage",
     "ping-duplicate": "{value} is already listed on line {other}, so this entry is ignored: remove it",

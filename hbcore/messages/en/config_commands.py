@@ -117,7 +117,6 @@ MESSAGES: dict[str, str] = {
     "link-silent": "The configuration is loaded, but {node} receives no heartbeats from {peer} on `{link}`. Check the "
     "cable, the addresses and the firewall (`hbctl doctor`), or run `hbctl config undo`.",
     # Changes of timers and links in a running cluster
-    "ping-no-reply": "ping node {value} does not answer. A node that cannot reach its ping node gives up its groups",
     "review-reload": "{node} will load its configuration files, which are not in use yet.",
     "review-timing-steps": "The timing changes in two steps. All nodes first load keepalive {keepalive} and deadtime "
     "{deadtime}, which works with both the old and the new timing.",

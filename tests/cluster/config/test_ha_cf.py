@@ -131,7 +131,7 @@ def test_node_that_was_down_replays_a_link_that_the_digest_does_not_cover() -> N
     with run_cluster(3) as c:
         c.power_off("node3")
         wait_members(c, "node1", "node2")
-        assert hbctl(c, "node1", "config set keepalive 1")["error"]["code"] == "change-timing-node-down"
+        assert hbctl(c, "node1", "config set profile standard")["error"]["code"] == "change-timing-node-down"
         assert change(c, "node1", "link add bcast eth0")["down"] == ["node3"]
         c.power_on("node3")
         until(lambda: [link["state"] for link in c.status("node3")["links"]] == ["up"] * 4, 90)
