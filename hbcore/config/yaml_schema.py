@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterable
 from typing import Any
 
-from hbcore.config.parsers import alert_targets, checks, fence_devices, hbcore_yaml, hooks, params
+from hbcore.config.parsers import alert_targets, checks, commands, fence_devices, hbcore_yaml, hooks, params
 from hbcore.config.syntax.values import FALSE_WORDS, TRUE_WORDS
 from hbcore.model.config import RELATIONS
 from hbcore.model.timing import PROFILES
@@ -117,15 +117,15 @@ def _build_check() -> Schema:
         timeout=_ref("duration"),
         rise=_integer(1, checks.MAX_THRESHOLD),
         fall=_integer(1, checks.MAX_THRESHOLD),
-        user=_text(checks.USER_PATTERN),
+        user=_text(commands.USER_PATTERN),
     )
     return record | {"oneOf": [{"required": [kind]} for kind in checks.KINDS]}
 
 
 def _build_hook() -> Schema:
-    command = _SCALAR | {"minLength": 1, "maxLength": hooks.MAX_COMMAND_CHARS}
+    command = _SCALAR | {"minLength": 1, "maxLength": commands.MAX_COMMAND_CHARS}
     timeout = {"type": ["number", "string"], "exclusiveMinimum": 0, "pattern": f"^{_LONG_DURATION}$"}
-    record = _record(hooks.HOOK_KEYS, required=["run"], run=command, timeout=timeout, user=_text(hooks.USER_NAME))
+    record = _record(hooks.HOOK_KEYS, required=["run"], run=command, timeout=timeout, user=_text(commands.USER_PATTERN))
     return {"anyOf": [command, record]}
 
 
