@@ -11,8 +11,8 @@
 - `report` builds a timeline of past faults.
 - `metrics` exports the status to Prometheus.
 
-The top-level modules are shared helpers. `local_daemon` and `remote_hbctl` talk to the local hbcored and to hbctl on
-another host, `load_config` loads a configuration or fails with its first error, and `name_matching` resolves
+The top-level modules are shared helpers. `local_daemon` talks to the local hbcored, and `channel` carries requests to
+any host, `load_config` loads a configuration or fails with its first error, and `name_matching` resolves
 abbreviated names. `inventory` and `offline_agents` list the services, disks and agents of this node.
 `first_config` generates and `new_config` creates the files of a new configuration.
 """

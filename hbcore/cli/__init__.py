@@ -12,6 +12,6 @@ A handler takes the parsed arguments, calls the API or `hbcore.admin`, prints th
 raises `ControlError` on failure, which `hbctl` turns into a message and an exit code. Handlers are imported on demand
 to keep startup fast.
 
-`render` formats output; `confirm`, `prompts` and `passwords` prompt the user. `completion` and `manpages` are derived
+`render` formats output; `changes`, `prompts` and `passwords` prompt the user. `completion` and `manpages` are derived
 from the argument parser. `compat` has the replacements for heartbeat's commands.
 """

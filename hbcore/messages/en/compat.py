@@ -41,7 +41,6 @@ MESSAGES: dict[str, str] = {
     "propagate-no-terminal": "nothing was replaced: confirmation requires a terminal or --yes",
     "propagate-next": "next: if hbcored is running, run `hbctl system reload` on each node to load the new "
     "configuration without interruption",
-    "propagate-invalid-reply": "{target}: invalid response from hbctl; it may be an older version",
     "receive-invalid": "invalid ha_propagate request: {error}",
     "receive-name": "{name} is not a configuration file that can be copied",
     "receive-large": "{name} is larger than {max} bytes",

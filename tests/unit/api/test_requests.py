@@ -89,12 +89,13 @@ def parse_back(request: ChangeRequest) -> object:
     The command line must be well-formed. The result is None if the command refuses the sample values, or if it works
     on several hosts.
     """
-    words = shlex.split(request.format_command())[1 + len(request.COMMAND.split()) :]
-    command = tree.load_command(request.COMMAND)
+    path = request.COMMAND.partition(" -")[0]  # an option may select the request
+    words = shlex.split(request.format_command())[1 + len(path.split()) :]
+    command = tree.load_command(path)
     _, surplus, _ = command.make_parser(click.Context(command)).parse_args(list(words))
     assert surplus == [], request.format_command()
     try:
-        with command.make_context(request.COMMAND, words, obj=StoppingInvocation(yes=True)) as context:
+        with command.make_context(path, words, obj=StoppingInvocation(yes=True)) as context:
             command.invoke(context)
     except CommandStoppedError as stopped:
         return stopped.args[0]
