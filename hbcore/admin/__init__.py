@@ -5,6 +5,7 @@
 - `check` validates a configuration against this host.
 - `change` validates a configuration change and applies it to all nodes.
 - `provision` turns hosts into the nodes of a new or a running cluster.
+- `install` installs the units and the other system files.
 - `doctor` diagnoses a node, or a pair of nodes.
 - `explain` describes how a configuration handles each kind of failure.
 - `keepalived` translates keepalived.conf into a configuration.
@@ -15,4 +16,7 @@ The top-level modules are shared helpers. `local_daemon` talks to the local hbco
 any host, `load_config` loads a configuration or fails with its first error, and `name_matching` resolves
 abbreviated names. `inventory` and `offline_agents` list the services, disks and agents of this node.
 `first_config` generates and `new_config` creates the files of a new configuration.
+
+`service` and `shutdown` start, reload and stop the local hbcored. `whole_cluster` and `key_rotation` run in the client,
+with the channels from `cluster_nodes`; `group_suspension` stops and restores the groups for the former.
 """

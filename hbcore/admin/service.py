@@ -98,16 +98,6 @@ def start() -> None:
     _wait_for_daemon(get_runtime_dir(), time.monotonic() + RESTART_TIMEOUT_S)
 
 
-def start_service() -> bool:
-    """Start hbcored through systemd and return True on success. Enabling the unit is left to the administrator."""
-    try:
-        check_unit()
-        run_command("systemctl", "start", UNIT_NAME)
-    except ControlError:
-        return False
-    return True
-
-
 def request_stop() -> int:
     """Ask hbcored to stop, and return its PID without waiting. Raises ControlError if that is not permitted."""
     pid = find_pid()

@@ -152,9 +152,7 @@ def _dispatch(args: argparse.Namespace) -> int:
             case "restart":
                 raise NotImplementedError
             case "receive":
-                from hbcore.admin.change import receive
-
-                return receive.run()
+                raise NotImplementedError
             case _:
                 return _run_api_command(args)
     except ControlError as error:

@@ -7,6 +7,5 @@ calls to the nodes. hbctl uses these modules directly, while the daemon runs the
 
 On a Pacemaker cluster, `hbcore.admin.cib_worker` and `cib` serve the same API methods by patching the CIB.
 
-`receive` and `reload_keys` are the remote end of commands that copy whole files over SSH, such as `hbctl config copy`.
-They do not need a running cluster.
+`reload_keys` makes the local hbcored load a replaced authkeys.
 """

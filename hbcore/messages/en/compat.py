@@ -26,7 +26,7 @@ MESSAGES: dict[str, str] = {
     "send-arp-number": "{value} is not between {min} and {max}",
     "send-arp-device": "cannot send on {device}: {error}",
     "send-arp-pidfile": "cannot use {path} as the pidfile: {error}",
-    # ha_propagate and `hbctl receive`
+    # ha_propagate and `hbctl config copy`
     "help-receive": "receive configuration files on standard input (the remote end of ha_propagate)",
     "propagate-usage": "usage: ha_propagate [--all] [--yes] [--config DIR] [[USER@]HOST...]\nCopy ha.cf and authkeys "
     "to the other nodes in ha.cf over SSH, showing the differences first. With --all, this is\nequivalent to `hbctl "
@@ -41,10 +41,8 @@ MESSAGES: dict[str, str] = {
     "propagate-no-terminal": "nothing was replaced: confirmation requires a terminal or --yes",
     "propagate-next": "next: if hbcored is running, run `hbctl system reload` on each node to load the new "
     "configuration without interruption",
-    "receive-invalid": "invalid ha_propagate request: {error}",
     "receive-name": "{name} is not a configuration file that can be copied",
     "receive-large": "{name} is larger than {max} bytes",
-    "receive-changed": "{name} was changed in the meantime; review the differences again",
     "receive-failed": "{path}: {error}",
     # cl_status. The lines that scripts parse must match heartbeat's output; the others may be reworded.
     "cl-about": "Query hbcored with the commands of heartbeat's cl_status.",
