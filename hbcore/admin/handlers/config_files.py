@@ -52,7 +52,7 @@ def plan_install(request: InstallFiles, context: AdminContext) -> ChangePlan:
             raise ControlError("receive-large", name=name, max=get_size_limit(name))
     after = _drop_unneeded_secrets(directory, request.files, node)
     before = {name: read_config_file(directory / name) for name in after}
-    steps = list(_describe_private_files(directory, before, after))
+    steps, findings = list(_describe_private_files(directory, before, after)), check_files(directory, after)
     preview = DraftResult(
         command=context.command,
         files={
@@ -61,7 +61,8 @@ def plan_install(request: InstallFiles, context: AdminContext) -> ChangePlan:
             if data != before[name] and not is_private_file(name)
         },
         steps=[*steps, *([make_message("install-reload-keys")] if request.reload_keys else [])],
-        findings={node: [finding for finding in check_files(directory, after) if finding.severity == "error"]},
+        # ha.cf may come from a node whose interfaces have other names.
+        findings={node: [f for f in findings if f.severity == "error" or f.code.startswith("device-missing")]},
         base=compute_files_digest(before),
     )
     return ChangePlan(preview, lambda _: _install(request, directory, before, after))

@@ -218,6 +218,17 @@ def test_single_link_note_appears_until_a_second_interface_is_used(tmp_path: Pat
     assert "single-link" not in [p.code for p in run_preflight(directory).problems]
 
 
+@pytest.mark.parametrize("fenced", [0, 1, 2])
+def test_node_without_a_fence_device_is_flagged_if_another_has_one(tmp_path: Path, fenced: int) -> None:
+    directory = write_config(tmp_path / "ha.d", BASE)
+    config = run_preflight(directory).config
+    assert config is not None
+    devices = ", ".join(f"{node}: {{agent: fence_apc}}" for node in config.nodes[:fenced])
+    (directory / "hbcore.yaml").write_text(f"schema: 1\nfencing: {{{devices}}}\n" if fenced else "schema: 1\n")
+    flagged = [dict(p.args)["node"] for p in run_preflight(directory).problems if p.code == "node-not-fenced"]
+    assert flagged == ([config.nodes[1]] if fenced == 1 else [])
+
+
 def test_notes_alone_do_not_reject_the_configuration(tmp_path: Path) -> None:
     preflight = run_preflight(write_config(tmp_path / "ha.d", BASE))
     assert {p.severity for p in preflight.problems} == {Severity.NOTE}

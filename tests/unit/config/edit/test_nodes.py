@@ -19,6 +19,7 @@ BOTH = "node node1 node2  # both\nucast eth0 10.0.0.1\nucast eth0 10.0.0.2\n"
          "# both\nnode node3\nucast eth0 10.0.0.1\nucast eth0 10.0.0.2\nucast eth0 10.0.0.3\n"),
         (NodeEdit("node3", "node1"), "node node1 node2  # both\n", "node node2  # both\nnode node3\n"),
         (NodeEdit(remove="node2"), "node node1 node2  # both", "node node1  # both"),
+        (NodeEdit(ucast=("ens3 10.0.0.3",)), "10.0.0.2\n", "10.0.0.2\nucast eth0 10.0.0.3\n"),
         (NodeEdit("node2"), "", ""),
         (NodeEdit(ucast=("eth0 10.0.0.2",)), "", ""),
         (NodeEdit(remove="node2", old_addresses=("10.0.0.2",)), BOTH, "node node1  # both\nucast eth0 10.0.0.1\n"),
