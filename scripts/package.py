@@ -80,6 +80,7 @@ def prepare_libraries() -> Path:
     shutil.rmtree(cache_dir.parent, ignore_errors=True)
     pins = {pin.partition("==")[0]: pin for pin in re.findall(r"^\S+==.*\n(?: .*\n)*", lock, re.MULTILINE)}
     del pins["setuptools"]  # only needed to install from source
+    (SOURCE_ROOT / "build").mkdir(exist_ok=True)
     with TemporaryDirectory(dir=SOURCE_ROOT / "build") as temp_dir:
         merged = fetch_wheels(Path(temp_dir), PYTHON_VERSIONS[0], pins)
         tag = f"cp{PYTHON_VERSIONS[0].replace('.', '')}"
