@@ -6,6 +6,7 @@ import os
 from pathlib import Path
 
 DEFAULT_RUNTIME_DIR = "/run/hbcore"
+LOCK_FILE = "hbcored.lock"  # in the runtime directory; see hbcore.host.process.instance_lock
 
 
 def get_config_dir() -> Path:

@@ -20,7 +20,7 @@ from hbcore.api.schema import ClusterEvent, Message
 from hbcore.host.process import instance_lock
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
-from hbcore.paths import get_config_dir, get_runtime_dir
+from hbcore.paths import LOCK_FILE, get_config_dir, get_runtime_dir
 
 RESTART_TIMEOUT_S = 120.0  # a resource start or stop in progress has to finish first
 SUCCESSOR_GRACE_S = 2.0  # give up once there has been no successor process for this long
@@ -41,7 +41,7 @@ def find_pid() -> int:
 def require_pid() -> int:
     """Like `find_pid`, but also raise ControlError if hbcored is not running."""
     if not (pid := find_pid()):
-        raise ControlError("no-daemon", path=get_runtime_dir() / instance_lock.LOCK_FILE)
+        raise ControlError("no-daemon", path=get_runtime_dir() / LOCK_FILE)
     return pid
 
 
@@ -161,7 +161,7 @@ def hot_restart(runtime: Path, *, by_systemd: bool = False) -> tuple[int, int]:
     except PermissionError:
         raise ControlError("not-permitted", coded("root-only")) from None
     if not old_pid:
-        raise ControlError("no-daemon", path=runtime / instance_lock.LOCK_FILE)
+        raise ControlError("no-daemon", path=runtime / LOCK_FILE)
     if not (new_pid := _wait_for_successor(runtime, old_pid, deadline)):
         raise ControlError("restart-refused", pid=old_pid, reason=_explain_failure(requested_at))
     if not by_systemd:  # systemd has its own readiness protocol

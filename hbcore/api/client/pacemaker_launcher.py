@@ -5,6 +5,7 @@ The backend process has only the privileges of the client that started it, serve
 
 from __future__ import annotations
 
+import fcntl
 import os
 import shutil
 import socket
@@ -13,9 +14,11 @@ from pathlib import Path
 
 from hbcore import python_argv
 from hbcore.api.server.listener import SOCKET_NAME
-from hbcore.paths import DEFAULT_RUNTIME_DIR, get_config_dir
+from hbcore.paths import DEFAULT_RUNTIME_DIR, LOCK_FILE, get_config_dir, get_runtime_dir
 
 COROSYNC_CONF = Path("/etc/corosync/corosync.conf")
+UNIX_SOCKETS = Path("/proc/self/net/unix")  # proc_net(5)
+PACEMAKER_SOCKETS = ("pacemakerd", "cib_ro")  # the libqb services that crm_mon connects to
 
 
 def launch_pacemaker_backend(path: Path) -> socket.socket | None:
@@ -40,20 +43,41 @@ def launch_pacemaker_backend(path: Path) -> socket.socket | None:
 def is_pacemaker_host() -> bool:
     """True if Pacemaker rather than hbcored manages this host.
 
-    Pacemaker must be installed. In addition, it must be running, or the host must have a corosync.conf but no ha.cf.
+    Pacemaker must be installed. In addition, its tools must be able to reach it, or the host must have a corosync.conf
+    but no ha.cf. The result is always False while hbcored is running, or if HBCORE_CONFIG names its directory.
     """
-    if shutil.which("crm_mon", path=f"{os.environ.get('PATH', '')}:/usr/sbin") is None:
+    if os.environ.get("HBCORE_CONFIG") or not shutil.which("crm_mon", path=f"{os.environ.get('PATH', '')}:/usr/sbin"):
         return False
-    ha_cf = get_config_dir() / "ha.cf"
-    return _is_pacemakerd_running() or (COROSYNC_CONF.exists() and not ha_cf.exists())
+    sockets, has_ha_cf = _list_unix_sockets(), os.path.exists(get_config_dir() / "ha.cf")
+    try:
+        if _is_locked(get_runtime_dir() / LOCK_FILE):
+            return False
+    except PermissionError:  # the control socket alone proves nothing, because the Pacemaker backend uses it too
+        if has_ha_cf and str(get_runtime_dir() / SOCKET_NAME) in sockets:
+            return False
+    is_reachable = any(os.path.basename(name).strip("@") in PACEMAKER_SOCKETS for name in sockets)
+    return is_reachable or (os.path.exists(COROSYNC_CONF) and not has_ha_cf)
 
 
-def _is_pacemakerd_running() -> bool:
-    for entry in Path("/proc").iterdir():
-        if entry.name.isdigit():
-            try:
-                if (entry / "comm").read_text() == "pacemakerd\n":
-                    return True
-            except OSError:
-                continue
+def _list_unix_sockets() -> set[str]:
+    """Return the names of the Unix sockets in this network namespace. NUL bytes in abstract names appear as "@".
+
+    Unlike the process list, this excludes containers, and is complete for unprivileged users even with `hidepid`.
+    """
+    try:
+        lines = UNIX_SOCKETS.read_bytes().splitlines()[1:]
+    except OSError:
+        return set()
+    return {os.fsdecode(name) for line in lines for name in line.split(maxsplit=7)[7:]}
+
+
+def _is_locked(path: Path) -> bool:
+    """True if a process holds an exclusive lock on the file. Raises PermissionError if the caller may not read it."""
+    try:
+        with path.open("rb") as file:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except PermissionError:
+        raise
+    except OSError as error:
+        return isinstance(error, BlockingIOError)
     return False

@@ -14,7 +14,8 @@ import signal
 import time
 from pathlib import Path
 
-LOCK_FILE = "hbcored.lock"
+from hbcore.paths import LOCK_FILE
+
 ACQUIRE_TIMEOUT_S = 5.0  # if pulse has just died, its daemon needs a moment to replace it
 _RETRY_INTERVAL_S = 0.1
 UNKNOWN_PID = -1

@@ -75,11 +75,10 @@ def test_files_are_checked_exported_edited_and_restored_from_the_client(config: 
 
     editor, original = "sed -i '$a # edited'", (config / "haresources").read_text()
     assert str(config) in hbctl("check").splitlines()[-1]
-    remote_dir = ("--config", str(config))  # otherwise another test's pacemakerd would select that backend
-    hbctl("config", "export", str(tmp_path), *remote_dir)
-    hbctl("config", "edit", "haresources", *remote_dir)
+    hbctl("config", "export", str(tmp_path))
+    hbctl("config", "edit", "haresources")
     assert (config / "haresources").read_text() == original + "# edited\n"
-    hbctl("config", "apply", str(tmp_path), *remote_dir)
+    hbctl("config", "apply", str(tmp_path))
     assert (config / "haresources").read_text() == original
 
 

@@ -17,8 +17,8 @@ from pathlib import Path
 import pytest
 from msgspec import Struct
 
-from hbcore.host.process import instance_lock
 from hbcore.host.storage import atomic_file
+from hbcore.paths import LOCK_FILE
 from tests.support.config.invalid_configs import BASE, INVALID_CONFIGS, InvalidConfig, write_config
 from tests.support.paths import ROOT
 
@@ -53,7 +53,7 @@ def run_hbcored(directory: Path, config: Path) -> RunResult:
         check=False,
     )
     leftovers = [path.name for folder in (state, runtime) if folder.exists() for path in folder.iterdir()]
-    leftovers = [name for name in leftovers if name != instance_lock.LOCK_FILE]
+    leftovers = [name for name in leftovers if name != LOCK_FILE]
     return RunResult(result.returncode, result.stdout, leftovers)
 
 

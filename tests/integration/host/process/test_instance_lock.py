@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.host.process import instance_lock
+from hbcore.paths import LOCK_FILE
 
 # Holds the lock, with "hbcored" in its command line like the real process. In mode `spawn` it starts a child that
 # inherits the lock; in mode `script`, one that does not.
@@ -41,7 +42,7 @@ def test_acquire_returns_the_pid_of_the_current_holder(tmp_path: Path) -> None:
     with first:
         first.kill()
     assert instance_lock.acquire(tmp_path) == 0
-    assert (tmp_path / instance_lock.LOCK_FILE).read_text().strip() == f"{os.getpid()}"
+    assert (tmp_path / LOCK_FILE).read_text().strip() == f"{os.getpid()}"
 
 
 def test_lock_is_held_until_the_child_daemon_exits_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -61,7 +62,7 @@ def test_acquire_waits_for_the_replacement_of_a_dead_holder(tmp_path: Path, monk
     first = start_holder(tmp_path, "spawn")
     with first:
         first.kill()
-    script = f"sleep 0.3; echo $$ >{tmp_path}/{instance_lock.LOCK_FILE}; exec -a hbcored sleep 60"
+    script = f"sleep 0.3; echo $$ >{tmp_path}/{LOCK_FILE}; exec -a hbcored sleep 60"
     with subprocess.Popen(["bash", "-c", script], start_new_session=True) as successor:
         assert instance_lock.acquire(tmp_path) == successor.pid
         os.killpg(first.pid, 9)
@@ -76,7 +77,7 @@ def test_reused_pid_in_a_stale_lock_file_is_not_a_holder(tmp_path: Path) -> None
             time.sleep(0.01)
         with first:
             first.kill()
-        (tmp_path / instance_lock.LOCK_FILE).write_text(f"{other.pid}\n")  # simulate PID reuse
+        (tmp_path / LOCK_FILE).write_text(f"{other.pid}\n")  # simulate PID reuse
         assert instance_lock.find_holder(tmp_path) == 0
         other.kill()
 
