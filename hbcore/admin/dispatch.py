@@ -22,6 +22,8 @@ from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.api.schema import ApplyResult, ConfigFinding, DraftResult, Message
 from hbcore.api.server.connection import sanitize_reason
 from hbcore.host.storage.config_versions import VersionStore
+from hbcore.messages.coded_text import coded
+from hbcore.model.config import ClusterConfig, Problem
 from hbcore.paths import get_config_dir
 
 T = TypeVar("T")
@@ -57,6 +59,23 @@ class AdminContext(msgspec.Struct, frozen=True, kw_only=True):
         """Complete any interrupted change, and return the configuration files as `VersionStore.read_files` does."""
         self.store.complete_pending()
         return self.store.read_files()
+
+    def load_draft(self) -> tuple[ClusterConfig, tuple[Problem, ...]]:
+        """Return as much of the configuration as can be parsed, and its problems.
+
+        Raises:
+            ControlError: There is no configuration, or hbcore.yaml cannot be read at all.
+        """
+        from hbcore.config.load import load_config  # slow to load
+
+        loaded = load_config(self.config_dir)
+        if loaded.draft is None or not (self.config_dir / "ha.cf").exists():
+            raise ControlError("config-no-files", path=self.config_dir)
+        for problem in loaded.problems:
+            if problem.location.file == "hbcore.yaml" and problem.code in ("yaml-syntax", "file-unreadable"):
+                error = coded(problem.code, **dict(problem.args))
+                raise ControlError("problem-at", location=f"hbcore.yaml:{problem.location.line}", text=error)
+        return loaded.draft, loaded.problems
 
 
 def build_context(config_dir: str | None, *, local_only: bool) -> AdminContext:

@@ -36,6 +36,7 @@ class OcfParameter(Struct, frozen=True):
         default: The default value, or None if none is declared.
         summary: The `shortdesc`, on one line.
         description: The `longdesc`, on one line.
+        obsoletes: The deprecated name of this parameter, which fence agents still accept; "" if there is none.
     """
 
     name: str
@@ -45,6 +46,7 @@ class OcfParameter(Struct, frozen=True):
     summary: str
     description: str
     deprecated: bool = False
+    obsoletes: str = ""
 
 
 class AgentMetadata(Struct, frozen=True):
@@ -177,6 +179,7 @@ def _parse_parameter(element: ElementTree.Element) -> OcfParameter:
         _collapse_whitespace(element.findtext("shortdesc")),
         _collapse_whitespace(element.findtext("longdesc")),
         _is_true(element.get("deprecated", "")),
+        element.get("obsoletes", ""),
     )
 
 

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from itertools import chain, repeat
+from typing import Literal
 
 from msgspec import Struct
 
-from hbcore.alerts.incidents import TAKEN_OVER, UNAVAILABLE_CODES, Incident
+from hbcore.alerts.incidents import TAKEN_OVER, UNAVAILABLE_CODES, WARNING, Incident
 from hbcore.api.schema import ClusterStatus, GroupStatus
 from hbcore.messages.coded_text import MessageRef, coded, ref_of, split_first_sentence, with_ref
 from hbcore.messages.time_format import format_datetime, format_duration
@@ -19,6 +20,8 @@ from hbcore.model.config import AlertTarget
 
 MAX_LISTED_GROUPS = 10
 MAX_RELATED_ALARMS = 5
+
+AlertKind = Literal["info", "success", "warning", "failure"]  # Apprise's notification types, least urgent first
 
 
 class AlertMessage(Struct, frozen=True):
@@ -33,6 +36,7 @@ class AlertMessage(Struct, frozen=True):
         delivered_to: The locations (FILE:LINE) of the targets that have received it.
         delayed: An earlier delivery attempt failed.
         refs: The message code and arguments of the title and of each line, for translation.
+        kind: Its urgency, which a webhook receives as "type" and a chat service shows as a color.
     """
 
     subject: str
@@ -43,6 +47,7 @@ class AlertMessage(Struct, frozen=True):
     delivered_to: tuple[str, ...] = ()
     delayed: bool = False
     refs: tuple[MessageRef | None, ...] = ()
+    kind: AlertKind = "info"
 
     @property
     def texts(self) -> list[str]:
@@ -51,11 +56,17 @@ class AlertMessage(Struct, frozen=True):
 
 
 class DeliveryRequest(Struct, frozen=True):
-    """The input of the delivery process. `dropped` is the number of older messages that were discarded."""
+    """The input of the delivery process.
+
+    Attributes:
+        dropped: The number of older messages that were discarded.
+        config_dir: The directory to which the paths of shared secrets among the targets are relative.
+    """
 
     targets: tuple[AlertTarget, ...]
     messages: tuple[AlertMessage, ...]
     dropped: int = 0
+    config_dir: str = ""
 
 
 class DeliveryResult(Struct, frozen=True):
@@ -96,7 +107,10 @@ def compose_alert(incident: Incident, status: ClusterStatus) -> AlertMessage:
         lines += [coded("alert-also", text=text) for text in related[:MAX_RELATED_ALARMS]]
     lines.append(coded("alert-footer", node=status.node))
     refs = tuple(map(ref_of, (title, *lines)))
-    return AlertMessage(incident.subject, str(title), tuple(map(str, lines)), status.at, incident.resolved, refs=refs)
+    kind: AlertKind = "success" if incident.resolved else "warning" if incident.level == WARNING else "failure"
+    return AlertMessage(
+        incident.subject, str(title), tuple(map(str, lines)), status.at, incident.resolved, refs=refs, kind=kind
+    )
 
 
 def _is_mentioned(text: str, lines: list[str]) -> bool:

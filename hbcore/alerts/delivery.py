@@ -8,7 +8,6 @@ Target labels and error messages never contain secrets. Sending ends within DELI
 
 from __future__ import annotations
 
-import argparse
 import logging
 import os
 import re
@@ -17,21 +16,20 @@ import threading
 import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, get_args
 from urllib.parse import unquote, urlsplit
 
 import msgspec
 from msgspec import Struct
 
-from hbcore.alerts.compose import AlertMessage, DeliveryRequest, DeliveryResult
-from hbcore.api.errors import ControlError
-from hbcore.config.load import HBCORE_YAML, MAX_FILE_BYTES, load_config
+from hbcore.alerts.compose import AlertKind, AlertMessage, DeliveryRequest, DeliveryResult
+from hbcore.config.load import HBCORE_YAML, MAX_FILE_BYTES
 from hbcore.config.parsers.alert_targets import parse_target_file
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.messages import format_message, i18n
 from hbcore.messages.coded_text import coded, localize, ref_of
 from hbcore.messages.time_format import format_duration, format_time
-from hbcore.model.config import AlertTarget, Problem, SourceLocation
+from hbcore.model.config import AlertTarget, Problem, SourceLocation, is_shared_secret
 
 DELIVERY_TIMEOUT_S = 25.0  # must be below hbcore.alerts.dispatcher.HELPER_TIMEOUT_S
 MIN_SECRET_CHARS = 4  # shorter parts of a URL are not treated as secrets
@@ -49,15 +47,19 @@ class AlertDestination(Struct, frozen=True):
 
     Attributes:
         location: Where it is configured, as FILE:LINE.
-        label: Its scheme, host and location, for display.
+        host: Its scheme and host, without secrets.
         secrets: The parts of its URL to redact from error messages.
         notifier: The apprise plugin instance that sends to it.
     """
 
     location: str
-    label: str
+    host: str
     secrets: tuple[str, ...]
     notifier: Any
+
+    @property
+    def label(self) -> str:
+        return f"{self.host} ({self.location})"
 
 
 def main() -> int:
@@ -76,7 +78,7 @@ def deliver(request: DeliveryRequest) -> list[DeliveryResult]:
     results: list[DeliveryResult] = []
     pending: list[tuple[AlertDestination, list[AlertMessage]]] = []
     errors: dict[str, str] = {}
-    for target in expand_targets(request.targets):
+    for target in expand_targets(request.targets, Path(request.config_dir)):
         location = format_location(target.location)
         try:
             destination = parse_destination(target)
@@ -87,8 +89,9 @@ def deliver(request: DeliveryRequest) -> list[DeliveryResult]:
     with i18n.use_language(os.environ):  # translate only the messages; the daemon expects results in English
         texts = [merge_messages(messages, request.dropped, time.time()) for _, messages in pending]
     threads = []
-    for (destination, _), (title, body) in zip(pending, texts, strict=True):
-        thread = threading.Thread(target=_send, args=(destination, title, body, errors), daemon=True)
+    for (destination, messages), (title, body) in zip(pending, texts, strict=True):
+        kind = max((message.kind for message in messages), key=get_args(AlertKind).index, default="info")
+        thread = threading.Thread(target=_send, args=(destination, title, body, kind, errors), daemon=True)
         thread.start()
         threads.append((destination, thread))
     deadline = time.monotonic() + DELIVERY_TIMEOUT_S
@@ -105,19 +108,23 @@ def _outcome(place: str, shown: str, error: str) -> DeliveryResult:
     return DeliveryResult(place, shown, str(error), ref_of(error))
 
 
-def expand_targets(targets: Sequence[AlertTarget]) -> Iterator[AlertTarget]:
+def expand_targets(targets: Sequence[AlertTarget], config_dir: Path) -> Iterator[AlertTarget]:
     """Yield the targets, replacing each file path with the URLs in that file.
 
-    An unreadable or empty file is yielded unchanged, so that `parse_destination` reports the problem.
+    An unreadable or empty file is yielded as its absolute path, so that `parse_destination` reports the problem.
     """
     for target in targets:
-        if not target.to.startswith("/"):
+        is_shared = is_shared_secret(target.to)
+        if not is_shared and not target.to.startswith("/"):
             yield target
             continue
+        file = AlertTarget(str((config_dir / target.to).absolute()), target.location)
         try:
-            yield from parse_target_file(target.to, read_secret_file(target.to)) or [target]
+            text = read_secret_file(file.to)
         except InvalidAlertTargetError:
-            yield target
+            text = ""
+        # Only the first line of a shared secret reaches the other nodes.
+        yield from parse_target_file(target.to, text.partition("\n")[0] if is_shared else text) or [file]
 
 
 def read_secret_file(path: str) -> str:
@@ -164,7 +171,7 @@ def parse_destination(target: AlertTarget) -> AlertDestination:
     }
     return AlertDestination(
         format_location(target.location),
-        f"{host} ({format_location(target.location)})",
+        host,
         tuple(token for token in tokens if token not in host),
         notifier,
     )
@@ -183,14 +190,18 @@ def format_location(location: SourceLocation) -> str:
     return f"{location.file}:{location.line}"
 
 
-def _send(destination: AlertDestination, title: str, body: str, errors: dict[str, str]) -> None:
+def _send(destination: AlertDestination, title: str, body: str, kind: AlertKind, errors: dict[str, str]) -> None:
     """Send one notification, in its own thread, and store the error in `errors`; "" means success."""
+    from apprise import NotifyType
+
     handler = _AppriseErrorHandler(threading.get_ident())
     logger = logging.getLogger("apprise")
     logger.setLevel(logging.DEBUG)
     logger.addHandler(handler)
     try:
-        succeeded = not title or destination.notifier.notify(title=title, body=body, body_format="text")
+        succeeded = not title or destination.notifier.notify(
+            title=title, body=body, body_format="text", notify_type=NotifyType(kind)
+        )
         errors[destination.location] = "" if succeeded else _redact(destination.secrets, handler.reason)
     except Exception as error:  # apprise has about a hundred plugins, which may raise anything
         errors[destination.location] = _redact(destination.secrets, type(error).__name__)
@@ -252,43 +263,10 @@ def merge_messages(messages: Sequence[AlertMessage], dropped: int, now: float) -
     return format_message("alert-more", cause=title, count=more) if more else str(title), "\n\n".join(parts)
 
 
-# -- hbctl -------------------------------------------------------------------------------------------------------------
-
-
-def run_alert_test(args: argparse.Namespace) -> int:
-    """Run `hbctl alert test`, and return exit status 1 if delivery to any target failed.
-
-    Raises:
-        ControlError: No alert target is configured.
-    """
-    from hbcore.cli.output import print_json, print_lines
-
-    directory = Path(args.config)
-    draft = load_config(directory).draft
-    if draft is None or not draft.alerts:
-        raise ControlError("alert-none", path=directory / HBCORE_YAML)
-    body = format_message("alert-test-body", node=os.uname().nodename)
-    results = deliver(
-        DeliveryRequest(draft.alerts, (AlertMessage("", format_message("alert-test"), (body,), time.time()),))
-    )
-    if args.json:
-        print_json(results)
-    else:
-        print_lines(
-            [
-                format_message(
-                    f"alert-test-{'failed' if result.error else 'sent'}", target=result.target, reason=result.error
-                )
-                for result in results
-            ]
-        )
-    return 1 if any(result.error for result in results) else 0
-
-
-def check_alert_targets(targets: Sequence[AlertTarget]) -> tuple[Problem, ...]:
+def check_alert_targets(targets: Sequence[AlertTarget], config_dir: Path) -> tuple[Problem, ...]:
     """Return warnings about unusable targets and about secrets in hbcore.yaml, without sending anything."""
     problems: list[Problem] = []
-    for target in expand_targets(targets):
+    for target in expand_targets(targets, config_dir):
         findings = ProblemReport(target.location.file)
         try:
             destination = parse_destination(target)

@@ -72,6 +72,7 @@ class AlertDispatcher:
         get_generation: Callable[[], int],
         is_standby: Callable[[str], bool],
         log_event: Callable[[LogEvent], None],
+        config_dir: str = "",
     ) -> None:
         """Create a dispatcher, which does nothing until `run` is called.
 
@@ -82,8 +83,9 @@ class AlertDispatcher:
             get_generation: Returns `Engine.generation`, which increases when the engine's state changes.
             is_standby: Returns True if an operator has put the named node in standby.
             log_event: Adds an event to the cluster's event log.
+            config_dir: As in `DeliveryRequest`.
         """
-        self._targets, self._path = targets, path
+        self._targets, self._path, self._config_dir = targets, path, config_dir
         self._get_status, self._get_generation, self._is_standby, self._log_event = (
             get_status,
             get_generation,
@@ -237,7 +239,7 @@ class AlertDispatcher:
 
     async def _send_queued(self) -> bool:
         """Make one delivery attempt, and return True if every target received all its messages."""
-        request = DeliveryRequest(self._targets, tuple(self._state.queue), self._state.dropped)
+        request = DeliveryRequest(self._targets, tuple(self._state.queue), self._state.dropped, self._config_dir)
         try:
             reply = await call_helper(
                 low_priority_argv("hbcore.alerts.delivery"), msgspec.json.encode(request), HELPER_TIMEOUT_S

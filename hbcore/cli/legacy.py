@@ -114,9 +114,7 @@ def _dispatch(args: argparse.Namespace) -> int:
             case "key":
                 raise NotImplementedError
             case "alert":
-                from hbcore.alerts import delivery
-
-                return delivery.run_alert_test(args)
+                raise NotImplementedError
             case "metrics":
                 raise NotImplementedError
             case "health":

@@ -7,9 +7,13 @@ terminal, with a line from standard input.
 from __future__ import annotations
 
 import getpass
+import os
 import re
 import sys
 from collections.abc import Sequence
+from pathlib import Path
+
+import click
 
 from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import MAX_TEXT_BYTES
@@ -36,13 +40,24 @@ def fill_passwords(argv: Sequence[str]) -> list[str]:
     return filled
 
 
+def parse_params(words: Sequence[str]) -> dict[str, bytes]:
+    """Parse NAME=VALUE words, and ask for the passwords among them."""
+    params = {}
+    for position, word in enumerate(words, 1):
+        name, equals, value = word.partition("=")
+        if not equals:  # the word is not shown, as it may be a password
+            raise click.UsageError(format_message("usage-parameter", position=position), click.get_current_context())
+        params[name] = os.fsencode(fill_parameter(name, value))
+    return params
+
+
 def fill_parameter(name: str, value: str) -> str:
     """Return the value of one parameter, asking for it if it is a secret's placeholder. Raises as above."""
     if not is_secret_name(name) or value in ("", MASK):
         return value
     if value != "-":
         raise ControlError("password-in-arguments", name=name)
-    if not (password := _read_password(name)):  # an empty value would remove the parameter
+    if not (password := read_password(name)):  # an empty value would remove the parameter
         raise ControlError("password-unusable", name=name)
     return password
 
@@ -50,13 +65,20 @@ def fill_parameter(name: str, value: str) -> str:
 def _replace_placeholder(match: re.Match[str]) -> str:
     if not is_secret_name(match[1]):
         return match[0]
-    password = _read_password(match[1])
+    password = read_password(match[1])
     if not password or "::" in password:
         raise ControlError("password-unusable", name=match[1])
     return f"{match[1]}={password}"
 
 
-def _read_password(name: str) -> str:
+def read_secret_file(path: Path) -> bytes:
+    """Return the first line of a file on this machine, which may be a pipe. Raises OSError."""
+    with path.open("rb") as file:
+        return file.readline(MAX_TEXT_BYTES + 2).rstrip(b"\r\n")
+
+
+def read_password(name: str) -> str:
+    """Prompt for a secret without echoing it or, without a terminal, read a line from standard input."""
     if sys.stdin.isatty():
         return getpass.getpass(format_message("ask-password", name=name) + " ")
     return sys.stdin.readline().rstrip("\r\n")

@@ -246,6 +246,7 @@ class DaemonLoop:
             get_generation=lambda: self._engine.generation,
             is_standby=self._engine.state.is_standby,
             log_event=self._event_log.write,
+            config_dir=hello.config_dir,
         )
         self._server = ApiServer(backend, self._runtime / "hbcore.sock")
         self._handover = HandoverCoordinator(self._engine, self._disk, Path(hello.config_dir), self._event_log.write)

@@ -603,9 +603,10 @@ class ClusterConfig(Struct, frozen=True):
         return tuple(node for node in self.nodes if node not in self.witnesses)
 
     def list_secret_files(self, node: str) -> tuple[str, ...]:
-        """Return the paths of the secret files that `node` needs. A witness needs only those of fence devices."""
+        """Return the paths of the secret files that `node` needs. A witness needs none of the groups'."""
         paths = [path for device in self.fencing for _, path in device.secrets]
         paths += [path for group in self.groups for path in group.secret_files if node not in self.witnesses]
+        paths += [target.to for target in self.alerts if is_shared_secret(target.to)]
         return tuple(dict.fromkeys(paths))
 
     def has_auto_failback(self, group: GroupDef) -> bool:
@@ -664,6 +665,7 @@ class ClusterConfig(Struct, frozen=True):
                 "respawn": [(program.user, program.argv) for program in self.respawn],
                 "watchdog": self.watchdog,
                 "alerts": [target.to for target in self.alerts],
+                "fencing": [(device.secrets, device.timeout_ns, device.reboot) for device in self.fencing],
             }
         )
 

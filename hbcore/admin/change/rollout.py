@@ -9,7 +9,8 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
@@ -19,6 +20,7 @@ import msgspec
 from hbcore.admin import local_daemon, service
 from hbcore.admin.change.transition import Transition
 from hbcore.api.client.public import RELOAD_TIMEOUT_S, ApiClient, ConnectionTarget, ControlError, connect
+from hbcore.api.requests.base import QueryRequest
 from hbcore.api.schema import (
     Action,
     ClusterEvent,
@@ -498,6 +500,28 @@ class Rollout:
                 if time.monotonic() > deadline:
                     raise
             time.sleep(POLL_INTERVAL_S)
+
+
+def query_peers(rollout: Rollout | None, nodes: Sequence[str], request: QueryRequest[T]) -> dict[str, T | ControlError]:
+    """Have other nodes answer a query about themselves, in parallel. Return each node's result or error.
+
+    `rollout` is None if the local daemon is not running, in which case no node can be reached.
+    """
+
+    def query(node: str) -> T | ControlError:
+        if rollout is None:
+            return ControlError("query-no-daemon", node=node)
+        try:
+            if node in rollout.peers:
+                return rollout._call_peer(node, lambda client: client.query(request, local_only=True))
+        except NodeWentDownError:
+            pass
+        except ControlError as error:
+            return error
+        return ControlError("query-node-down", node=node)
+
+    with ThreadPoolExecutor(len(nodes) or 1) as pool:
+        return dict(zip(nodes, pool.map(query, nodes), strict=True))
 
 
 def find_start_failure(events: Iterable[ClusterEvent], group: str) -> ClusterEvent | None:

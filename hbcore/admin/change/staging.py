@@ -124,7 +124,7 @@ def validate_files(
             if targets := [target for target in result.config.alerts if target.to not in old_targets]:
                 from hbcore.alerts.delivery import check_alert_targets  # slow to load
 
-                agent_problems += check_alert_targets(targets)
+                agent_problems += check_alert_targets(targets, staging_dir)
             old_pings = current.config.pings if current.config else ()
             if running_digest and (pings := [ping for ping in result.config.pings if ping not in old_pings]):
                 from hbcore.admin.check.ping import find_silent_targets

@@ -43,7 +43,7 @@ def check_path(path: Path, node: str = "") -> list[Problem]:
         if checked.draft.alerts:
             from hbcore.alerts.delivery import check_alert_targets  # slow to load
 
-            problems += check_alert_targets(checked.draft.alerts)
+            problems += check_alert_targets(checked.draft.alerts, config_dir)
     return sorted(
         (problem for problem in problems if not path.is_file() or problem.location.file == path.name),
         key=lambda problem: (_SEVERITY_ORDER.index(problem.severity), location_sort_key(problem)),

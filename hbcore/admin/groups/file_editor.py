@@ -28,6 +28,7 @@ from hbcore.api.schema import ConfigFinding, GroupConfigInfo
 from hbcore.config.edit import group_edit, haresources_edit, ldirectord_edit, resource_spec, yaml_edit
 from hbcore.config.edit.group_edit import GroupEdit, GroupFiles
 from hbcore.config.edit.resource_spec import StoredResource
+from hbcore.config.load import parse_draft
 from hbcore.config.parsers import ha_cf, haresources, hbcore_yaml
 from hbcore.config.parsers.haresources import GroupLine
 from hbcore.config.parsers.hbcore_yaml import GroupOptions
@@ -35,7 +36,7 @@ from hbcore.config.syntax import address
 from hbcore.host.storage.config_versions import LDIRECTORD_CF
 from hbcore.host.storage.secret_files import MAX_SECRET_BYTES, encode_secret, read_secret
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import DEFAULT_RESOURCE_POLICY, SECOND, Problem, Resource, Severity
+from hbcore.model.config import DEFAULT_RESOURCE_POLICY, SECOND, ClusterConfig, Problem, Resource, Severity
 from hbcore.redact import MASK, mask_secrets
 
 CONSTRAINT_KEYS = {"runs-with": "together", "never-with": "apart", "starts-after": "after"}  # in hbcore.yaml
@@ -77,6 +78,23 @@ class GroupFileEditor:
             after["hbcore.yaml"] = _encode(files.yaml)
         return plan_file_change(self._context, self._before, after).add_findings(self.notes)
 
+    def store_secret(self, label: str, value: str, candidates: Sequence[str]) -> str:
+        """Return the path of a file with this secret: the first of `candidates` that has it, or else a new one.
+
+        `MASK` stands for the secret in the first candidate. The name of a new file begins with `label`.
+        """
+        if not value.isprintable() or len(value.encode()) > MAX_SECRET_BYTES:
+            raise ControlError("group-bad-secret", limit=MAX_SECRET_BYTES)
+        for path in candidates:
+            with contextlib.suppress(OSError):
+                if value in (MASK, read_secret(self._context.config_dir / path)):
+                    return path
+        if value == MASK:
+            raise ControlError("group-masked", mask=MASK)
+        path = resource_spec.generate_secret_path(label)
+        self._other_files[path] = encode_secret(value)
+        return path
+
     def _require_valid_files(self) -> None:
         problems: list[Problem] = [*haresources.parse(self.files.haresources)[1]]
         if self.files.yaml:
@@ -98,6 +116,13 @@ class GroupFileEditor:
     @yaml.setter
     def yaml(self, text: str) -> None:
         self.files = replace(self.files, yaml=text)
+
+    @property
+    def config(self) -> ClusterConfig:
+        """As much of the draft as can be parsed."""
+        return parse_draft(
+            {**self._before, "haresources": _encode(self.files.haresources), "hbcore.yaml": _encode(self.yaml)}
+        )
 
     def list_groups(self) -> Sequence[GroupLine]:
         return haresources.parse(self.files.haresources)[0]

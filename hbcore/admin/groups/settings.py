@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from typing import Literal
 
 from msgspec import Struct
 
@@ -119,6 +120,11 @@ def ignore_unknown(notes: list[ConfigFinding], location: str) -> Iterator[None]:
         if error.code not in ("unknown-group", "unknown-resource"):
             raise
         notes.append(make_absence_note(error, location))
+
+
+def make_finding(severity: Literal["note", "warning"], code: str, **args: object) -> ConfigFinding:
+    """Return a remark about hbcore.yaml for a preview."""
+    return ConfigFinding(severity=severity, code=code, text=coded(code, **args), location="hbcore.yaml")
 
 
 def make_absence_note(error: ControlError, location: str) -> ConfigFinding:

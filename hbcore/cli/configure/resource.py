@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Sequence
 
 import click
@@ -10,7 +9,7 @@ import click
 from hbcore.api.requests.resource import AddResource, PolicySettings, RemoveResource, SetResource
 from hbcore.cli.changes import run_change
 from hbcore.cli.command import Invocation, argument, combine_decorators, command, edit_options, option
-from hbcore.cli.passwords import fill_parameter, fill_passwords
+from hbcore.cli.passwords import fill_passwords, parse_params
 from hbcore.messages import format_message
 
 _policy_options = combine_decorators(
@@ -22,17 +21,6 @@ _policy_options = combine_decorators(
     option("--restarts", metavar="N", help="help-resource-restarts"),
     option("--failure-timeout", metavar="DURATION", help="help-resource-failure-timeout"),
 )
-
-
-def _parse_params(words: Sequence[str]) -> dict[str, bytes]:
-    """Parse NAME=VALUE words, and ask for the passwords among them."""
-    params = {}
-    for position, word in enumerate(words, 1):
-        name, equals, value = word.partition("=")
-        if not equals:  # the word is not shown, as it may be a password
-            raise click.UsageError(format_message("usage-parameter", position=position), click.get_current_context())
-        params[name] = os.fsencode(fill_parameter(name, value))
-    return params
 
 
 @command
@@ -48,7 +36,7 @@ def add(
     request = AddResource(
         group=group,
         resource=fill_passwords([resource])[0],
-        params=_parse_params(params),
+        params=parse_params(params),
         after=after,
         policy=PolicySettings(**policy),
     )
@@ -66,7 +54,7 @@ def set_resource(
 ) -> int:
     if not params and all(value is None for value in policy.values()):
         raise click.UsageError(format_message("usage-resource-set"), click.get_current_context())
-    request = SetResource(resource=resource, params=_parse_params(params), group=group, policy=PolicySettings(**policy))
+    request = SetResource(resource=resource, params=parse_params(params), group=group, policy=PolicySettings(**policy))
     return run_change(invocation, request)
 
 

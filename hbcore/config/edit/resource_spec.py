@@ -152,11 +152,16 @@ def _store_arguments(
     for argument in (arguments[index] for index in moved):
         value = argument.value
         if argument.is_secret and not argument.from_file:
-            value = f"{SECRETS_DIR}/{argument.name[:40]}.{os.urandom(6).hex()}"
+            value = generate_secret_path(argument.name)
             new_secrets.append((value, argument.value))
         parameters.append(Parameter(argument.name, value, from_file=argument.is_secret))
     word = "::".join((agent, *(argument.text for index, argument in enumerate(arguments) if index not in moved)))
     return StoredResource(word, tuple(parameters), tuple(new_secrets))
+
+
+def generate_secret_path(label: str) -> str:
+    """Return the path for a new shared secret. `label` says what it is for."""
+    return f"{SECRETS_DIR}/{label[:60]}.{os.urandom(6).hex()}"
 
 
 def _select_moved(agent: str, arguments: Sequence[_Argument], already_moved: Collection[str]) -> list[int]:

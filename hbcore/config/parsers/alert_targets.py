@@ -4,6 +4,7 @@
       to:
         - mailto://relay.example.com/ops@example.com?from=cluster@example.com
         - /etc/ha.d/alerts.secret        # mode 600: URLs with passwords or tokens, one per line
+        - secrets/alert-ops.3f9a1c0b7d2e # one URL, copied to all nodes; written by `hbctl alert add`
 
 A URL with a password, or with a secret in its query, is rejected, because hbcore.yaml is displayed, versioned and
 world-readable. Only the general form of a URL is checked here. Apprise determines which services exist, and which have
@@ -18,7 +19,7 @@ import yaml
 
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.config.syntax.yaml_tree import get_line, get_text, parse_section
-from hbcore.model.config import AlertTarget, SourceLocation
+from hbcore.model.config import AlertTarget, SourceLocation, is_shared_secret
 from hbcore.redact import find_secrets
 
 URL = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*://\S+")
@@ -39,7 +40,7 @@ def parse(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[AlertTa
         target = get_text(node)
         if URL_WITH_PASSWORD.match(target) or find_secrets(target.split("?")[1:]):
             report.error(get_line(node), "alerts-secret")
-        elif not target.startswith("/") and URL.fullmatch(target) is None:
+        elif not target.startswith("/") and not is_shared_secret(target) and URL.fullmatch(target) is None:
             report.error(get_line(node), "alerts-to")
         else:
             targets.append(AlertTarget(target, SourceLocation(report.file, get_line(node))))

@@ -40,11 +40,37 @@ MESSAGES: dict[str, str] = {
     "mode 600 and put the file's path here",
     # hbctl alert
     "help-alert": "alert notifications (`alerts` in hbcore.yaml)",
-    "help-alert-test": "send a test alert from this node to each recipient and show the results",
+    "help-alert-list": "List the recipients of alerts. Their passwords and tokens are not shown.",
+    "example-alert-list": "hbctl alert list",
+    "help-alert-add": "Send alerts to a webhook, chat or mailbox. The recipient's URL may contain a token, so it is not "
+    "an argument: hbctl prompts for it, or reads it from standard input or --url-file. It is stored in a private file "
+    "on each node. Use a webhook's https:// URL, mailto://RELAY/TO@example.com?from=FROM@example.com, or any other URL "
+    "that Apprise supports.",
+    "example-alert-add": "hbctl alert add ops\nhbctl alert add pager --url-file pager-url.txt\n"
+    "echo 'mailto://relay/ops@example.com?from=ha@example.com' | hbctl alert add mail",
+    "help-alert-remove": "Stop sending alerts to a recipient.",
+    "example-alert-remove": "hbctl alert remove ops",
+    "help-alert-test": "Send a test alert and show the results. Any node may have to send a real alert, so use "
+    "--all-nodes after a change.",
+    "example-alert-test": "hbctl alert test\nhbctl alert test ops --all-nodes",
+    "help-alert-new-name": "a name for the recipient, such as ops",
+    "help-alert-name": "the recipient's name in `hbctl alert list`",
+    "help-alert-test-name": "send it only to this recipient",
+    "help-alert-url-file": "read the URL from the first line of this file on the local machine",
+    "help-alert-replace": "replace the URL of an existing recipient",
+    "help-alert-all-nodes": "send one from every node",
+    "usage-alert-name": "Give only a name for the recipient, such as ops: up to 40 letters, digits, - and _. A URL is "
+    "never an argument, because other users could see its token. `hbctl alert add NAME` prompts for it.",
+    "ask-alert-url": "URL (not shown)",
+    "alert-columns": "NAME|RECIPIENT|SENT FROM|RESULT",
+    "alert-result-sent": "sent",
+    "alert-url-invalid": "The URL is empty or not supported. Enter a webhook's https:// URL, "
+    "mailto://RELAY/TO@example.com?from=FROM@example.com, or another URL that `apprise --details` lists.",
+    "alert-exists": "The recipient {name} already has another URL. Add --replace to change it, or use another name.",
+    "alert-unknown": "No recipient has that name. The recipients are: {names}.",
+    "alert-added": "{name} sends to {host}. To try it, run `hbctl alert test {name} --all-nodes`",
+    "alert-last-removed": "no recipient remains, so no alerts will be sent",
     "alert-test": "Test alert from hbtui",
     "alert-test-body": "This test alert was sent from {node} with `hbctl alert test`. No action is needed.",
-    "alert-test-sent": "{target}: sent",
-    "alert-test-failed": "{target}: not sent: {reason}",
-    "alert-none": "No alert recipients are configured in {path}. Example:\n\nalerts:\n  to:\n    - "
-    "mailto://relay.example.com/ops@example.com?from=cluster@example.com",
+    "alert-none": "No alert recipients are configured. To add one, see `hbctl alert add --help`.",
 }

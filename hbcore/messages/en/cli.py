@@ -251,6 +251,8 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "config-edited-manually": "The configuration on that node was edited manually.",
     "config-written": "the configuration was changed; see `hbctl config history`",
     "config-synced": "newer configuration received from {node}: {command} (by {by})",
+    "query-node-down": "not tested, because {node} is down",
+    "query-no-daemon": "not tested, because {node} can only be reached through a running hbcored",
     "change-node-down": "Nothing was written: {node} has just gone down. Try again.",
     "config-edits-pending": "the configuration has manual edits that are not loaded yet; this change will load them "
     "too",

@@ -196,10 +196,10 @@ HA_CF = {
     "docs/reference/ha.cf.md for its replacement)",
     "unsupported-link-type": "{option} is not supported: use mcast or ucast",
     "unsupported-hbaping": "hbaping (Fibre Channel) is not supported: use `ping` with the router's address",
-    "unsupported-stonith": "{option} is not supported: remove it, and configure a fence agent under `fencing` in "
-    "hbcore.yaml",
-    "unsupported-stonith-agent": "fence agent {agent} replaces {type}: configure it under `fencing` in hbcore.yaml, "
-    "and remove {option}",
+    "unsupported-stonith": "{option} is not supported: remove it on every node, and add the device with `hbctl fence "
+    "add`",
+    "unsupported-stonith-agent": "fence agent {agent} replaces {type}: remove {option} on every node, then run `hbctl "
+    "fence add NODE {agent} NAME=VALUE...` for each node",
     "unsupported-stonith-manual": "{type} is replaced by manual confirmation with `hbctl fence NODE --confirm-off`: "
     "remove {option}",
     "unsupported-stonith-unsafe": "{type} cannot fence an unresponsive node, which risks data loss: configure a real "

@@ -86,6 +86,8 @@ MESSAGES: dict[str, str] = {
     "pcmk-changed": "The configuration was changed with {tool} on {node}",
     # Operator commands
     "pcmk-unsupported-command": "This command is not yet supported with Pacemaker. Use crm_resource, pcs or crm.",
+    "pcmk-use-instead": "This command is not supported with Pacemaker. Use `{command}` instead.",
+    "pcmk-no-alert-test": "Pacemaker cannot send a test alert. To list its alert agents, run `pcs alert config`.",
     "pcmk-no-undo": "Undo is not supported with Pacemaker, which keeps previous configurations in "
     "/var/lib/pacemaker/cib. Revert a group change with `hbctl group edit`.",
     "pcmk-quorum-kept": Plural(

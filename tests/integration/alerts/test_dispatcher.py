@@ -388,10 +388,10 @@ def test_secrets_file_is_validated_and_tokens_are_not_leaked(secret: Path) -> No
     secret.write_text("slack://T1JJ3T3L2/A1BRTD4JD/TIiajkdnlazkcOXrIdevi7FQ\nnosuch://x\n")
     secret.chmod(0o644)
     targets = (AlertTarget(str(secret), SourceLocation("hbcore.yaml", 3)),)
-    (problem,) = delivery.check_alert_targets(targets)
+    (problem,) = delivery.check_alert_targets(targets, secret.parent)
     assert problem.location.line == 3 and "chmod 600" in str(problem)
     secret.chmod(0o600)
-    (problem,) = delivery.check_alert_targets(targets)
+    (problem,) = delivery.check_alert_targets(targets, secret.parent)
     assert problem.location == SourceLocation(str(secret), 2)
     results = delivery.deliver(
         DeliveryRequest((AlertTarget("slack://T1JJ3T3L2/A1BRTD4JD/TIiajkdnlazkcOXrIdevi7FQ"),), ())

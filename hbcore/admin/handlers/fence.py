@@ -1,0 +1,297 @@
+"""List, add, remove and test the fence devices in hbcore.yaml.
+
+A node's value under `fencing` is a list of entries. An entry is one device, or several under `together`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from msgspec.structs import replace
+
+from hbcore.admin import name_matching
+from hbcore.admin.change.rollout import Rollout, query_peers
+from hbcore.admin.change.staging import problem_to_api
+from hbcore.admin.check.preflight import get_local_node_name
+from hbcore.admin.dispatch import (
+    AdminContext,
+    ChangePlan,
+    ProgressCallback,
+    answer_query,
+    plan_change,
+    plan_pacemaker_change,
+)
+from hbcore.admin.fence_metadata import require_valid_device
+from hbcore.admin.groups.file_editor import GroupFileEditor
+from hbcore.admin.groups.settings import make_absence_note, make_finding
+from hbcore.api.errors import ControlError, make_message
+from hbcore.api.requests.fence import (
+    AddFenceDevice,
+    CheckFenceDevices,
+    FenceCheck,
+    FenceDeviceInfo,
+    FenceMethod,
+    FencingInfo,
+    ListFenceDevices,
+    RemoveFenceDevice,
+)
+from hbcore.api.schema import ApplyResult, ConfigFinding
+from hbcore.config.edit import yaml_edit
+from hbcore.config.parsers import ha_cf_directives
+from hbcore.config.parsers.fence_devices import AGENT_NAME, TOGETHER
+from hbcore.config.parsers.params import FILE_SUFFIX
+from hbcore.daemon.drivers.fencing import EXIT_OFF, batch_devices, resolve_secret_paths, run_fence_agent
+from hbcore.messages.coded_text import coded, join_sentences
+from hbcore.model.config import SECOND, ClusterConfig, FenceDevice
+from hbcore.redact import is_secret_name
+
+CHECK_TIMEOUT_S = 120.0  # for all checks on one node; below the API's timeout for a request
+REGISTRATION_WAIT_S = 10.0  # for a node to register its key with a new storage fence device, which until then says off
+DEFAULT_TIMEOUT_NS = FenceDevice("", "").timeout_ns
+
+Entry = dict[str, Any]
+
+
+# -- Listing -----------------------------------------------------------------------------------------------------------
+
+
+@answer_query.register
+def list_devices(request: ListFenceDevices, context: AdminContext) -> FencingInfo:
+    if context.is_pacemaker:
+        raise ControlError("pcmk-use-instead", command="stonith_admin --list-registered")
+    config, problems = context.load_draft()
+    findings = [problem_to_api(p) for p in problems if p.code.startswith(("unsupported-stonith", "fencing-"))]
+    return FencingInfo(
+        devices=[info for _, info in _describe_devices(config)],
+        methods={node: _classify_node(config, node) for node in config.nodes},
+        findings=[*findings, *_describe_protection(config)],
+    )
+
+
+def _describe_devices(config: ClusterConfig) -> Iterator[tuple[FenceDevice, FenceDeviceInfo]]:
+    for node in config.fenceable_nodes:
+        for level, batch in enumerate(batch_devices([device for device in config.fencing if device.node == node]), 1):
+            for device in batch:
+                params = dict(device.options) | {name + FILE_SUFFIX: path for name, path in device.secrets}
+                if not device.reboot:
+                    params["action"] = "off"
+                if device.timeout_ns != DEFAULT_TIMEOUT_NS:
+                    params["timeout"] = f"{device.timeout_ns / SECOND:g}"
+                yield device, FenceDeviceInfo(node=node, level=level, agent=device.agent, params=params)
+
+
+def _classify_node(config: ClusterConfig, node: str) -> FenceMethod:
+    if node in config.fenceable_nodes:
+        return "device"
+    if node in config.witnesses:
+        return "not-needed"
+    if config.uses_majority:
+        return "watchdog" if config.watchdog else "manual"
+    return "timeout"
+
+
+def _describe_protection(config: ClusterConfig) -> Iterator[ConfigFinding]:
+    """Yield a finding for each way in which nodes are protected. It is a warning if a fence device is missing."""
+    nodes_by_method: dict[FenceMethod, list[str]] = defaultdict(list)
+    for node in config.resource_nodes:
+        nodes_by_method[_classify_node(config, node)].append(node)
+    for method, nodes in sorted(nodes_by_method.items()):
+        is_protected, code = method in ("device", "watchdog"), f"fence-method-{method}"
+        yield make_finding("note" if is_protected else "warning", code, nodes=", ".join(nodes), node=nodes[0])
+    if config.fencing and not any(group.exclusive for group in config.groups):
+        yield make_finding("note", "fence-no-exclusive-group")
+
+
+# -- Changes -----------------------------------------------------------------------------------------------------------
+
+
+@plan_change.register
+def plan_add(request: AddFenceDevice, context: AdminContext) -> ChangePlan:
+    if request.replace + request.fallback + request.together > 1:
+        raise ControlError("options-conflict", options="--replace, --fallback, --together")
+    _require_agent_name(request.agent)
+    editor = GroupFileEditor(context)
+    node = name_matching.resolve_name("node", request.node, editor.config.nodes, allow_prefix=False)
+    path = ("fencing", node)
+    entries: list[Entry] = yaml_edit.list_items(editor.yaml, path)
+    existing = [device for entry in entries for device in _list_members(entry)]
+    device = _build_device(request, node, editor, existing)
+    if entries == [device] or (device in existing and not request.replace):
+        return editor.plan().add_findings(list(_describe_protection(editor.config)))
+    require_valid_device(node, device)
+    if not entries or request.replace:
+        editor.yaml = yaml_edit.set_data(editor.yaml, path, device)
+    elif request.fallback:
+        editor.yaml = yaml_edit.add_item(editor.yaml, path, device)
+    elif request.together:
+        editor.yaml = yaml_edit.add_item(editor.yaml, path, {TOGETHER: [*_list_members(entries[-1]), device]})
+        editor.yaml = yaml_edit.remove_item(editor.yaml, path, len(entries) - 1)
+    else:
+        raise ControlError("fence-device-exists", node=node, agent=existing[0]["agent"])
+    plan = editor.plan().add_findings(list(_describe_protection(editor.config)))
+
+    def apply(on_progress: ProgressCallback) -> ApplyResult:
+        result = plan.apply(on_progress)
+        if result.refusal is not None or not result.config_digest or not context.wait:
+            return result
+        on_progress(make_message("fence-checking", node=node))
+        return _add_check_results(result, node, context)
+
+    return ChangePlan(plan.preview, apply)
+
+
+def _require_agent_name(agent: str) -> None:
+    """Refuse anything but a fence agent, and say what replaces a watchdog or one of heartbeat's device types."""
+    if agent == "watchdog":
+        raise ControlError("fence-agent-watchdog")
+    if AGENT_NAME.fullmatch(agent) is None:
+        code, args = ha_cf_directives.suggest_stonith_replacement(["stonith", agent])
+        if code == "unsupported-stonith-manual":
+            raise ControlError("fence-agent-manual")
+        raise ControlError("fence-agent-invalid", example=args.get("agent", "fence_ipmilan"))
+
+
+def _build_device(request: AddFenceDevice, node: str, editor: GroupFileEditor, existing: Sequence[Entry]) -> Entry:
+    """Return the device as hbcore.yaml holds it. Its secrets are added to the draft, unless they are already stored."""
+    if "agent" in request.params:
+        raise ControlError("fence-param-unusable", name="agent")
+    device = {"agent": request.agent}
+    # Prefer the file of the device that is being repeated, in case several files hold the same secret.
+    similar = sorted(existing, key=lambda other: -len(other.items() & _decode_params(request).items()))
+    for name, value in _decode_params(request).items():
+        if is_secret_name(name):
+            key = name + FILE_SUFFIX
+            device[key] = editor.store_secret(f"fence-{name}", value, [other[key] for other in similar if key in other])
+        else:
+            device[name] = value.strip()
+    return device
+
+
+def _decode_params(request: AddFenceDevice | RemoveFenceDevice) -> dict[str, str]:
+    params = {name: value.decode("utf-8", "surrogateescape") for name, value in request.params.items()}
+    for name, value in params.items():
+        if not value.strip() or not value.isprintable():  # a line break would start another option for the agent
+            raise ControlError("fence-param-unusable", name=name)
+    return params
+
+
+def _list_members(entry: Entry) -> list[Entry]:
+    return list(entry.get(TOGETHER) or [entry])
+
+
+@plan_change.register
+def plan_remove(request: RemoveFenceDevice, context: AdminContext) -> ChangePlan:
+    editor = GroupFileEditor(context)
+    config, wanted = editor.config, _decode_params(request) | ({"agent": request.agent} if request.agent else {})
+    try:
+        known = list(dict.fromkeys((*config.nodes, *config.fenceable_nodes)))
+        node = name_matching.resolve_name("node", request.node, known, allow_prefix=False)
+    except ControlError as error:
+        return editor.plan().add_findings([make_absence_note(error, "hbcore.yaml")])
+    path = ("fencing", node)
+    entries: list[Entry] = yaml_edit.list_items(editor.yaml, path)
+    matches = [n for n, entry in enumerate(entries) if any(wanted.items() <= m.items() for m in _list_members(entry))]
+    for index in reversed(matches):
+        editor.yaml = yaml_edit.remove_item(editor.yaml, path, index)
+    if not matches:
+        editor.notes.append(make_absence_note(ControlError("fence-no-match", node=node), "hbcore.yaml"))
+    elif len(matches) == len(entries) and node in config.resource_nodes:
+        editor.notes.append(make_finding("warning", "fence-protection-lost", node=node))
+    elif len(matches) < len(entries):
+        editor.notes.append(make_finding("warning", "fence-fallback-lost", node=node))
+    return editor.plan().add_findings(list(_describe_protection(editor.config)))
+
+
+@plan_pacemaker_change.register
+def refuse_add(request: AddFenceDevice, context: AdminContext) -> ChangePlan:
+    agent = request.agent if AGENT_NAME.fullmatch(request.agent) else "AGENT"
+    command = f"hbctl group add stonith:{agent}::pcmk_host_list={request.node}::NAME=VALUE"
+    raise ControlError("pcmk-use-instead", command=command)
+
+
+@plan_pacemaker_change.register
+def refuse_remove(request: RemoveFenceDevice, context: AdminContext) -> ChangePlan:
+    raise ControlError("pcmk-use-instead", command="hbctl group delete DEVICE")
+
+
+# -- Testing -----------------------------------------------------------------------------------------------------------
+
+
+@answer_query.register
+def check_devices(request: CheckFenceDevices, context: AdminContext) -> list[FenceCheck]:
+    if context.is_pacemaker:
+        raise ControlError("pcmk-use-instead", command="stonith_admin --query DEVICE")
+    config, _ = context.load_draft()
+    node = request.node and name_matching.resolve_name("node", request.node, config.nodes)
+    devices = [(device, info) for device, info in _describe_devices(config) if node in ("", device.node)]
+    if not devices:
+        raise ControlError("fence-none-for-node", node=node) if node else ControlError("fence-none")
+    rollout = None if context.local_only else Rollout.from_config_dir(context.config_dir)
+    local_node = rollout.local_node if rollout else get_local_node_name()
+    usable = [(device, info) for device, info in devices if device.node != local_node]
+    if context.local_only:
+        return asyncio.run(_check_locally(usable, local_node, context))
+    running = {local_node, *(rollout.peers if rollout else ())}
+    peers = [peer for peer in config.nodes if peer != local_node and any(d.node != peer for d, _ in devices)]
+
+    async def check_everywhere() -> tuple[list[FenceCheck], dict[str, list[FenceCheck] | ControlError]]:
+        remote = asyncio.to_thread(query_peers, rollout, peers, CheckFenceDevices(node=node))
+        return await asyncio.gather(_check_locally(usable, local_node, context), remote)
+
+    checks, replies = asyncio.run(check_everywhere())
+    for peer, reply in replies.items():
+        answered = [] if isinstance(reply, ControlError) else reply
+        error = reply.message if isinstance(reply, ControlError) else make_message("fence-not-on-peer", node=peer)
+        for info in (info for _, info in devices if info.node != peer):
+            missing = FenceCheck(device=info, checked_from=peer, error=error)
+            checks.append(next((check for check in answered if check.device == info), missing))
+    for index, check in enumerate(checks):
+        if check.power == "off" and check.device.node in running:  # fencing would "succeed" without any effect
+            checks[index] = replace(check, error=make_message("fence-wrong-machine", node=check.device.node))
+    return sorted(checks, key=lambda check: (check.device.node, check.device.level, check.checked_from))
+
+
+async def _check_locally(
+    devices: Sequence[tuple[FenceDevice, FenceDeviceInfo]], local_node: str, context: AdminContext
+) -> list[FenceCheck]:
+    """Run the action "status" of each device. Those at one address take turns, as many PDUs allow only one session."""
+    locks: dict[str | None, asyncio.Lock] = defaultdict(asyncio.Lock)
+    deadline = time.monotonic() + CHECK_TIMEOUT_S
+
+    async def check(device: FenceDevice, info: FenceDeviceInfo) -> FenceCheck:
+        async with locks[info.params.get("ip") or info.params.get("ipaddr")]:
+            timeout_ns = min(device.timeout_ns, max(int(deadline - time.monotonic()), 1) * SECOND)
+            (resolved,) = resolve_secret_paths((replace(device, timeout_ns=timeout_ns),), context.config_dir)
+            code, output = await run_fence_agent(resolved, "status")
+        if code in (0, EXIT_OFF):
+            return FenceCheck(device=info, checked_from=local_node, power="off" if code else "on")
+        return FenceCheck(device=info, checked_from=local_node, error=make_message("fence-agent-failed", error=output))
+
+    return await asyncio.gather(*(check(device, info) for device, info in devices))
+
+
+def _add_check_results(result: ApplyResult, node: str, context: AdminContext) -> ApplyResult:
+    """Test a node's devices after a change. A failure becomes the result's refusal; a node that is down does not."""
+    deadline = time.monotonic() + REGISTRATION_WAIT_S
+    try:
+        while True:
+            checks = check_devices(CheckFenceDevices(node=node), context)
+            failed = [(check, check.error) for check in checks if check.error and check.error.code != "query-node-down"]
+            if time.monotonic() > deadline or not any(c.power == "off" and "key" in c.device.params for c, _ in failed):
+                break
+            time.sleep(1)
+    except ControlError as error:
+        return replace(result, refusal=make_message("fence-added-unusable", node=node, reason=error.coded))
+    if failed:
+        reason = join_sentences(
+            coded("fence-check-failed", agent=check.device.agent, node=check.checked_from, error=error.coded)
+            for check, error in failed[:3]
+        )
+        return replace(result, refusal=make_message("fence-added-unusable", node=node, reason=reason))
+    nodes = ", ".join(dict.fromkeys(check.checked_from for check in checks if check.error is None))
+    outcome = make_message("fence-checked", node=node, nodes=nodes) if nodes else make_message("fence-unchecked")
+    return replace(result, messages=[*result.messages, outcome])

@@ -1,0 +1,128 @@
+"""Requests that list, add, remove and test fence devices.
+
+A device has no name. It is identified by the node that it fences, its agent and its parameters.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any, Literal
+
+from hbcore.api.requests.base import ChangeRequest, QueryRequest
+from hbcore.api.requests.resource import ParameterValues
+from hbcore.api.schema import ApiStruct, ConfigFinding, Message
+from hbcore.redact import MASK, is_secret_name
+
+FenceMethod = Literal["device", "watchdog", "timeout", "manual", "not-needed"]
+
+
+class FenceDeviceInfo(ApiStruct, frozen=True, kw_only=True):
+    """A configured fence device.
+
+    Attributes:
+        node: The node that it fences.
+        level: Its place in the order in which the node's devices are tried, from 1. All devices of a level must
+            succeed.
+        agent: The fence agent.
+        params: Its parameters. A secret appears as the path of its file, under a name that ends in "_file".
+    """
+
+    node: str
+    level: int
+    agent: str
+    params: dict[str, str]
+
+
+class FencingInfo(ApiStruct, frozen=True, kw_only=True):
+    """How the cluster is configured to fence its nodes.
+
+    Attributes:
+        devices: The fence devices.
+        methods: By node, what lets its exclusive groups fail over when it is lost: a fence "device", the "watchdog",
+            a "timeout" after which it is presumed to have stopped them, or "manual" confirmation. It is "not-needed"
+            for a witness.
+        findings: The resulting protection, and what is missing.
+    """
+
+    devices: list[FenceDeviceInfo]
+    methods: dict[str, FenceMethod]
+    findings: list[ConfigFinding]
+
+
+class ListFenceDevices(QueryRequest[FencingInfo], frozen=True, kw_only=True):
+    """Return the fence devices in the configuration, without contacting them."""
+
+
+class FenceCheck(ApiStruct, frozen=True, kw_only=True):
+    """The answer of one fence device to one node.
+
+    Attributes:
+        device: The device.
+        checked_from: The node that asked.
+        power: The power state that the device reported.
+        error: Why the device cannot be relied on from that node; null if it can.
+    """
+
+    device: FenceDeviceInfo
+    checked_from: str
+    power: Literal["on", "off", "unknown"] = "unknown"
+    error: Message | None = None
+
+
+class CheckFenceDevices(QueryRequest[list[FenceCheck]], frozen=True, kw_only=True):
+    """Ask each device for its node's power state, from every other node. The state is never changed.
+
+    Attributes:
+        node: Ask only the devices that fence this node; "" for all devices.
+    """
+
+    node: str = ""
+
+
+class _DeviceChange(ChangeRequest, frozen=True, kw_only=True):
+    ARGUMENTS = ("node", "agent", "params")
+
+    def format_field(self, name: str, value: Any) -> Iterator[str]:
+        if name != "params":
+            return super().format_field(name, value)
+        return (f"{key}={MASK if is_secret_name(key) else value[key].decode('utf-8', 'replace')}" for key in value)
+
+
+class AddFenceDevice(_DeviceChange, frozen=True, kw_only=True):
+    """Add a fence device, and test it from the nodes that would use it.
+
+    If the node has other devices, exactly one of `replace`, `fallback` and `together` must be set.
+
+    Attributes:
+        node: The node that it fences.
+        agent: The fence agent, such as "fence_ipmilan".
+        params: The agent's parameters, and the settings "action" and "timeout". Secrets are stored in private files.
+        replace: Replace all devices of the node.
+        fallback: Try it if the node's other devices fail.
+        together: Use it together with the node's last device, as for a second power supply.
+    """
+
+    COMMAND = "fence add"
+
+    node: str
+    agent: str
+    params: ParameterValues = {}
+    replace: bool = False
+    fallback: bool = False
+    together: bool = False
+
+
+class RemoveFenceDevice(_DeviceChange, frozen=True, kw_only=True):
+    """Remove the matching fence devices of a node, and those that are used together with them.
+
+    Attributes:
+        node: The node that they fence.
+        agent: Only devices with this agent; "" for any.
+        params: Only devices with these parameters.
+    """
+
+    COMMAND = "fence remove"
+
+    node: str
+    agent: str = ""
+    params: ParameterValues = {}

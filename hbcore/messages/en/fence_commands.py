@@ -1,0 +1,87 @@
+"""Messages of `hbctl fence list`, `add`, `remove` and `test`."""
+
+MESSAGES: dict[str, str] = {
+    # Help
+    "help-fence-list": "List the fence devices and unprotected nodes. Devices are tried in the order of their LEVEL, "
+    "and all devices of a level must succeed. No device is contacted; use `hbctl fence test` for that.",
+    "example-fence-list": "hbctl fence list",
+    "help-fence-add": "Add a fence device for a node. Run this once for each node, and install the package "
+    "fence-agents on all nodes first. The password is stored in a private file on each node. The device is then tested "
+    "from the other nodes, without powering anything off. To use a watchdog instead, with three or more nodes, run "
+    "`hbctl config set watchdog /dev/watchdog`.",
+    "example-fence-add": "hbctl fence add node1 fence_ipmilan ip=10.0.0.11 lanplus=1 username=admin password=-\n"
+    "hbctl fence add node2 fence_apc ip=10.0.0.20 plug=4 username=apc --password-file apc.txt --fallback\n"
+    "hbctl fence add node3 fence_virsh ip=kvm1 plug=node3 username=root identity_file=/root/.ssh/id_ed25519",
+    "help-fence-remove": "Remove a node's fence devices. The preview shows what protection is lost. Devices that are "
+    "used together are removed together.",
+    "example-fence-remove": "hbctl fence remove node1\nhbctl fence remove node2 fence_apc ip=10.0.0.20",
+    "help-fence-test": "Test the fence devices without powering anything off. Each device is asked for its node's "
+    "power state from every other node. To really fence a node, use `hbctl node fence`.",
+    "example-fence-test": "hbctl fence test\nhbctl fence test node2",
+    "help-fence-target": "the node that the device powers off",
+    "help-fence-agent": "the fence agent, such as fence_ipmilan; `man AGENT` lists its parameters",
+    "help-fence-params": "the agent's parameters. Write password=- to be prompted for the password, or to read it from "
+    "standard input. action=off leaves a fenced node off, and timeout=SECONDS limits each call (default 60)",
+    "help-fence-password-file": "read the password from the first line of this file on the local machine",
+    "help-fence-replace": "replace the node's devices with this one, for example to change a password",
+    "help-fence-fallback": "keep the node's devices, and try this one if they fail",
+    "help-fence-together": "use it together with the node's last device, as for a second power supply",
+    "help-fence-selectors": "remove only the devices with this agent and these parameters (default: all)",
+    "help-fence-test-node": "test only the devices that fence this node",
+    "usage-fence-agent": "Give the node and the fence agent before the parameters.",
+    # Tables
+    "fence-columns": "NODE|METHOD|LEVEL|AGENT|PARAMETERS",
+    "fence-label-device": "device",
+    "fence-label-watchdog": "watchdog",
+    "fence-label-timeout": "none",
+    "fence-label-manual": "manual",
+    "fence-label-not-needed": "not needed (witness)",
+    "fence-check-columns": "NODE|LEVEL|AGENT|TESTED FROM|POWER|RESULT",
+    "fence-power-on": "on",
+    "fence-power-off": "off",
+    "fence-power-unknown": "unknown",
+    "check-result-ok": "ok",
+    "check-result-failed": "failed",
+    # Protection
+    "fence-method-device": "protected by a fence device: {nodes}",
+    "fence-method-watchdog": "protected only by the watchdog, which is unsafe for a virtual machine that can be "
+    "paused: {nodes}",
+    "fence-method-timeout": "no fence device for {nodes}. After a node failure, exclusive groups fail over without "
+    "proof that they have stopped, which can corrupt data. Run `hbctl fence add {node} AGENT ...`",
+    "fence-method-manual": "no fence device for {nodes}. After a node failure, exclusive groups stay down until you "
+    "run `hbctl fence confirm NODE`. Run `hbctl fence add {node} AGENT ...`",
+    "fence-no-exclusive-group": "no group is exclusive, so no node is fenced automatically",
+    "fence-protection-lost": "{node} can no longer be fenced",
+    "fence-fallback-lost": "{node} will depend on its remaining fence devices; check them with `hbctl fence test "
+    "{node}`",
+    # Refusals
+    "fence-device-exists": "{node} already has a fence device ({agent}) with other settings. Add --replace to replace "
+    "it, --fallback to try the new one if it fails, or --together if both must switch off.",
+    "fence-agent-invalid": "That is not a fence agent. Use a name such as {example}.",
+    "fence-agent-watchdog": "A watchdog is set for the whole cluster: run `hbctl config set watchdog /dev/watchdog`. "
+    "It replaces fence devices only with three or more nodes.",
+    "fence-agent-manual": "Manual fencing needs no device. When a node is lost, verify that it is powered off, and run "
+    "`hbctl fence confirm NODE`.",
+    "fence-agent-missing": "{agent} is not installed on {node}. Install the package fence-agents on all nodes.",
+    "fence-agent-misspelled": "{agent} is not installed on {node}. Did you mean {closest}?",
+    "fence-no-metadata": "{agent} returned no valid metadata. To see why, run `{agent} -o metadata` on the node.",
+    "fence-param-unknown": "{agent} has no parameter {name}; closest match: {closest}. Its parameters are: {known}.",
+    "fence-param-missing": "{agent} requires {name}=VALUE ({text}).",
+    "fence-param-unusable": "The value of {name} cannot be used. It must be one line of text, and not empty.",
+    "fence-params-rejected": "{agent} rejects these parameters: {error}",
+    "fence-no-match": "{node} has no such fence device; see `hbctl fence list`.",
+    "fence-none": "No fence devices are configured. To add one, see `hbctl fence add --help`.",
+    "fence-none-for-node": "{node} has no fence device. To add one, see `hbctl fence add --help`.",
+    # Tests
+    "fence-checking": "Testing the fence devices of {node}...",
+    "fence-checking-all": "Asking the fence devices for their status...",
+    "fence-checked": "The fence devices of {node} respond to {nodes}.",
+    "fence-unchecked": "The device was not tested, because no other node is up. Run `hbctl fence test` later.",
+    "fence-check-failed": "{agent} on {node}: {error}",
+    "fence-agent-failed": "the agent failed: {error}",
+    "fence-wrong-machine": "the device reports that {node} is off, but it is running. Check that the parameters "
+    "select the right machine or outlet",
+    "fence-not-on-peer": "{node} does not have this device in its configuration",
+    "fence-added-unusable": "The device was saved, but the test failed, so fencing {node} may fail. Correct it with "
+    "`hbctl fence add ... --replace`, or run `hbctl config undo`. {reason}",
+}
