@@ -18,7 +18,8 @@ from hbcore.api.errors import ControlError
 from hbcore.config.edit import yaml_edit
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.syntax.lines import find_closest
-from hbcore.daemon.drivers import fencing
+from hbcore.daemon.drivers.fencing import run_fence_agent
+from hbcore.host.fence_agent_paths import SEARCH_PATH
 from hbcore.host.process.run import run_process
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import FenceDevice, Severity
@@ -34,11 +35,21 @@ def require_valid_device(node: str, data: Mapping[str, str]) -> None:
     for problem in problems:
         if problem.severity is Severity.ERROR:
             raise ControlError(problem.code, coded(problem.code, **dict(problem.args)))
-    asyncio.run(_consult_agent(parsed.fencing[0]))
+    device = parsed.fencing[0]
+    asyncio.run(_consult_agent(device, _find_agent(device.agent)))
 
 
-async def _consult_agent(device: FenceDevice) -> None:
-    text = await _fetch_metadata(device.agent)
+def _find_agent(agent: str) -> str:
+    if path := shutil.which(agent, path=SEARCH_PATH):
+        return path
+    installed = [file.name for folder in SEARCH_PATH.split(":") for file in Path(folder).glob("fence_*")]
+    if closest := find_closest(agent, installed, 0.8):
+        raise ControlError("fence-agent-misspelled", agent=agent, node=get_local_node_name(), closest=closest)
+    raise ControlError("fence-agent-missing", agent=agent, node=get_local_node_name())
+
+
+async def _consult_agent(device: FenceDevice, path: str) -> None:
+    text = await _fetch_metadata(path)
     if (description := metadata.parse_ocf_xml(text)) is None:
         raise ControlError("fence-no-metadata", agent=device.agent)
     parameters = [parameter for parameter in description.parameters if parameter.name not in NOT_CONFIGURABLE]
@@ -56,22 +67,17 @@ async def _consult_agent(device: FenceDevice) -> None:
             raise ControlError("fence-param-missing", agent=device.agent, name=parameter.name, text=parameter.summary)
     if '"validate-all"' in text:
         without_secrets = replace(device, options=tuple(given.items()), secrets=())
-        code, output = await fencing.run_fence_agent(without_secrets, "validate-all")
+        code, output = await run_fence_agent(without_secrets, "validate-all")
         if code:
             raise ControlError("fence-params-rejected", agent=device.agent, error=output)
 
 
-async def _fetch_metadata(agent: str) -> str:
-    if (path := shutil.which(agent, path=fencing.SEARCH_PATH)) is None:
-        installed = [file.name for folder in fencing.SEARCH_PATH.split(":") for file in Path(folder).glob("fence_*")]
-        if closest := find_closest(agent, installed, 0.8):
-            raise ControlError("fence-agent-misspelled", agent=agent, node=get_local_node_name(), closest=closest)
-        raise ControlError("fence-agent-missing", agent=agent, node=get_local_node_name())
+async def _fetch_metadata(path: str) -> str:
     result = await run_process(
         [path],
         METADATA_TIMEOUT_S,
         stdin=b"action=metadata\n",
-        env={"PATH": fencing.SEARCH_PATH, "LC_ALL": "C.UTF-8"},
+        env={"PATH": SEARCH_PATH, "LC_ALL": "C.UTF-8"},
         max_stdout=metadata.MAX_SOURCE_BYTES,
     )
     return result.stdout.decode("utf-8", "replace")

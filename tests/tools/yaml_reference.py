@@ -352,7 +352,7 @@ def _render_alert_table() -> str:
         "to": (
             f"one entry, or a list of up to {alert_targets.MAX_TARGETS}",
             REQUIRED,
-            "Each entry is an Apprise URL, or the absolute path of a file with one URL per line",
+            "Each entry is an Apprise URL, `secrets/NAME`, or the absolute path of a file with one URL per line",
         )
     }
     return _render_table(KEY_COLUMNS, alert_targets.ALERT_KEYS, rows)

@@ -26,7 +26,7 @@ from hbcore.cli.passwords import read_password, read_secret_file
 from hbcore.messages import format_message
 
 
-def _print_recipients(invocation: Invocation, recipients: Sequence[AlertRecipient], *, is_test: bool) -> None:
+def _print_recipients(invocation: Invocation, recipients: list[AlertRecipient], *, is_test: bool) -> None:
     if invocation.json:
         print_json(recipients)
     elif not recipients:

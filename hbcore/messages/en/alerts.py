@@ -42,8 +42,8 @@ MESSAGES: dict[str, str] = {
     "help-alert": "alert notifications (`alerts` in hbcore.yaml)",
     "help-alert-list": "List the recipients of alerts. Their passwords and tokens are not shown.",
     "example-alert-list": "hbctl alert list",
-    "help-alert-add": "Send alerts to a webhook, chat or mailbox. The recipient's URL may contain a token, so it is not "
-    "an argument: hbctl prompts for it, or reads it from standard input or --url-file. It is stored in a private file "
+    "help-alert-add": "Send alerts to a webhook, chat or mailbox. The recipient's URL may contain a token, so hbctl "
+    "prompts for it, or reads it from standard input or --url-file. It is stored in a private file "
     "on each node. Use a webhook's https:// URL, mailto://RELAY/TO@example.com?from=FROM@example.com, or any other URL "
     "that Apprise supports.",
     "example-alert-add": "hbctl alert add ops\nhbctl alert add pager --url-file pager-url.txt\n"

@@ -5,6 +5,7 @@ Each incident must produce one notification with its cause and one when it is re
 
 from __future__ import annotations
 
+import json
 import random
 import sys
 import time
@@ -73,8 +74,8 @@ def titles(inbox: Path, word: str) -> list[list[str]]:
 
 def test_fault_and_recovery_each_alert_once_and_planned_work_does_not(told: tuple[Cluster, Path]) -> None:
     pair, inbox = told
-    result = pair.hbctl("node1", "alert", "test")
-    assert result.code == 0 and result.out.count(": sent") == 2, result
+    result = pair.hbctl("node1", "alert", "test", "--json")
+    assert result.code == 0 and [item["error"] for item in json.loads(result.out)] == ["", ""], result
     assert [len(received) for received in titles(inbox, "Test")] == [1, 1]
 
     # Planned: node1 is in standby, and stays powered off until the alert for an unrelated fault has been delivered.
@@ -103,6 +104,8 @@ def test_fault_and_recovery_each_alert_once_and_planned_work_does_not(told: tupl
     assert all(
         received[0] == LOST and received[1].startswith("[RESOLVED]") for received in titles(inbox, "unreachable")
     )
+    hooks = [alert for alert in read_alerts(inbox) if alert["by"] == "hook" and "unreachable" in alert["title"]]
+    assert [alert["type"] for alert in hooks] == ["failure", "success"]
     assert "wordofsecrecy" not in pair.logs()
 
 

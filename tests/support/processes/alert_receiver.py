@@ -3,7 +3,7 @@
     python alert_receiver.py FILE MAIL_PORT HOOK_PORT STOP_FILE
 
 Each alert is appended to FILE as a JSON line with the keys "by" ("mail" or "hook"), "at" (CLOCK_MONOTONIC seconds, as
-in the lab), "title" and "text". The process exits when STOP_FILE exists.
+in the lab), "title", "text" and "type" (of a webhook's alert). The process exits when STOP_FILE exists.
 """
 
 from __future__ import annotations
@@ -35,9 +35,10 @@ class AlertReceiver:
         bound_mail_port, bound_hook_port = (server.sockets[0].getsockname()[1] for server in servers)
         return bound_mail_port, bound_hook_port
 
-    def _record(self, channel: str, title: str, text: str) -> None:
+    def _record(self, channel: str, title: str, text: str, kind: str = "") -> None:
         with self._file.open("a") as file:
-            file.write(json.dumps({"by": channel, "at": time.monotonic(), "title": title, "text": text}) + "\n")
+            alert = {"by": channel, "at": time.monotonic(), "title": title, "text": text, "type": kind}
+            file.write(json.dumps(alert) + "\n")
 
     async def _handle_smtp(self, reader: StreamReader, writer: StreamWriter) -> None:
         writer.write(b"220 letterbox\r\n")
@@ -59,7 +60,7 @@ class AlertReceiver:
         headers = (await reader.readuntil(b"\r\n\r\n")).decode().lower()
         length = next(int(line.split(":")[1]) for line in headers.splitlines() if line.startswith("content-length"))
         payload = json.loads(await reader.readexactly(length))
-        self._record("hook", payload["title"], payload["message"])
+        self._record("hook", payload["title"], payload["message"], payload["type"])
         writer.write(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
         writer.close()
 

@@ -1,0 +1,202 @@
+"""Routine administration without an editor or a shell on the nodes: from a third machine, over SSH, with sudo.
+
+The tests share one cluster, and each leaves the group "web" running on node1.
+"""
+
+from __future__ import annotations
+
+import os
+import stat
+import sys
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from hbcore.lab.lab import TEMPLATE_DIR
+from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.queries import (
+    HOST,
+    assert_no_split_brain,
+    events,
+    group_status,
+    last_event_id,
+    until,
+    wait_events_shared,
+    wait_two_way,
+    web_pids,
+)
+from tests.support.cluster.remote_admin import BMC_PASSWORD, CLIENT, HOME, RemoteAdmin
+from tests.support.cluster.tutorial_setups import copy_with_strong_key
+from tests.support.paths import ROOT
+from tests.support.processes.alert_receiver import read_alerts
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.timeout(900),
+    pytest.mark.needs("sshd", "ssh-keygen", "sudo", "setpriv", "fence_ipmilan", "ipmitool", "ipmi_sim"),
+    pytest.mark.skipif(os.geteuid() != 0, reason="needs several user IDs"),
+]
+
+NODE1, NODE2 = HOST["node1"], HOST["node2"]
+TOKEN = "tok3nofthehook"
+SECOND_VIP = "192.168.100.101"
+
+
+@pytest.fixture(scope="module")
+def admin(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RemoteAdmin]:
+    config = copy_with_strong_key(tmp_path_factory.mktemp("day-two"), TEMPLATE_DIR)
+    (config / "hbcore.yaml").write_text(f"schema: 1\nprofile: vm\ngroups:\n  {VIP}: {{name: web, exclusive: true}}\n")
+    with Cluster(config=config) as cluster:
+        cluster.start()
+        cluster.wait_served(by="node1", timeout=120)
+        wait_events_shared(cluster)
+        yield RemoteAdmin(cluster)
+
+
+@pytest.fixture
+def inbox(admin: RemoteAdmin, tmp_path: Path) -> Iterator[Path]:
+    """Run a webhook on port 8080 of the client, and yield the file that collects its alerts."""
+    program, file, stop = ROOT / "tests/support/processes/alert_receiver.py", tmp_path / "inbox", tmp_path / "stop"
+    argv = map(str, (sys.executable, program, file, 2525, 8080, stop))
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(admin.cluster.run, "client", *argv, timeout=900)
+        try:
+            yield file
+        finally:
+            stop.touch()
+
+
+def list_warnings(result: dict[str, Any]) -> set[str]:
+    return {item["code"] for found in result["findings"].values() for item in found if item["severity"] == "warning"}
+
+
+def assert_stored_privately(c: Cluster, secret: str) -> None:
+    """Assert that each node has the secret only in private files under `secrets`: not in a log, job or version."""
+    for node in HOST:
+        found = c.run(node, "grep", "-rlsF", "-D", "skip", secret, "/etc/ha.d/", "/var/lib/hbcore", "/var/log", "/run/")
+        paths = [Path(line) for line in found.out.splitlines()]
+        assert {path.parent for path in paths} == {Path("/etc/ha.d/secrets")}
+        assert {stat.S_IMODE((c.directory(node, "config") / "secrets" / p.name).stat().st_mode) for p in paths} == {
+            0o600
+        }
+
+
+def map_owners(c: Cluster) -> dict[str, str | None]:
+    return {group["name"]: group["node"] for group in c.status("node2", 10)["groups"] if group["state"] == "started"}
+
+
+def test_fencing_and_alerts_are_added_and_handle_a_node_failure(admin: RemoteAdmin, inbox: Path) -> None:
+    c = admin.cluster
+    bmc = {node: admin.start_bmc(node) for node in HOST}
+    add_first = f"fence add node1 fence_ipmilan {bmc['node1']} password=-"
+    assert admin.query(f"{add_first} ipadress=1", "x\n", code=1)["error"]["code"] == "fence-param-unknown"
+
+    # A wrong password is noticed, and its replacement reaches the running daemons.
+    wrong = admin.query(add_first, "wrong\n", code=1)
+    assert wrong["error"]["code"] == "fence-added-unusable" and "fence-method-timeout" in list_warnings(wrong)
+    assert admin.run(f"{add_first} --replace", f"{BMC_PASSWORD}\n").code == 0
+    assert admin.query(add_first, f"{BMC_PASSWORD}\n")["changed"] is False
+    assert admin.query("fence list")["methods"] == {NODE1: "device", NODE2: "timeout"}
+    c.run("client", "tee", f"{HOME}/password", stdin=f"{BMC_PASSWORD}\n")
+    second = admin.change(f"fence add node2 fence_ipmilan {bmc['node2']} --password-file {HOME}/password")
+    assert list_warnings(second) == set()
+    checks = {(item["device"]["node"], item["checked_from"], item["power"]) for item in admin.query("fence test")}
+    assert checks == {(NODE1, NODE2, "on"), (NODE2, NODE1, "on")}
+
+    admin.change("alert add ops", f"http://{CLIENT}:8080/{TOKEN}\n")
+    assert [item["node"] for item in admin.query("alert test --all-nodes")] == [NODE1, NODE2]
+    assert [alert["type"] for alert in read_alerts(inbox)] == ["info", "info"]
+    assert admin.read_power_log("node1") == admin.read_power_log("node2") == []
+
+    with assert_no_split_brain(c):
+        c.freeze("node1", whole_node=True)
+        until(lambda: any(event["code"] == "fenced" for event in events(c, "node2")), 120, 0.5)
+    until(lambda: admin.read_power_log("node1") == ["off", "on"], 120, 0.5)
+    until(lambda: any(alert["type"] == "failure" for alert in read_alerts(inbox)), 120)
+    wait_two_way(c, 120)
+    c.wait_served(by="node1", timeout=120)
+    wait_events_shared(c)
+    admin.start_sshd("node1")
+    assert admin.read_power_log("node2") == []
+    assert "fenced" in admin.run("events --since 1h", node="node2").out
+
+    assert_stored_privately(c, BMC_PASSWORD)
+    assert_stored_privately(c, TOKEN)
+    assert "fence-protection-lost" in list_warnings(admin.change("fence remove node2"))
+    assert "alert-last-removed" in list_warnings(admin.change("alert remove ops"))
+    admin.change("fence remove node1")
+
+
+def test_standby_online_takeover_and_a_lasting_move(admin: RemoteAdmin) -> None:
+    c = admin.cluster
+    for line, owner in (("standby node1", "node2"), ("online node1", "node1"), ("group move web node2", "node2")):
+        admin.change(line)
+        c.wait_served(by=owner, timeout=60)
+    assert NODE2 in admin.run("status").out
+    admin.change("takeover node1")
+    c.wait_served(by="node1")
+    admin.change("group unpin web")
+
+
+def test_service_is_upgraded_in_place_and_restarted(admin: RemoteAdmin) -> None:
+    c = admin.cluster
+    admin.change("group maintenance web on")
+    assert c.run("node1", "/etc/ha.d/resource.d/httpd", "stop").code == 0
+    assert group_status(c, "node2")["state"] == "maintenance" and web_pids(c, "node2") == []
+    assert c.run("node1", "/etc/ha.d/resource.d/httpd", "start").code == 0
+    upgraded = web_pids(c)
+    admin.change("group maintenance web off")
+    assert web_pids(c) == upgraded
+    admin.change("resource restart httpd")
+    c.wait_served(by="node1")
+    assert web_pids(c) != upgraded
+
+
+def test_health_check_detects_a_hung_service(admin: RemoteAdmin) -> None:
+    c = admin.cluster
+    admin.change("resource set httpd --monitor-interval 30s --stop-timeout 2m")
+    admin.change("resource check httpd --http http://127.0.0.1/ --interval 2s --fall 2")
+    assert len({(c.directory(node, "config") / "hbcore.yaml").read_text() for node in HOST}) == 1
+    after = last_event_id(c, "node1")
+    c.kill("node1", "web", "STOP")  # the process still exists, so only the HTTP check can notice
+    until(lambda: any(event["code"] == "check-failed" for event in events(c, "node1", after)), 60, 0.5)
+    c.kill("node1", "web", "CONT")
+    c.wait_served(by="node1", timeout=120)
+    admin.change("resource check httpd --remove")
+
+
+def test_groups_constraints_and_rollback(admin: RemoteAdmin) -> None:
+    c = admin.cluster
+    added = admin.change(f"group add {SECOND_VIP}/24 --name dns --prefer node2")
+    assert map_owners(c) == {VIP: NODE1, SECOND_VIP: NODE2}
+    admin.change("constraint add dns runs-with web")
+    until(lambda: map_owners(c) == {VIP: NODE1, SECOND_VIP: NODE1}, 60)
+    admin.change("constraint add dns starts-after web")
+    history = admin.query("config history")
+    assert history[0]["by"] == "admin"
+    admin.change(f"config rollback {added['version']}")
+    assert admin.query("constraint list") == []
+    until(lambda: map_owners(c) == {VIP: NODE1, SECOND_VIP: NODE2}, 60)
+    admin.change("group edit dns --prefer node1")
+    until(lambda: map_owners(c) == {VIP: NODE1, SECOND_VIP: NODE1}, 60)
+    admin.change("group delete dns")
+    assert map_owners(c) == {VIP: NODE1}
+
+
+def test_second_link_timing_and_failback(admin: RemoteAdmin) -> None:
+    c, before = admin.cluster, web_pids(admin.cluster)
+    for node in HOST:
+        script = f"ip link add link eth0 name eth1 up type macvlan; ip addr add 10.0.0.{node[-1]}/24 dev eth1"
+        assert c.run(node, "sh", "-ec", script).code == 0
+    admin.change("link add ucast eth1 node1=10.0.0.1 node2=10.0.0.2")
+    assert [link["state"] for link in c.status("node2", 10)["links"]] == ["up", "up"]
+    admin.change("config set deadtime 8")
+    admin.change("config set auto_failback off")
+    for node in HOST:
+        assert {"deadtime 8", "auto_failback off"} <= set(
+            (c.directory(node, "config") / "ha.cf").read_text().splitlines()
+        )
+    assert web_pids(c) == before
