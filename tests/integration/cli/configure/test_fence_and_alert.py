@@ -20,7 +20,7 @@ from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.forking import run_module
 
 SECRET = "pass::word=of secrecy"
-YAML = "schema: 1\n# kept\nprofile: vm\n"
+YAML = "schema: 1\n# kept\ntiming: {grace: 5}\n"
 AGENT = """#!/bin/sh
 input=$(cat)
 echo "$input" >> "$0.log"
