@@ -19,14 +19,14 @@ from tests.support.paths import ROOT
 CLIENT = "192.168.100.200"
 HOME = "/run/laptop"  # on the client
 UID = 4242  # of "admin" on the nodes
-BMC_PASSWORD = "s3cret of bmc"
+BMC_PASSWORD = "s3cretofbmc"
 
 SET_UP_CLIENT = f"""
 set -e
 mkdir -p {HOME}/.ssh
 cd {HOME}/.ssh
 for key in host id; do ssh-keygen -q -t ed25519 -N '' -f $key; done
-echo "* $(cat host.pub)" > known_hosts
+echo "192.168.100.1,192.168.100.2 $(cat host.pub)" > known_hosts
 printf '%s\\n' 'IdentityFile {HOME}/.ssh/id' 'UserKnownHostsFile {HOME}/.ssh/known_hosts' > config
 chown -R nobody {HOME}
 cat host id.pub
