@@ -56,7 +56,7 @@ async def _consult_agent(device: FenceDevice, path: str) -> None:
     current = [parameter.name for parameter in parameters if not parameter.deprecated]
     given = dict(device.options) | {name: MASK for name, _ in device.secrets}
     if unknown := next((name for name in given if all(name != parameter.name for parameter in parameters)), None):
-        closest = find_closest(unknown, current, 0.0)
+        closest = find_closest(unknown, [parameter.name for parameter in parameters], 0.0)
         raise ControlError(
             "fence-param-unknown", agent=device.agent, name=unknown, closest=closest, known=", ".join(current)
         )

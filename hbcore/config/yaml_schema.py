@@ -13,7 +13,7 @@ from typing import Any
 
 from hbcore.config.parsers import alert_targets, checks, commands, fence_devices, hbcore_yaml, hooks, params
 from hbcore.config.syntax.values import FALSE_WORDS, TRUE_WORDS
-from hbcore.model.config import RELATIONS
+from hbcore.model.config import RELATIONS, SECRETS_DIR
 from hbcore.model.timing import PROFILES
 
 Schema = dict[str, Any]
@@ -51,7 +51,8 @@ def build_schema() -> Schema:
             alert_targets.ALERT_KEYS,
             required=["to"],
             to=_one_or_list(
-                {"type": "string", "pattern": f"^(/|{alert_targets.URL.pattern}$)"}, alert_targets.MAX_TARGETS
+                {"type": "string", "pattern": f"^(/|{SECRETS_DIR}/|{alert_targets.URL.pattern}$)"},
+                alert_targets.MAX_TARGETS,
             ),
         ),
         checks=_mapping(_ref("check"), checks.NAME_PATTERN) | {"maxProperties": checks.MAX_CHECKS},

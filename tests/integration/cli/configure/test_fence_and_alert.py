@@ -130,7 +130,9 @@ def test_list_shows_the_method_of_a_majority_and_stonith_lines(place: Path, watc
     assert result["findings"][0]["code"] == "unsupported-stonith-agent"
 
 
-def test_fence_test_only_asks_for_the_status_and_reports_unreachable_nodes(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_fence_test_only_asks_for_the_status_and_reports_unreachable_nodes(
+    place: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("HBCORE_NODE", "node1")
     (place.parent / "pw").write_text(SECRET)
     (place.parent / "pw").chmod(0o600)
