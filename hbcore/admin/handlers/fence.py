@@ -121,7 +121,7 @@ def plan_add(request: AddFenceDevice, context: AdminContext) -> ChangePlan:
     existing = [device for entry in entries for device in _list_members(entry)]
     device = _build_device(request, node, editor, existing)
     if entries == [device] or (device in existing and not request.replace):
-        return editor.plan().add_findings(list(_describe_protection(editor.config)))
+        return _plan_with_protection(editor)
     require_valid_device(node, device)
     if not entries or request.replace:
         editor.yaml = yaml_edit.set_data(editor.yaml, path, device)
@@ -132,7 +132,7 @@ def plan_add(request: AddFenceDevice, context: AdminContext) -> ChangePlan:
         editor.yaml = yaml_edit.remove_item(editor.yaml, path, len(entries) - 1)
     else:
         raise ControlError("fence-device-exists", node=node, agent=existing[0]["agent"])
-    plan = editor.plan().add_findings(list(_describe_protection(editor.config)))
+    plan = _plan_with_protection(editor)
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
         result = plan.apply(on_progress)
@@ -142,6 +142,17 @@ def plan_add(request: AddFenceDevice, context: AdminContext) -> ChangePlan:
         return _add_check_results(result, node, context)
 
     return ChangePlan(plan.preview, apply)
+
+
+def _plan_with_protection(editor: GroupFileEditor) -> ChangePlan:
+    """Return the plan with the resulting protection, which replaces the validation's briefer warning about it."""
+    plan = editor.plan()
+    findings = {
+        node: [finding for finding in found if finding.code != "node-not-fenced"]
+        for node, found in plan.preview.findings.items()
+    }
+    plan = ChangePlan(replace(plan.preview, findings=findings), plan.apply)
+    return plan.add_findings(list(_describe_protection(editor.config)))
 
 
 def _require_agent_name(agent: str) -> None:
@@ -203,7 +214,7 @@ def plan_remove(request: RemoveFenceDevice, context: AdminContext) -> ChangePlan
         editor.notes.append(make_finding("warning", "fence-protection-lost", node=node))
     elif len(matches) < len(entries):
         editor.notes.append(make_finding("warning", "fence-fallback-lost", node=node))
-    return editor.plan().add_findings(list(_describe_protection(editor.config)))
+    return _plan_with_protection(editor)
 
 
 @plan_pacemaker_change.register
