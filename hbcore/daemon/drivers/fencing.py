@@ -230,7 +230,7 @@ async def run_fence_agent(device: FenceDevice, action: str) -> tuple[int, str]:
             [path],
             device.timeout_ns / SECOND,
             stdin="".join(f"{name}={value}\n" for name, value in params).encode(),
-            env={"PATH": SEARCH_PATH, "LC_ALL": "C.UTF-8"},
+            env={"PATH": SEARCH_PATH, "LC_ALL": "C.UTF-8", "PYTHONWARNINGS": "ignore"},  # they would bury the error
             max_stderr=MAX_STDERR_BYTES,
             kill="group-on-timeout",  # a daemon that stops must not interrupt a power operation
         )
