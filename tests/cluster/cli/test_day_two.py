@@ -1,6 +1,7 @@
 """Routine administration without an editor or a shell on the nodes: from a third machine, over SSH, with sudo.
 
-The tests share one cluster, and each leaves the group "web" running on node1.
+The tests share one cluster, and each leaves the group "web" running on node1. Creating a cluster and adding a node
+need systemd, and are tested in tests/cluster/packaging/test_cluster_setup.py.
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from tests.support.cluster.queries import (
     group_status,
     last_event_id,
     until,
+    wait_event,
     wait_events_shared,
     wait_two_way,
     web_pids,
@@ -155,15 +157,16 @@ def test_service_is_upgraded_in_place_and_restarted(admin: RemoteAdmin) -> None:
     assert web_pids(c) != upgraded
 
 
-def test_health_check_detects_a_hung_service(admin: RemoteAdmin) -> None:
+def test_health_check_restarts_a_hung_service(admin: RemoteAdmin) -> None:
     c = admin.cluster
     admin.change("resource set httpd --monitor-interval 30s --stop-timeout 2m")
     admin.change("resource check httpd --http http://127.0.0.1/ --interval 2s --fall 2")
     assert len({(c.directory(node, "config") / "hbcore.yaml").read_text() for node in HOST}) == 1
-    after = last_event_id(c, "node1")
+    hung, after = web_pids(c), last_event_id(c, "node1")
     c.kill("node1", "web", "STOP")  # the process still exists, so only the HTTP check can notice
-    until(lambda: any(event["code"] == "check-failed" for event in events(c, "node1", after)), 60, 0.5)
-    c.kill("node1", "web", "CONT")
+    wait_event(c, "node1", "resource-failed", after, 60)
+    c.kill("node1", "web", "CONT")  # otherwise the stop would wait for its timeout
+    until(lambda: set(web_pids(c)) - set(hung), 120)
     c.wait_served(by="node1", timeout=120)
     admin.change("resource check httpd --remove")
 
