@@ -149,8 +149,14 @@ def mask_secrets(spec: str) -> str:
     parts = split_parameters(spec)
     for index, part in enumerate(parts):
         name = next((name for name in _PARAMETER_NAME.finditer(part) if is_secret_name(name[1])), None)
-        parts[index] = _URL_PASSWORD.sub(rf"\1{MASK}@", part[: name.end()] + MASK if name else part)
+        masked = part[: name.end()] + MASK if name and part[name.end() :] else part  # "password=" removes a password
+        parts[index] = _URL_PASSWORD.sub(rf"\1{MASK}@", masked)
     return "::".join(parts)
+
+
+def mask_parameter(name: str, value: str) -> str:
+    """Return NAME=VALUE with a secret value masked as a whole. `mask_secrets` cannot tell where one with `::` ends."""
+    return f"{name}={MASK if value and is_secret_name(name) else value}"
 
 
 def mask_config_line(line: str) -> str:

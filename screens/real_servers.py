@@ -44,6 +44,7 @@ class RealServersPage(InputPage, TablePage):
         super().__init__(model, format_message("tui-lvs-title"), "tui-lvs-loading")
         self.directors: list[LvsDirector] = []
         self.connection_series: dict[str, SampleSeries] = {}
+        self.service_to_extend: LvsService | None = None  # a refresh may move the cursor while the user is typing
 
     async def fetch(self, client: ApiClient) -> None:
         directors = await client.get_directors()
@@ -108,13 +109,14 @@ class RealServersPage(InputPage, TablePage):
             self.open_review("remove", server.name or server.endpoint, service, server.endpoint)
 
     def action_add(self) -> None:
-        if self.selected_service is not None:
+        self.service_to_extend = self.selected_service
+        if self.service_to_extend is not None:
             self.open_input()
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
         self.close_input()
-        if self.selected_service is not None and event.value.strip():
-            self.open_review("add", event.value.strip(), self.selected_service)
+        if self.service_to_extend is not None and event.value.strip():
+            self.open_review("add", event.value.strip(), self.service_to_extend)
 
     def clipboard_text(self) -> str:
         return " ".join(["hbctl", "lvs", "status"])

@@ -38,7 +38,7 @@ def resolve_name(kind: str, given: str, known: Sequence[str], *, allow_prefix: b
         return matches[0]
     if matches:
         raise ControlError(f"ambiguous-{kind}", value=given, matches=", ".join(matches))
-    raise _make_unknown_error(kind, given, known)
+    raise make_unknown_error(kind, given, known)
 
 
 def resolve_full_name(kind: str, given: str, known: Sequence[str]) -> str:
@@ -49,10 +49,11 @@ def resolve_full_name(kind: str, given: str, known: Sequence[str]) -> str:
     for name in (given, f"{given}.service"):
         if matches := [item for item in known if item == name] or [n for n in known if n.lower() == name.lower()]:
             return matches[0]
-    raise _make_unknown_error(kind, given, known)
+    raise make_unknown_error(kind, given, known)
 
 
-def _make_unknown_error(kind: str, given: str, known: Sequence[str]) -> ControlError:
+def make_unknown_error(kind: str, given: str, known: Sequence[str]) -> ControlError:
+    """Return the error `unknown-KIND`, which suggests the closest known name."""
     import difflib
 
     labels = {name.partition(".")[0]: name for name in known}

@@ -4,18 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from hbcore.api.schema import DraftResult
+from hbcore.api.schema import ApplyResult, DraftResult
 from hbcore.messages import format_message
 from hbtui.views.glyphs import Tone
 
 FINDING_TONES: dict[str, Tone] = {"error": "bad", "warning": "warn", "note": "muted"}  # most severe first
+_ROUTINE_RESULT_CODES = ("review-written", "review-loaded", "pcmk-cib-updated")
 
 
 def needs_review(draft: DraftResult) -> bool:
-    """True if the preview of a configuration change has a refusal, error, warning or move that the user should read."""
-    return any(effect.kind == "move" for effect in draft.effects) or any(
+    """True if a preview has a refusal, error, warning, move or stop that the user should read."""
+    return any(effect.kind in ("move", "stop") for effect in draft.effects) or any(
         tone != "muted" for _, tone in list_messages(draft, {})
     )
+
+
+def list_caveats(result: ApplyResult) -> list[str]:
+    """Return what limits the success of a change, such as a node that missed it or a group that cannot start yet."""
+    return [message.text for message in result.messages if message.code not in _ROUTINE_RESULT_CODES]
 
 
 def list_messages(draft: DraftResult, display_names: Mapping[str, str]) -> list[tuple[str, Tone]]:

@@ -1,7 +1,7 @@
 """The review dialog: show a configuration change and each node's findings, confirm with `y`, and show progress.
 
 Either the displayed change is applied or nothing is. A `y` typed before the preview of the change (the draft) has
-arrived takes effect only if the preview contains no refusal, error, warning or move.
+arrived takes effect only if the preview contains no refusal, error, warning, move or stop.
 """
 
 from __future__ import annotations
@@ -257,6 +257,8 @@ class ReviewDialog(ModalScreen[bool]):
         self.applied, self.elapsed_s = True, self.model.clock() - self.sent_at
         if result.refusal is not None:
             self.note = ((result.refusal.text, "bad"),)
+        elif caveats := validation.list_caveats(result):
+            self.note = ((" ".join(caveats), "warn"),)
         else:
             elapsed = formatting.format_latency(self.elapsed_s * 1000)
             self.note = ((format_message("tui-change-done", elapsed=elapsed), "ok"),)

@@ -41,12 +41,15 @@ async def test_active_director_is_shown_with_the_standbys_disagreement() -> None
             await tui.shows("1 Nodes")
 
 
-async def test_server_can_be_added_to_an_empty_service() -> None:
+async def test_server_is_added_to_an_empty_service_even_if_the_list_changes_meanwhile() -> None:
     async with running_tui(NARROW) as tui:
         tui.cluster.lvs_directors = [director(NODE1, True)]
         await tui.press("b")
         await tui.shows(WEB)
-        await tui.press("a", *"web3", "enter")
+        await tui.press("a", *"web3")
+        tui.cluster.lvs_directors = []  # as while the load balancer is reloading
+        await tui.until(lambda: WEB not in tui.text)
+        await tui.press("enter")
         await tui.until(lambda: isinstance(tui.app.screen, ReviewDialog))
         assert isinstance(dialog := tui.app.screen, ReviewDialog)
         assert dialog.request == AddServer(server="web3", service=WEB)

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from hbcore.api.requests.group import EditGroup
-from hbcore.api.schema import ApiStruct, DraftResult, PlannedEffect
+from hbcore.api.schema import ApiStruct, ApplyResult, DraftResult, Message, PlannedEffect
+from hbtui.views import validation
 from screens.dialogs.review_change import ReviewDialog
 from tests.support.tui.memory_cluster import NODE1, NODE2
 from tests.support.tui.pilot import running_tui
@@ -24,3 +25,25 @@ async def test_move_is_shown_above_the_diff_and_is_not_confirmed_in_advance(monk
         await tui.shows("moving-group", "+new-line")
         assert tui.text.index("moving-group") < tui.text.index("+new-line")
         assert dialog.sent_at is None
+
+
+def test_stop_is_not_confirmed_in_advance() -> None:
+    assert validation.needs_review(DraftResult(command="hbctl", effects=[PlannedEffect(kind="stop", subject="web")]))
+
+
+async def test_result_names_the_node_that_missed_the_change(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def answer(method: str, params: ApiStruct) -> ApiStruct:
+        return DraftResult(command="hbctl", files={"haresources": ["+new-line"]})
+
+    async def apply(*arguments: object) -> ApplyResult:
+        messages = [Message(code="review-written", text="routine"), Message(code="review-down", text="missed-it")]
+        return ApplyResult(changed=True, messages=messages)
+
+    async with running_tui() as tui:
+        monkeypatch.setattr(tui.cluster, "handle_config_request", answer)
+        monkeypatch.setattr("hbtui.state.model.apply_and_follow", apply)
+        dialog = ReviewDialog(tui.app.model, "Review", EditGroup(group="web"))
+        dialog.confirmed_early = True
+        await tui.app.push_screen(dialog)
+        await tui.shows("missed-it")
+        assert "routine" not in tui.text

@@ -44,7 +44,7 @@ from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
 from hbcore.pacemaker.planner import MAX_PATCH_ATTEMPTS, POLL_INTERVAL_S
 from hbcore.pacemaker.status import build_status
 from hbcore.pacemaker.stop_reasons import find_cluster_blocker, strip_clone_suffix
-from hbcore.redact import mask_secrets
+from hbcore.redact import is_secret_name, mask_parameter, mask_secrets
 
 STOP_TIMEOUT_S = 300.0
 SETTLE_TIMEOUT_S = 300.0  # longer than the start timeout that most agents recommend
@@ -189,7 +189,7 @@ async def _build_change(edit: CibEdit) -> CibChange:
         item for item in planner.actions_to_effects(interrupted, group_by_resource, operations) if item not in effects
     ]
     digest = hashlib.sha256(msgspec.json.encode(diffs)).hexdigest()
-    redacted = {name: [mask_secrets(text) for text in diff_lines] for name, diff_lines in diffs.items()}
+    redacted = _mask_diffs(diffs, before, after)
     return CibChange(group, patch, redacted, digest, effects, findings, to_stop, status.node)
 
 
@@ -244,6 +244,19 @@ def _diff_groups(before: Element, after: Element) -> Iterator[tuple[str, list[st
             )
 
 
+def _mask_diffs(diffs: Mapping[str, list[str]], *cibs: Element) -> dict[str, list[str]]:
+    """Mask the passwords of these CIBs in the diffs, including those that contain `::`."""
+    pairs = {(pair.get("name", ""), pair.get("value", "")) for cib in cibs for pair in cib.iter("nvpair")}
+    secrets = sorted((pair for pair in pairs if is_secret_name(pair[0])), key=lambda pair: -len(pair[1]))
+
+    def mask(line: str) -> str:
+        for name, value in secrets:
+            line = line.replace(f"{name}={value}", mask_parameter(name, value))
+        return mask_secrets(line)
+
+    return {name: [mask(line) for line in lines] for name, lines in diffs.items()}
+
+
 def _check_changed_resources(before: Element, after: Element, group: str) -> Iterator[ConfigFinding]:
     """Yield the problems that this node finds with the group's new and changed resources."""
     old_members = {
@@ -256,7 +269,9 @@ def _check_changed_resources(before: Element, after: Element, group: str) -> Ite
     for member, spec in (groups.get_members(after, group) if group else {}).items():
         if old_members.get(member) == spec:
             continue
-        subjects = [primitives.format_spec(spec), *spec.parameters.values()]
+        subjects = [value for name, value in spec.parameters.items() if not is_secret_name(name)]
+        if len(subjects) == len(spec.parameters):  # --json prints the subjects
+            subjects.insert(0, primitives.format_spec(spec))
         ip = primitives.get_ip(spec)
         duplicate = next(
             (item for item in new_members if item != member and ip and primitives.get_ip(new_members[item]) == ip), None

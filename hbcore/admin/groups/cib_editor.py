@@ -15,6 +15,7 @@ from hbcore.admin.groups import settings
 from hbcore.admin.groups.settings import Member, Policy
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings
+from hbcore.api.requests.resource import AddResource
 from hbcore.api.schema import GroupConfigInfo
 from hbcore.pacemaker import snapshot
 from hbcore.pacemaker.cib import constraint_edit, groups, primitives
@@ -43,6 +44,12 @@ async def read_group_definition(name: str) -> GroupConfigInfo:
 
 def find_group(draft: CibDraft, query: str) -> str:
     return name_matching.resolve_full_name("group", query, groups.list_names(draft.cib))
+
+
+def find_extended_group(draft: CibDraft, query: str) -> str:
+    """Like `find_group`, but also find the group in which adding a resource has wrapped a standalone one."""
+    wrapper = f"{query}{groups.WRAPPER_ID_SUFFIX}"
+    return wrapper if groups.map_resources_to_groups(draft.cib).get(query) == wrapper else find_group(draft, query)
 
 
 def find_constraint_subject(draft: CibDraft, query: str) -> str:
@@ -106,18 +113,26 @@ def edit_group(draft: CibDraft, name: str, request: EditGroup) -> str:
     return name
 
 
-def add_resource(draft: CibDraft, group: str, text: str, after: str | None) -> tuple[str, str]:
-    """Add a resource to a group. Return the group's name after the change, and the resource's ID."""
-    members = list_members(draft, group)
-    predecessor = (
-        groups.choose_predecessor(draft.cib, group, text)
-        if after is None
-        else members[settings.find_member(after, members)].name
-    )
-    edits = CibMemberEdits(added=[(predecessor, text)])
+def add_resource(draft: CibDraft, request: AddResource) -> str:
+    """Add a resource, unless it exists exactly as requested. Return the name that its group then has."""
+    params, policy = settings.decode_params(request.params), settings.parse_policy(request.policy)
+    refuse_masked([request.resource])
+    wanted, group = primitives.parse(request.resource).with_parameters(params), find_extended_group(draft, request.group)
+    specs, before = groups.get_members(draft.cib, group), ElementTree.tostring(draft.cib)
+    ids = list(specs)
+    after = None if request.after is None else settings.find_member(request.after, list_members(draft, group))
+    for index, existing in enumerate(ids):
+        if specs[existing] == wanted:
+            set_resource(draft, existing, params, policy)
+            if ElementTree.tostring(draft.cib) != before or (after or 0) > index:
+                raise ControlError("resource-exists", resource=existing, group=group)
+            return group
+    predecessor = groups.choose_predecessor(draft.cib, group, request.resource) if after is None else ids[after]
+    edits = CibMemberEdits(added=[(predecessor, request.resource)])
     group = groups.edit(draft.cib, group, edits, CibGroupSettings(), read_advised_timeouts)
-    (added,) = groups.get_members(draft.cib, group).keys() - {member.name for member in members}
-    return group, added
+    (added,) = groups.get_members(draft.cib, group).keys() - specs.keys()
+    set_resource(draft, added, params, policy)
+    return group
 
 
 def set_resource(draft: CibDraft, resource: str, params: Mapping[str, str], policy: Policy) -> None:

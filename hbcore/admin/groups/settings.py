@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Literal
 
@@ -56,31 +56,44 @@ class MemberChanges(Struct, frozen=True):
 
 def find_member(query: str, members: Sequence[Member], *, allow_prefix: bool = True) -> int:
     """Return the index of a resource in its group. Raises ControlError if it is unknown or ambiguous."""
-    for index, member in enumerate(members):
-        if query in member.texts:
-            return index
     names, given = [member.name for member in members], mask_secrets(query)
+    if len(matches := _list_matches(query, members)) > 1:
+        raise ControlError("ambiguous-resource", value=given, matches=", ".join(names[n] for n in matches))
     resolve = name_matching.resolve_name if allow_prefix else name_matching.resolve_full_name
-    return names.index(resolve("resource", given, names))
+    return matches[0] if matches else names.index(resolve("resource", given, names))
 
 
 def find_resource(query: str, groups: Mapping[str, Sequence[Member]]) -> tuple[str, int]:
     """Return the key in `groups` of the only group that has a resource, and the resource's index in it.
 
     Raises:
-        ControlError: The resource is unknown, or several groups have it.
+        ControlError: The resource is unknown or ambiguous, or several groups have it.
     """
-    members = [member for group in groups.values() for member in group]
-    found = members[find_member(query, members, allow_prefix=False)]
-    matches = [
-        (name, index)
-        for name, group in groups.items()
-        for index, member in enumerate(group)
-        if query in member.texts or (member.name == found.name and query not in found.texts) or member.name == query
-    ]
-    if len(owners := list(dict.fromkeys(name for name, _ in matches))) > 1:
-        raise ControlError("resource-in-groups", resource=found.name, groups=", ".join(owners))
-    return matches[0]
+    owners = [name for name, members in groups.items() if _list_matches(query, members)]
+    if len(owners) > 1:
+        raise ControlError("resource-in-groups", resource=mask_secrets(query), groups=", ".join(owners))
+    if not owners:
+        names = [member.name for members in groups.values() for member in members]
+        raise name_matching.make_unknown_error("resource", mask_secrets(query), names)
+    return owners[0], find_member(query, groups[owners[0]])
+
+
+def _list_matches(query: str, members: Sequence[Member]) -> list[int]:
+    """Return the indexes of the resources of one group that `query` names without abbreviation.
+
+    A resource is called Filesystem while it is the only one, and Filesystem::/dev/a while the group has another. Both
+    names match in both cases, or a removal would take an existing resource for one that is already gone.
+    """
+    if identical := [index for index, member in enumerate(members) if query in member.texts]:
+        return identical[:1]
+    tests: tuple[Callable[[Member], bool], ...] = (
+        lambda member: member.name == query,
+        lambda member: member.name.lower() in (query.lower(), f"{query.lower()}.service"),
+        lambda member: "::" in query and any(text.startswith(f"{query}::") for text in member.texts),
+        lambda member: "::" in member.name and member.name.partition("::")[0].rpartition(":")[2] == query,
+    )
+    matches = ([index for index, member in enumerate(members) if test(member)] for test in tests)
+    return next(filter(None, matches), [])
 
 
 def resolve_changes(request: EditGroup, members: Sequence[Member], notes: list[ConfigFinding]) -> MemberChanges:

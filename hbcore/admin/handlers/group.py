@@ -40,9 +40,10 @@ def plan_pacemaker_add(request: AddGroup, context: AdminContext) -> ChangePlan:
 
 @plan_pacemaker_change.register
 def plan_pacemaker_edit(request: EditGroup, context: AdminContext) -> ChangePlan:
-    return plan_cib_change(
-        context, lambda draft: cib_editor.edit_group(draft, cib_editor.find_group(draft, request.group), request)
-    )
+    def edit(draft: CibDraft) -> str:
+        return cib_editor.edit_group(draft, cib_editor.find_extended_group(draft, request.group), request)
+
+    return plan_cib_change(context, edit)
 
 
 @plan_pacemaker_change.register

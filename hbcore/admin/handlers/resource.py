@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from xml.etree import ElementTree
-
 from hbcore.admin.change.cib import CibDraft, plan_cib_change
 from hbcore.admin.dispatch import AdminContext, ChangePlan, plan_change, plan_pacemaker_change
 from hbcore.admin.groups import cib_editor
@@ -13,7 +11,6 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.group import EditGroup
 from hbcore.api.requests.resource import AddResource, RemoveResource, SetResource
 from hbcore.config.edit import group_edit
-from hbcore.pacemaker.cib import groups, primitives
 
 
 @plan_change.register
@@ -54,21 +51,7 @@ def plan_remove(request: RemoveResource, context: AdminContext) -> ChangePlan:
 
 @plan_pacemaker_change.register
 def plan_pacemaker_add(request: AddResource, context: AdminContext) -> ChangePlan:
-    params, policy = decode_params(request.params), parse_policy(request.policy)
-    cib_editor.refuse_masked([request.resource])
-    wanted = primitives.parse(request.resource).with_parameters(params)
-
-    def add(draft: CibDraft) -> str:
-        group, before = cib_editor.find_group(draft, request.group), ElementTree.tostring(draft.cib)
-        existing = next((name for name, spec in groups.get_members(draft.cib, group).items() if spec == wanted), None)
-        if (resource := existing) is None:
-            group, resource = cib_editor.add_resource(draft, group, request.resource, request.after)
-        cib_editor.set_resource(draft, resource, params, policy)
-        if existing and ElementTree.tostring(draft.cib) != before:
-            raise ControlError("resource-exists", resource=existing, group=group)
-        return group
-
-    return plan_cib_change(context, add)
+    return plan_cib_change(context, lambda draft: cib_editor.add_resource(draft, request))
 
 
 @plan_pacemaker_change.register

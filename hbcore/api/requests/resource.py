@@ -11,6 +11,7 @@ from typing import Annotated, Any
 from msgspec import Meta
 
 from hbcore.api.requests.base import ChangeRequest, OptionSet
+from hbcore.redact import mask_parameter
 
 # Values are UTF-8. They are bytes because they may be secrets, or contain any character.
 ParameterValues = Annotated[dict[str, Annotated[bytes, Meta(max_length=4096)]], Meta(max_length=256)]
@@ -102,5 +103,4 @@ class RemoveResource(ChangeRequest, frozen=True, kw_only=True):
 
 
 def _format_params(params: Mapping[str, bytes]) -> Iterator[str]:
-    """Yield NAME=VALUE words. `ChangeRequest.format_command` masks the secrets among them."""
-    return (f"{name}={value.decode('utf-8', 'replace')}" for name, value in params.items())
+    return (mask_parameter(name, value.decode("utf-8", "replace")) for name, value in params.items())

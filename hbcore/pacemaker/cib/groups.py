@@ -22,6 +22,7 @@ RESOURCES_PATH = "configuration/resources"
 DEFAULT_OP_TIMEOUT = f"{primitives.DEFAULT_OP_TIMEOUT_S}s"
 TimeoutLookup = Callable[[PrimitiveSpec], Mapping[str, int]]  # the agent's recommended timeouts in seconds, by action
 HOLD_ID_SUFFIX = "-held-by-hbctl"  # marks the meta attributes that hold_stopped() adds
+WRAPPER_ID_SUFFIX = "-group"  # names the group that is created when a resource is added to a standalone one
 _ID_PATTERN = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]*")  # an XML name without a colon
 
 
@@ -301,7 +302,7 @@ def _wrap_in_group(cib: Element, primitive: Element) -> tuple[str, Element]:
     section = cib.find(RESOURCES_PATH)
     assert section is not None, "every CIB has a resources section"
     primitive_id = primitive.get("id", "")
-    group = Element("group", {"id": _choose_free_id(cib, f"{primitive_id}-group")})
+    group = Element("group", {"id": _choose_free_id(cib, f"{primitive_id}{WRAPPER_ID_SUFFIX}")})
     section.insert(list(section).index(primitive), group)
     section.remove(primitive)
     group.append(primitive)

@@ -92,8 +92,9 @@ def test_tui_drains_restores_and_adds_real_servers(pair: Cluster) -> None:
         tmux.shows("applied on all nodes")
         wait_states(pair, "up", "up")
         tmux.close_dialog()
-        tmux.press_until("a", lambda screen: "new real server address" in screen)
-        tmux.press("C-u", *"10.9.0.3", "Enter")  # a repeated "a" may have reached the field
+        # A repeated "a" reaches the field, where it would hide the placeholder.
+        tmux.press_until(("a", "C-u"), lambda screen: "new real server address" in screen)
+        tmux.press(*"10.9.0.3", "Enter")
         tmux.shows("+    real=10.9.0.3:80 gate")
 
 

@@ -81,6 +81,8 @@ def test_resource_keeps_any_parameter_value_and_its_password(place: Path) -> Non
     change(place, "resource set named --group web options= --on-fail ''")
     resource = load_group(place, 0).resources[-1]
     assert (resource.args, resource.policy.on_fail) == (("password=****", "port=53"), OnFail.RESTART)
+    assert "y=z" not in json.dumps(hbctl(place, "config history")[1])
+    change(place, "resource set named --group web password=")
     change(place, "resource remove named --group web")
     assert read_files(place) == (BASE["haresources"], YAML)
 
@@ -89,6 +91,16 @@ def test_positional_argument_is_set_by_name(place: Path) -> None:
     change(place, "resource add web Filesystem device=/dev/a directory=/a fstype=ext4 --after 192.168.100.100")
     change(place, "resource set Filesystem directory=/b options=noatime")
     assert " Filesystem::/dev/a::/b::ext4::noatime httpd\n" in read_files(place)[0]
+
+
+def test_resources_of_one_agent_are_removed_by_the_names_that_they_had_together(place: Path) -> None:
+    change(place, "group edit web --add Filesystem::/dev/a::/a::ext4 --add Filesystem::/dev/b::/b::ext4")
+    assert hbctl(place, "resource remove Filesystem")[1]["error"]["code"] == "ambiguous-resource"
+    change(place, "resource add dns Filesystem::/dev/c::/c::ext4")
+    assert hbctl(place, "resource remove Filesystem")[1]["error"]["code"] == "resource-in-groups"
+    for device in "abc":
+        change(place, f"resource remove Filesystem::/dev/{device}")
+    assert read_files(place) == (BASE["haresources"], YAML)
 
 
 def test_checks_are_set_changed_and_removed(place: Path) -> None:
