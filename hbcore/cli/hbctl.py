@@ -128,6 +128,8 @@ def _run_command(invocation: Invocation, arguments: list[str]) -> int:
         return _EXIT_NAGIOS_UNKNOWN if error.ctx is not None and error.ctx.info_name == "health" else EXIT_USAGE
     except ControlError as error:
         return _report_error(invocation, error)
+    except UnicodeEncodeError as error:  # an argument is not UTF-8, so no request can carry it
+        return _report_error(invocation, ControlError("draft-invalid", reason=error))
     except OSError as error:
         if error.filename is None:
             raise

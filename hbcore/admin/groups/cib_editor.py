@@ -117,7 +117,10 @@ def add_resource(draft: CibDraft, request: AddResource) -> str:
     """Add a resource, unless it exists exactly as requested. Return the name that its group then has."""
     params, policy = settings.decode_params(request.params), settings.parse_policy(request.policy)
     refuse_masked([request.resource])
-    wanted, group = primitives.parse(request.resource).with_parameters(params), find_extended_group(draft, request.group)
+    wanted, group = (
+        primitives.parse(request.resource).with_parameters(params),
+        find_extended_group(draft, request.group),
+    )
     specs, before = groups.get_members(draft.cib, group), ElementTree.tostring(draft.cib)
     ids = list(specs)
     after = None if request.after is None else settings.find_member(request.after, list_members(draft, group))

@@ -155,6 +155,7 @@ def test_removing_a_misspelled_name_says_what_exists(place: Path) -> None:
     [
         (f"group add {WEB} named", "group-exists"),
         ("group add 192.168.100.101/24/eth0 named --prefer node1", "group-exists"),
+        ("group edit web --note caf\udce9", "draft-invalid"),
         ("resource add web httpd --restarts 1", "resource-exists"),
         ("resource set httpd --stop-timeout soon", "time-bad"),
         ("resource set httpd password=hunter2", "password-in-arguments"),

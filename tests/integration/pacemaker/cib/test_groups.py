@@ -5,6 +5,7 @@ The tests inspect the edited XML, and validate it with Pacemaker's crm_verify.
 
 from __future__ import annotations
 
+import copy
 import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -13,7 +14,10 @@ from xml.etree.ElementTree import Comment, Element
 
 import pytest
 
+from hbcore.admin.change.cib import CibDraft, _diff_groups, _mask_diffs
+from hbcore.admin.groups import cib_editor
 from hbcore.api.errors import ControlError
+from hbcore.api.requests.resource import AddResource
 from hbcore.lab.pacemaker import CIB_TEMPLATE, SERVICE_ADDRESS
 from hbcore.pacemaker.cib import constraint_edit, groups, primitives
 from hbcore.pacemaker.cib.groups import CibGroupSettings, CibMemberEdits
@@ -319,3 +323,22 @@ def test_xml_comments_keep_their_position(cib: Element) -> None:
     assert [element.get("id") for element in group] == [None, "shop-ip", "shop-ip-2", "shop-disk", "shop-dummy"]
     reparsed = parse_xml(ElementTree.tostring(cib, encoding="unicode"))
     assert reparsed is not None and len(groups.find_element(reparsed, "shop")) == 5
+
+
+def test_adding_to_a_standalone_resource_can_be_repeated_but_not_in_another_position(cib: Element) -> None:
+    groups.add(cib, ["192.168.100.102"], CibGroupSettings(name="vip"), recommended_timeouts)
+    draft = CibDraft(cib, [], [])
+    for resource in ("lsb:first", "lsb:second", "lsb:first"):
+        assert cib_editor.add_resource(draft, AddResource(group="vip", resource=resource)) == "vip-group"
+    *_, last = members = groups.get_members(cib, "vip-group")
+    assert len(members) == 3
+    with pytest.raises(ControlError) as refusal:
+        cib_editor.add_resource(draft, AddResource(group="vip", resource="lsb:first", after=last))
+    assert refusal.value.code == "resource-exists"
+
+
+def test_diff_hides_all_of_a_password_that_looks_like_two_parameters(cib: Element) -> None:
+    before = copy.deepcopy(cib)
+    groups.update_member(cib, "shop-dummy", {"passwd": "a::rest=of-it", "state": "/run/x"}, {})
+    text = "\n".join(_mask_diffs(dict(_diff_groups(before, cib)), before, cib)["shop"])
+    assert "state=/run/x" in text and "of-it" not in text
