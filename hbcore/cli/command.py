@@ -15,6 +15,7 @@ A command is a function that takes an `Invocation` and its own parameters, and r
 from __future__ import annotations
 
 import dataclasses
+import math
 import os
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager
@@ -206,6 +207,9 @@ def combine_decorators(*decorators: Callable[[Any], Any]) -> Callable[[F], F]:
 
 def _store_in_invocation(ctx: click.Context, param: click.Parameter, value: object) -> None:
     assert param.name is not None, "an option has a name"
+    # An unset shell variable must not redirect a command to this host. Click's ranges let "nan" through.
+    if (value == "" and param.name != "reason") or (isinstance(value, float) and math.isnan(value)):
+        raise click.BadParameter(format_message("usage-bad-value", value=repr(value)))
     if ctx.get_parameter_source(param.name) is not ParameterSource.DEFAULT:  # it may have preceded the command
         setattr(ctx.ensure_object(Invocation), param.name, value)
 

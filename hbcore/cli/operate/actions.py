@@ -37,7 +37,8 @@ PROGRESS_POLL_S = 1.0
 PROGRESS_REPEAT_S = 10.0  # interval of progress messages while nothing changes
 SCOPES = get_args(Scope)
 MODES = ("on", "off")
-THIS_NODE = ""  # as `Action.node`, stands for the connected node until names are resolved
+# As `Action.node`, stands for the connected node until names are resolved. No command line can contain it.
+THIS_NODE = "\0"
 
 
 def _parse_duration(ctx: click.Context, param: click.Parameter, text: str | None) -> int:
@@ -47,6 +48,11 @@ def _parse_duration(ctx: click.Context, param: click.Parameter, text: str | None
     if not 0 < seconds <= MAX_PIN_DURATION_S:
         raise click.BadParameter(format_message("usage-duration", value=text, days=MAX_PIN_DURATION_S // 86400))
     return seconds
+
+
+def _default_node(node: str | None) -> str:
+    """Return THIS_NODE if no node was named. An empty name, as from an unset shell variable, stays invalid."""
+    return THIS_NODE if node is None else node
 
 
 group_argument = argument("group", help="help-group-name")
@@ -92,14 +98,14 @@ def _build_scoped_action(verb: str, node: str | None, scope: str | None, duratio
     if scope is not None and scope not in SCOPES:
         closest = difflib.get_close_matches(scope, SCOPES, 1, 0.4) or SCOPES
         raise click.UsageError(format_message("usage-scope", value=scope, closest="|".join(closest)))
-    return Action(verb=verb, node=node or THIS_NODE, scope=cast(Scope, scope or "all"), duration_s=duration_s)
+    return Action(verb=verb, node=_default_node(node), scope=cast(Scope, scope or "all"), duration_s=duration_s)
 
 
 @command
 @_optional_node
 @action_options
 def online(invocation: Invocation, node: str | None) -> int:
-    return run_action(invocation, Action(verb="online", node=node or THIS_NODE))
+    return run_action(invocation, Action(verb="online", node=_default_node(node)))
 
 
 @command
@@ -163,7 +169,7 @@ def cluster_maintenance(invocation: Invocation, mode: str) -> int:
 @action_options
 def node_maintenance(invocation: Invocation, words: Sequence[str]) -> int:
     node, mode = _split_mode(words, is_name_required=False)
-    return run_action(invocation, Action(verb=f"maintenance-{mode}", node=node or THIS_NODE))
+    return run_action(invocation, Action(verb=f"maintenance-{mode}", node=_default_node(node)))
 
 
 @command
@@ -174,12 +180,12 @@ def group_maintenance(invocation: Invocation, words: Sequence[str]) -> int:
     return run_action(invocation, Action(verb=f"maintenance-{mode}", group=group))
 
 
-def _split_mode(words: Sequence[str], *, is_name_required: bool) -> tuple[str, str]:
-    """Return the name and the mode from NAME and on|off, which may be given in either order."""
+def _split_mode(words: Sequence[str], *, is_name_required: bool) -> tuple[str | None, str]:
+    """Return the name, if any, and the mode from NAME and on|off, which may be given in either order."""
     *names, mode = words if words[-1] in MODES else words[::-1]
     if mode not in MODES or len(names) > 1 or (is_name_required and not names):
         raise click.UsageError(format_message("usage-name-and-mode"))
-    return "".join(names), mode
+    return next(iter(names), None), mode
 
 
 # -- Groups and resources ----------------------------------------------------------------------------------------------
@@ -254,7 +260,7 @@ def resolve_names(action: Action, status: ClusterStatus) -> Action:
         group = name_matching.resolve_cluster_group(group, status)
     if resource is not None:
         group, resource = name_matching.resolve_resource(resource, group, status)
-    if node == THIS_NODE and action.verb != "fence":
+    if node == THIS_NODE:
         node = status.node
     elif node is not None:
         # Fencing is too dangerous (confirmation level 4) to accept an abbreviated name.
@@ -283,11 +289,10 @@ def run_action(invocation: Invocation, action: Action, *, compat: bool = False) 
             return print_dry_run(invocation, await client.plan_action(request), names)
         if invocation.is_interactive:
             plan = await client.plan_action(request)
-            if needs_confirmation(plan):
+            if is_plan_shown := needs_confirmation(plan):
                 if not confirm_plan(plan, request, names):
                     return EXIT_FAILURE
-                is_plan_shown = True
-            request = replace(request, generation=plan.generation) if is_plan_shown else request
+                request = replace(request, generation=plan.generation)
         elif request.verb == "force-quorum" and not invocation.yes:
             raise ControlError("force-unconfirmed")
         response = await client.execute_action(request)

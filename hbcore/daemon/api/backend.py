@@ -145,24 +145,22 @@ class DaemonBackend:
         return to_api_agent(name, await self._catalog.describe(name))
 
     async def plan_action(self, action: Action) -> schema.ActionPlan:
-        return self._make_plan(action, owner_is_clean=await self._is_owner_clean(action))[1]
+        return self._make_plan(action, await self._fetch_peer_failures(action))[1]
 
-    async def _is_owner_clean(self, action: Action) -> bool:
-        """True for the cleanup of a group on a peer that reports no failure of it. Heartbeats omit the fail counts."""
-        state = self._engine.state
-        group = state.groups.get(action.group or "")
-        if action.verb != CommandVerb.CLEANUP or group is None:
-            return False
-        return any(
-            all(alarm.subject != group.name for alarm in status.alarms)
-            and not any(
-                member.failcount for item in status.groups if item.name == group.name for member in item.resources
-            )
-            for status in await self._peers.fetch_statuses({planner.locate_group(state, group, clock.now_ns())})
-        )
+    async def _fetch_peer_failures(self, action: Action) -> dict[str, bool]:
+        """For a cleanup, return whether each peer that answers has a failure of the group; otherwise nothing."""
+        command = self._to_command(action) if action.verb in planner.NOTHING_TO_CLEAR else None
+        if not isinstance(command, Command):
+            return {}
+        statuses = await self._peers.fetch_statuses(self._engine.state.live_peers(clock.now_ns()))
+        return {
+            status.node: any(alarm.subject == command.group for alarm in status.alarms)
+            or any(item.failcount for group in status.groups if group.name == command.group for item in group.resources)
+            for status in statuses
+        }
 
     def _make_plan(
-        self, action: Action, *, owner_is_clean: bool
+        self, action: Action, peer_failures: Mapping[str, bool]
     ) -> tuple[CommandPlan | Repetition | None, schema.ActionPlan]:
         """Return the engine's plan and its API form. The former is None if there is nothing to run or wait for."""
         if action.verb == ACKNOWLEDGE:
@@ -172,8 +170,7 @@ class DaemonBackend:
             return None, replace(self._make_empty_plan(action), refusal=command)
         state, now_ns = self._engine.state, clock.now_ns()
         plan = planner.pin_in_place(state, self._engine.plan(now_ns, command), now_ns)
-        if owner_is_clean and [step.code for step in plan.steps] == ["plan-node-failures-cleared"]:
-            plan = CommandPlan(command, refused="nothing-to-clean", refused_args=(("group", command.group),))
+        plan = planner.revise_cleanup(plan, peer_failures)
         if (repetition := find_repetition(state, plan, now_ns)) is not None:
             explanation = self._make_message(repetition.code, repetition.args)
             return repetition, replace(self._make_empty_plan(action), unchanged=explanation)
@@ -195,7 +192,7 @@ class DaemonBackend:
                 LogEvent(ALARM_ACK_CODE, args, about=action.alarm, actor=_to_engine_actor(action, actor))
             )
             return ActionResponse(accepted=True, plan=self._make_empty_plan(action, level=1))
-        plan, api_plan = self._make_plan(action, owner_is_clean=await self._is_owner_clean(action))
+        plan, api_plan = self._make_plan(action, await self._fetch_peer_failures(action))
         if plan is None:
             refusal = api_plan.refusal or make_message("preview-only")
             return ActionResponse(accepted=False, plan=msgspec.structs.replace(api_plan, refusal=refusal))

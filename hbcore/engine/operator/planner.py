@@ -6,7 +6,7 @@ not plan again. Each `_plan_*` function returns a `CommandPlan` or raises `Comma
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Mapping
 from itertools import dropwhile
 
 from msgspec.structs import replace
@@ -38,6 +38,8 @@ from hbcore.model.heartbeat import MAX_NAME, CheckHealth, GroupRunState, Ownersh
 
 MAX_PENDING_COMMANDS = 64
 MOVE_MAY_FAIL = "move-may-fail"  # the group has an unexpired failure on the target
+PEER_FAILURES_CLEARED = "plan-node-failures-cleared"  # a step for failures that heartbeats omit
+NOTHING_TO_CLEAR = {CommandVerb.CLEANUP: "nothing-to-clean", CommandVerb.CLEAR: "nothing-to-clear"}
 # These cannot succeed without quorum.
 QUORUM_VERBS = (
     CommandVerb.TAKEOVER,
@@ -509,26 +511,36 @@ def _plan_group_move(state: EngineState, command: Command, now_ns: int) -> Comma
     return _plan_pinned_moves(state, command, [group], target, now_ns)
 
 
-def is_placed_as_requested(state: EngineState, command: Command) -> bool:
-    """True if the group of a move command already belongs on the command's node, for the requested duration."""
-    pin = state.overrides.get("pin", command.group)
-    if pin is None or not pin.value:
-        return state.preferred_node(state.groups[command.group]) == command.node
-    # The expiry is computed when the move is planned, which may be a second before it is executed.
-    return pin.value == command.node and abs(max(0, pin.expires_s - pin.at_s) - command.duration_s) <= 1
+def list_misplaced_groups(state: EngineState, command: Command) -> list[Group]:
+    """Return the groups of a move or takeover that do not belong on its node for the requested duration."""
+    node = command.node or state.node_name
+
+    def is_placed(group: Group) -> bool:
+        pin = state.overrides.get(pins.PIN_OVERRIDE, group.name)
+        if pin is None or not pin.value:
+            return state.preferred_node(group) == node
+        # The expiry is computed when the move is planned, which may be a second before it is executed.
+        return pin.value == node and abs(max(0, pin.expires_s - pin.at_s) - command.duration_s) <= 1
+
+    if command.verb is CommandVerb.MOVE:
+        groups = [state.groups[command.group]]
+    else:
+        leaders = _exclude_followers(select_takeover_groups(state, command))
+        groups = [group for group in leaders if state.is_enabled(group.name) and not group.frozen]
+    return [group for group in groups if not is_placed(group)]
 
 
 def pin_in_place(state: EngineState, plan: CommandPlan, now_ns: int) -> CommandPlan:
-    """Replace the refusal of a move to the node that already runs the group, if the group might not stay there.
+    """Replace the refusal of a move or takeover whose node already runs the groups, if they might not stay there.
 
-    The new plan only pins it. Any other plan is returned as it is.
+    The new plan only pins them. Any other plan is returned as it is.
     """
-    command = plan.command
-    if plan.refused != "already-on-node" or is_placed_as_requested(state, command):
+    if plan.refused not in ("already-on-node", "nothing-to-take-over"):
         return plan
-    if not is_started_on(state, state.groups[command.group], command.node, now_ns):
+    node, groups = plan.command.node or state.node_name, list_misplaced_groups(state, plan.command)
+    if not groups or not all(is_started_on(state, group, node, now_ns) for group in groups):
         return plan
-    return _build_pin_plan(state, command, [PlanStep("keep", command.group, command.node, command.node)], now_ns)
+    return _build_pin_plan(state, plan.command, [PlanStep("keep", group.name, node, node) for group in groups], now_ns)
 
 
 def _plan_unpin(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
@@ -715,9 +727,7 @@ def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPla
     )
     location = locate_group(state, group, now_ns)
     if keep_pin and not steps and location in state.peers:  # heartbeats omit the peer's failure counts
-        steps.append(
-            PlanStep("override", group.name, location, "", -1, "plan-node-failures-cleared", (("node", location),))
-        )
+        steps.append(_build_peer_cleanup_step(group.name, location))
     if failback_step is not None and (steps or failback_step.kind == "move"):
         steps.append(failback_step)
     expect_failback = failback_step is not None and failback_step.kind == "move"
@@ -728,15 +738,33 @@ def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPla
         expected = ((group.name, location or preferred_node),)
     if not steps and group.configured.hooks:  # heartbeats omit failed hooks
         steps += [
-            PlanStep("override", group.name, node, "", -1, "plan-node-failures-cleared", (("node", node),))
-            for node in state.peers
-            if node not in state.config.witnesses
+            _build_peer_cleanup_step(group.name, node) for node in state.peers if node not in state.config.witnesses
         ]
     if not steps:
-        raise CommandRefusedError("nothing-to-clean" if keep_pin else "nothing-to-clear", group=group.name)
+        raise CommandRefusedError(NOTHING_TO_CLEAR[command.verb], group=group.name)
     unpin = () if keep_pin else (("pin", group.name, "", 0),)
     overrides = (*unpin, ("clear", group.name, "cleared", 0))
     return CommandPlan(command, tuple(steps), level=1, overrides=overrides, expected=expected)
+
+
+def _build_peer_cleanup_step(group: str, node: str) -> PlanStep:
+    return PlanStep("override", group, node, "", -1, PEER_FAILURES_CLEARED, (("node", node),))
+
+
+def revise_cleanup(plan: CommandPlan, has_failures: Mapping[str, bool]) -> CommandPlan:
+    """Correct a cleanup that found no failure in the heartbeats, which omit fail counts and failed hooks.
+
+    `has_failures` tells, for each peer that answered a query, whether it has a failure of the group. Any other plan is
+    returned as it is.
+    """
+    command, refusal = plan.command, NOTHING_TO_CLEAR.get(plan.command.verb)
+    if not refusal or plan.refused not in ("", refusal) or {step.code for step in plan.steps} - {PEER_FAILURES_CLEARED}:
+        return plan
+    suspected = {step.node: True for step in plan.steps} | dict(has_failures)
+    steps = tuple(_build_peer_cleanup_step(command.group, node) for node, failed in suspected.items() if failed)
+    if not steps:
+        return CommandPlan(command, refused=refusal, refused_args=(("group", command.group),), level=0)
+    return CommandPlan(command, steps, level=1, overrides=(("clear", command.group, "cleared", 0),))
 
 
 def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPlan:

@@ -48,7 +48,7 @@ def find_repetition(state: EngineState, plan: CommandPlan, now_ns: int) -> Repet
     plans = list(_list_conditions(state, plan, now_ns))
     if not plans:
         return None
-    conditions = tuple(PendingCommand(now_ns, condition, state.persist_seq) for condition in plans)
+    conditions = tuple(PendingCommand(now_ns, item, state.persist_seq, state.overrides.max_version) for item in plans)
     if not plan.refused:
         return Repetition("already-confirmed-off", (("node", plan.command.node),), conditions)
     return Repetition(
@@ -78,7 +78,7 @@ def _list_conditions(state: EngineState, plan: CommandPlan, now_ns: int) -> Iter
         case "nothing-to-take-over" | "already-on-node":
             is_move = command.verb is CommandVerb.MOVE
             groups = [state.groups[command.group]] if is_move else planner.select_takeover_groups(state, command)
-            if is_move and not planner.is_placed_as_requested(state, command):
+            if planner.list_misplaced_groups(state, command):
                 return
             if any(state.is_move_pending(group) and state.pinned_node(group.name) != node for group in groups):
                 return  # it is about to leave

@@ -142,6 +142,7 @@ MESSAGES: dict[str, str] = {
     # Errors and progress
     "usage-name-and-mode": "expected a name and on or off, as in `hbctl group maintenance web on`",
     "usage-output-or-listen": "use --output or --listen, not both",
+    "usage-bad-value": "{value} is not allowed",
     "agents-no-match": "No agent's name contains {pattern}.",
     "output-unsupported": "Pacemaker does not store the output of agents. See `hbctl events` and the system log.",
     "action-waiting": "waiting ({seconds} s): {text}",

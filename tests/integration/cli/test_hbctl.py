@@ -138,6 +138,13 @@ def test_list_and_show_print_parts_of_the_status(served: ServerThread) -> None:
     assert served.hbctl("agent", "list", "OCF*sys").stdout == "ocf:heartbeat:Filesystem\n"
 
 
+def test_empty_argument_does_not_stand_for_this_node(served: ServerThread) -> None:
+    for words in (("standby", ""), ("maintenance", "on", "--node", ""), ("node", "maintenance", "", "on")):
+        assert json.loads(served.hbctl(*words, "--json").stdout)["error"]["code"] == "unknown-node", words
+    for words in (("--host", ""), ("--socket", ""), ("--timeout", "nan")):
+        assert served.hbctl("standby", *words).returncode == 2, words
+
+
 def test_repeated_command_succeeds_only_if_its_effect_is_in_place(served: ServerThread) -> None:
     served.cluster.unchanged = Message(code="already-standby", text="already in standby")
     result = served.hbctl("standby", "--json")

@@ -92,3 +92,38 @@ def test_move_to_the_node_that_took_over_keeps_the_group_there() -> None:
     execute(sim, 0, parse_command("online node1"))
     sim.run(10)
     assert running_groups(sim) == (set(), {"web", "job"})
+
+
+@pytest.mark.parametrize("line", ["unpin web", "clear web", "cleanup web", "move web node1", "takeover node1 local"])
+def test_repetition_succeeds_after_a_node_has_removed_the_pin(line: str) -> None:
+    sim = two_groups()
+    execute(sim, 0, Command(CommandVerb.MOVE, B, "web", duration_s=3))
+    sim.run(10)
+    assert running_groups(sim) == ({"web"}, {"job"}), "the pin has expired"
+    assert find_unmet(sim, 0, plan_on(sim, 0, parse_command(line))[1]) == set()
+
+
+def test_takeover_makes_a_temporary_takeover_permanent() -> None:
+    sim = two_groups()
+    execute(sim, 0, Command(CommandVerb.TAKEOVER, B, duration_s=5))
+    sim.run(2)
+    execute(sim, 0, parse_command("takeover node2"))
+    sim.run(10)
+    assert running_groups(sim) == (set(), {"web", "job"})
+
+
+@pytest.mark.parametrize("verb", [CommandVerb.CLEANUP, CommandVerb.CLEAR])
+@pytest.mark.parametrize("number", [0, 1], ids=["owner", "standby"])
+def test_cleanup_resets_a_fail_count_that_heartbeats_omit(verb: CommandVerb, number: int) -> None:
+    sim = two_groups()
+    machine, peer = sim.world.machines[number], sim.world.machines[1 - number].engine
+    assert peer is not None
+    resource = peer.state.groups["web"].lifecycle.resources[-1]
+    resource.failures = 1
+    plan, _ = plan_on(sim, number, Command(verb, group="web"))
+    assert planner.revise_cleanup(plan, {peer.state.node_name: False}).refused
+    machine.send_event(
+        CommandReceived(machine.now, planner.revise_cleanup(plan, {peer.state.node_name: True}), Actor(0))
+    )
+    sim.run(1)
+    assert resource.failures == 0
