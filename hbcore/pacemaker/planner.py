@@ -176,8 +176,7 @@ async def _build_plan(action: Action, status: ClusterStatus, operations: Sequenc
             command,
         )
     reason, warnings = _check_preconditions(action, status)
-    pins = {item.node for item in status.location_overrides if (item.group, item.kind) == (action.group, "pin")}
-    if reason is not None and reason.code == "pcmk-already-running" and pins <= {action.node}:
+    if reason is not None and reason.code == "pcmk-already-running" and not _has_other_pin(action, status):
         return CrmCommandPlan(_mark_unchanged(plan, reason), command)
     if reason is not None:
         return CrmCommandPlan(replace(plan, refusal=reason), command)
@@ -212,6 +211,15 @@ async def _build_plan(action: Action, status: ClusterStatus, operations: Sequenc
         return CrmCommandPlan(_mark_unchanged(plan, make_message("pcmk-already-configured")), command)
     effects = actions_to_effects(actions, map_resources_to_groups(status), operations)
     return CrmCommandPlan(replace(plan, effects=[_command_to_effect(action, command), *effects]), command, patch)
+
+
+def _has_other_pin(action: Action, status: ClusterStatus) -> bool:
+    """True if the group is pinned to another node, or only one of its pin and the action has an expiry."""
+    return any(
+        (item.node, item.expires is not None) != (action.node, action.duration_s > 0)
+        for item in status.location_overrides
+        if (item.group, item.kind) == (action.group, "pin")
+    )
 
 
 def _mark_unchanged(plan: ActionPlan, explanation: Message) -> ActionPlan:

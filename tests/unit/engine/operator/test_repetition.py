@@ -8,7 +8,7 @@ from hbcore.engine.operator import planner
 from hbcore.engine.operator.repetition import Repetition, find_repetition
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import SECOND
-from hbcore.model.events import Actor, CommandReceived
+from hbcore.model.events import Actor, CommandReceived, WallClockRead
 from tests.support.engine.plan_states import A, B, parse_command, running_groups, sim_in_state, two_groups
 from tests.support.engine.two_nodes import TwoNodeSim
 
@@ -94,21 +94,30 @@ def test_move_to_the_node_that_took_over_keeps_the_group_there() -> None:
     assert running_groups(sim) == (set(), {"web", "job"})
 
 
-@pytest.mark.parametrize("line", ["unpin web", "clear web", "cleanup web", "move web node1", "takeover node1 local"])
-def test_repetition_succeeds_after_a_node_has_removed_the_pin(line: str) -> None:
+def expire_overrides(sim: TwoNodeSim) -> None:
+    machine = sim.world.machines[0]
+    assert machine.engine is not None
+    machine.send_event(WallClockRead((machine.engine.state.unix_s(machine.now) + 3600) * SECOND))
+    sim.run(3)
+
+
+def test_repetition_succeeds_after_a_node_has_removed_the_pin() -> None:
     sim = two_groups()
-    execute(sim, 0, Command(CommandVerb.MOVE, B, "web", duration_s=3))
-    sim.run(10)
+    execute(sim, 0, Command(CommandVerb.MOVE, B, "web", duration_s=60))
+    sim.run(2)
+    expire_overrides(sim)
     assert running_groups(sim) == ({"web"}, {"job"}), "the pin has expired"
-    assert find_unmet(sim, 0, plan_on(sim, 0, parse_command(line))[1]) == set()
+    for line in ("unpin web", "clear web", "cleanup web", "move web node1", "takeover node1 local"):
+        assert find_unmet(sim, 0, plan_on(sim, 0, parse_command(line))[1]) == set(), line
 
 
 def test_takeover_makes_a_temporary_takeover_permanent() -> None:
     sim = two_groups()
-    execute(sim, 0, Command(CommandVerb.TAKEOVER, B, duration_s=5))
+    execute(sim, 0, Command(CommandVerb.TAKEOVER, B, duration_s=60))
     sim.run(2)
     execute(sim, 0, parse_command("takeover node2"))
-    sim.run(10)
+    sim.run(1)
+    expire_overrides(sim)
     assert running_groups(sim) == (set(), {"web", "job"})
 
 
