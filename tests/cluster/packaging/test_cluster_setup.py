@@ -212,3 +212,12 @@ def test_added_node_is_started_with_its_secrets_and_its_missing_fence_device_is_
     remove = ("node", "remove", "node3", "--host", "node1")
     assert [admin.run_json(*remove)["changed"] for _ in range(2)] == [True, False]
     assert admin.network.fetch_page() == "node1"
+
+
+@pytest.mark.slow
+def test_witness_votes_and_keeps_its_own_services(admin: Workstation) -> None:
+    node1, _, witness = admin.add_server(), admin.add_server(), admin.add_server()
+    admin.run(*SETUP, "--witness", "node3", "--test-failover", "--yes")
+    assert admin.network.fetch_page() == "node1" and node1.status()["quorum"]["votes"] == 3
+    assert witness.run("systemctl is-enabled apache2; systemctl is-active apache2").split() == ["enabled", "active"]
+    assert not admin.run_json(*SETUP, "--witness", "node3")["changed"]
