@@ -36,6 +36,8 @@ def open_nodes(
 ) -> ClusterNodes:
     """Connect to the other nodes in the configuration of the node behind `first`.
 
+    These include a node that its daemon still counts as a member, although it has been deleted from ha.cf.
+
     Args:
         stack: Closes the new channels.
         first: A channel to any node.
@@ -48,6 +50,7 @@ def open_nodes(
     own = first.query(DescribeNode())
     if own.node not in own.nodes:
         raise ControlError("nodes-not-configured", node=own.node)
+    names = sorted({*own.nodes, *(node.name for node in (own.status.nodes if own.status else ()))})
     channels, descriptions, errors = {own.node: first}, {own.node: own}, {}
 
     def add_node(host: str, expected: Sequence[str]) -> None:
@@ -59,8 +62,8 @@ def open_nodes(
         descriptions.setdefault(description.node, description)
 
     for host in hosts:
-        add_node(host, own.nodes)
-    for node in sorted(set(own.nodes) - set(channels)):
+        add_node(host, names)
+    for node in sorted(set(names) - set(channels)):
         try:
             add_node(node, [node])
         except ControlError as error:

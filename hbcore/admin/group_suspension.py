@@ -17,9 +17,9 @@ from hbcore.api.client.public import ApiClient
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema import Action, ActionPlan, ApplyResult, ClusterStatus, DraftResult, GroupStatus, PlannedEffect
 from hbcore.config.load import parse_draft
+from hbcore.model.commands import SUSPENSION_REASON
 from hbcore.model.config import GroupDef
 
-SUSPENSION_REASON = "hbctl cluster stop --all"  # stored on the nodes, so it must not change
 ACTIVE_STATES = ("started", "starting", "stopping")
 COMMAND_TIMEOUT_S = 60.0  # for sending the commands for all groups
 START_TIMEOUT_S = 300.0

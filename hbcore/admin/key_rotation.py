@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 import secrets
 
+from hbcore.admin.channel import AdminChannel
 from hbcore.admin.cluster_nodes import ClusterNodes, require_applied, require_preview
 from hbcore.admin.dispatch import ChangePlan, ProgressCallback
 from hbcore.admin.handlers.config_files import compute_files_digest
@@ -18,6 +19,7 @@ from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.config_files import InstallFiles, ReadHostFiles
 from hbcore.api.schema import ApplyResult, DraftResult
 from hbcore.config.parsers import authkeys
+from hbcore.messages.coded_text import coded
 from hbcore.model.keys import Keyring
 
 AUTHKEYS_FILE = "authkeys"
@@ -30,26 +32,26 @@ def plan_rotation(nodes: ClusterNodes) -> ChangePlan:
     concurrent rotations, at most one therefore reaches the second step, and until then all nodes sign with the old key.
 
     Raises:
-        ControlError: The first node's authkeys is invalid, or a node is unreachable or would refuse the file.
+        ControlError: A node is unreachable, would refuse the file, or has an authkeys that is invalid or does not
+            match the first node's. Replacing that one node at a time could partition the cluster.
     """
     for node, error in nodes.errors.items():
         raise ControlError("key-not-accepted", node=node, reason=error)
-    source = nodes.channels[nodes.first].query(ReadHostFiles())
-    original = source.files.get(AUTHKEYS_FILE, b"")
-    text = original.decode("utf-8", "surrogateescape")
-    if (keys := authkeys.parse(text)[0]) is None:
-        raise ControlError("key-config-invalid", path=source.config_dir)
+    current = {node: _read_authkeys(node, channel) for node, channel in nodes.channels.items()}
+    text, keys = current[nodes.first]
+    for node, (_, other) in current.items():
+        if keys.signing_key not in other.keys or other.signing_key not in keys.keys:
+            raise ControlError("key-differs", node=node, first=nodes.first)
     requests = [
-        InstallFiles(files={AUTHKEYS_FILE: step.encode("utf-8", "surrogateescape")}, reload_keys=True)
+        InstallFiles(files=_encode_authkeys(step), reload_keys=True)
         for step in build_rotation_steps(text, keys, secrets.token_hex(KEY_BYTES))
     ]
-    bases = {}
     for node, channel in nodes.channels.items():
         try:
-            bases[node] = require_preview(channel, requests[0]).base
+            require_preview(channel, requests[0])
         except ControlError as error:
             raise ControlError("key-not-accepted", node=node, reason=error) from None
-    bases[nodes.first] = compute_files_digest({AUTHKEYS_FILE: original})
+    bases = {node: compute_files_digest(_encode_authkeys(old)) for node, (old, _) in current.items()}
     names = ", ".join(nodes.channels)
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
@@ -70,6 +72,21 @@ def plan_rotation(nodes: ClusterNodes) -> ChangePlan:
     return ChangePlan(DraftResult(command="hbctl cluster rotate-key", steps=steps, details=details), apply)
 
 
+def _read_authkeys(node: str, channel: AdminChannel) -> tuple[str, Keyring]:
+    source = channel.query(ReadHostFiles())
+    text = source.files.get(AUTHKEYS_FILE, b"").decode("utf-8", "surrogateescape")
+    if (keys := authkeys.parse(text)[0]) is None:
+        raise ControlError(
+            "key-config-invalid",
+            coded("setup-on-node", node=node, text=coded("key-config-invalid", path=source.config_dir)),
+        )
+    return text, keys
+
+
+def _encode_authkeys(text: str) -> dict[str, bytes | None]:
+    return {AUTHKEYS_FILE: text.encode("utf-8", "surrogateescape")}
+
+
 def build_rotation_steps(text: str, keys: Keyring, secret: str) -> list[str]:
     """Return the three successive texts of authkeys that rotate the key, with comments preserved.
 
@@ -87,7 +104,7 @@ def build_rotation_steps(text: str, keys: Keyring, secret: str) -> list[str]:
     if not key_id:
         raise ControlError("key-limit-reached", max=authkeys.MAX_KEY_ID)
     with_new_key = f"{text.rstrip()}\n{key_id} sha256 {secret}\n"
-    signing_with_new = re.sub(r"(?m)^([ \t]*auth[ \t]+)[0-9]+", rf"\g<1>{key_id}", with_new_key, count=1)
+    signing_with_new = re.sub(r"(?m)^([ \t]*auth[ \t]+)[0-9]+", rf"\g<1>{key_id}", with_new_key)
     old_ids = "|".join(str(key.id) for key in keys.keys)
     return [
         with_new_key,

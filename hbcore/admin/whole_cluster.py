@@ -87,13 +87,14 @@ def _is_known_down(name: str, statuses: Collection[ClusterStatus]) -> bool:
 def plan_start(nodes: ClusterNodes, request: StartDaemon) -> ChangePlan:
     """Plan sending `request` to every node, and then starting the groups that `plan_stop` has stopped.
 
-    A node that cannot be reached or started does not hold up the others, but the result then has a refusal.
+    A node that cannot be reached or started does not hold up the others, but the result then has a refusal. The
+    preview lists such nodes in `details["absent"]`, because a majority fences them to start an exclusive group.
 
     Raises:
         ControlError: There is such a node, and nothing else to do.
     """
     statuses = [node.status for node in nodes.descriptions.values() if node.status is not None]
-    errors = {name: error for name, error in nodes.errors.items() if _is_needed(name, statuses, request)}
+    errors = {name: error for name, error in nodes.errors.items() if request.enable or _is_absent(name, statuses)}
     previews: dict[str, DraftResult] = {}
     for name, channel in nodes.channels.items():
         try:
@@ -105,6 +106,8 @@ def plan_start(nodes: ClusterNodes, request: StartDaemon) -> ChangePlan:
         steps.append(make_message("start-all-step-groups"))
     if not steps and (refusal := _describe_errors(errors)):
         raise ControlError(refusal.code, refusal.coded)
+    absent = [name for name in errors if _is_absent(name, statuses)]
+    steps += [make_message("start-all-step-absent", node=name, error=errors[name]) for name in absent]
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
         for name in (name for name, preview in previews.items() if preview.changed):
@@ -123,13 +126,13 @@ def plan_start(nodes: ClusterNodes, request: StartDaemon) -> ChangePlan:
         also = [resumed.refusal] if resumed.refusal is not None and resumed.refusal is not refusal else []
         return ApplyResult(changed=True, messages=[*messages, *resumed.messages, *also], refusal=refusal)
 
-    command = f"{request.format_command()} --all"
-    return ChangePlan(DraftResult(command=command, steps=steps, details={"nodes": list(previews)}), apply)
+    command, details = f"{request.format_command()} --all", {"nodes": list(previews), "absent": absent}
+    return ChangePlan(DraftResult(command=command, steps=steps, details=details), apply)
 
 
-def _is_needed(name: str, statuses: Collection[ClusterStatus], request: StartDaemon) -> bool:
-    """True unless the node `name` is known to be running, and that is all that `request` asks for."""
-    return request.enable or not statuses or _is_known_down(name, statuses)
+def _is_absent(name: str, statuses: Collection[ClusterStatus]) -> bool:
+    """True unless the node `name` is known to be running."""
+    return not statuses or _is_known_down(name, statuses)
 
 
 def _describe_errors(errors: dict[str, ControlError]) -> Message | None:

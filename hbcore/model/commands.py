@@ -33,6 +33,8 @@ class CommandVerb(StrEnum):
 
 PREVIEW_ONLY = (CommandVerb.IF_OFF, CommandVerb.SHUTDOWN)
 MAINTENANCE_VERBS = (CommandVerb.MAINTENANCE_ON, CommandVerb.MAINTENANCE_OFF)
+# The reason of the stops that `hbctl cluster start --all` reverts. It is stored on the nodes, so it must not change.
+SUSPENSION_REASON = "hbctl cluster stop --all"
 
 
 class Command(Struct, frozen=True):

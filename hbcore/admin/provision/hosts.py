@@ -15,6 +15,7 @@ from hbcore.admin.channel import AdminChannel
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.config_files import ReadHostFiles
 from hbcore.api.requests.provision import HostSubnet, HostSurvey, SurveyHost
+from hbcore.api.schema import ClusterStatus
 from hbcore.config.load import parse_draft
 from hbcore.config.parsers import authkeys
 from hbcore.config.syntax import values
@@ -49,9 +50,17 @@ class Host(Struct, frozen=True):
         return next((s for s in self.survey.subnets if ip_address(ip) in ip_network(s.network)), None)
 
     def shares_key(self, files: FileContents) -> bool:
-        """True if this host has one of the keys in `files`, which makes it a part of the same cluster."""
+        """True if this host has one of the keys in `files`."""
         own, other = (_read_keys(contents) for contents in (self.files, files))
         return any(key in other for key in own)
+
+    def was_member(self, files: FileContents) -> bool:
+        """True if this host has some version of the configuration in `files`.
+
+        A common key does not prove that: separate clusters may use the same one, and crc has none.
+        """
+        peers = set(parse_draft(self.files).nodes) - {self.node}
+        return self.shares_key(files) and not peers.isdisjoint(parse_draft(files).nodes)
 
     def is_member(self, files: FileContents) -> bool:
         """True if this host is configured for the cluster that `files` describe."""
@@ -83,6 +92,14 @@ def check_compatible(hosts: Sequence[Host]) -> None:
         if host.survey.version != hosts[0].survey.version:
             releases = ", ".join(f"{other.node} {other.survey.version}" for other in hosts)
             raise ControlError("setup-versions-differ", releases=releases)
+
+
+def check_names_unused(hosts: Sequence[Host], status: ClusterStatus) -> None:
+    """Raise ControlError if a host does not run hbcored, but another machine is in the cluster under its name."""
+    heard = {node.name for node in status.nodes if node.contact in ("two-way", "one-way")}
+    for host in hosts:
+        if host.node in heard and not host.survey.daemon_running:
+            raise ControlError("setup-name-in-use", node=host.node)
 
 
 @contextmanager

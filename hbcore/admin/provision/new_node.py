@@ -14,7 +14,14 @@ from hbcore.admin.channel import AdminChannel
 from hbcore.admin.dispatch import ProgressCallback
 from hbcore.admin.doctor.rules import DoctorFinding
 from hbcore.admin.provision import plan
-from hbcore.admin.provision.hosts import Host, adapt_files, check_compatible, describe_subnets, inspect_host
+from hbcore.admin.provision.hosts import (
+    Host,
+    adapt_files,
+    check_compatible,
+    check_names_unused,
+    describe_subnets,
+    inspect_host,
+)
 from hbcore.admin.provision.plan import ProvisionOutcome, ProvisionPlan, ProvisionStep
 from hbcore.admin.provision.preflight import MISSING_INTERFACE_CODES, check_hosts
 from hbcore.api.errors import ControlError, make_message
@@ -51,6 +58,8 @@ def plan_new_node(
     """
     member, host = inspect_host(cluster), inspect_host(newcomer)
     check_compatible([member, host])
+    if member.survey.daemon_running and not host.survey.daemon_running:
+        check_names_unused([host], plan.read_status(member))
     request = replace(request, node=host.node) if isinstance(request, AddNode) else replace(request, new=host.node)
     request = replace(request, ucast=request.ucast or list(_detect_unicast_links(member, host)))
     change = plan.preview(member.node, cluster, request)
@@ -95,7 +104,7 @@ def _detect_unicast_links(member: Host, host: Host) -> Iterator[tuple[str, str]]
 def _check_replaceable(host: Host, member: Host, *, overwrite: bool) -> None:
     if host.survey.daemon_running:
         raise ControlError("node-new-running", node=host.node)
-    if "ha.cf" in host.files and not host.shares_key(member.files) and not overwrite:
+    if "ha.cf" in host.files and not host.was_member(member.files) and not overwrite:
         config = parse_draft(host.files)
         groups = ", ".join(config.display_names.values()) or "-"
         raise ControlError("setup-other-cluster", node=host.node, nodes=", ".join(config.nodes) or "-", groups=groups)

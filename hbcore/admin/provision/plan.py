@@ -164,6 +164,11 @@ def await_status(host: Host, list_pending: Callable[[ClusterStatus], list[str]],
         time.sleep(POLL_INTERVAL_S)
 
 
+def read_status(host: Host) -> ClusterStatus:
+    """Return the status of a running node, which may be starting or reloading. Raises like `await_status`."""
+    return await_status(host, lambda status: [], WAIT_TIMEOUT_S)
+
+
 def list_absent(status: ClusterStatus, nodes: Sequence[str]) -> list[str]:
     """Return a message for each of `nodes` that has not joined."""
     present = {n.name for n in status.nodes if n.contact in ("self", "two-way") and n.state != "joining"}

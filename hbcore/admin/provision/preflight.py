@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import permutations
 
 from msgspec.structs import replace
 
@@ -49,10 +50,12 @@ def check_hosts(
         for host in hosts
         if not host.survey.has_systemd and not host.survey.daemon_running
     )
+    facts = {node.facts.node: node.facts for node in examined}
+    findings += check_unicast_targets(hosts, drafts, {node: found.addresses for node, found in facts.items()})
     if not any(node.facts.occupied_ports for node in examined):
         findings += _probe_heartbeats(hosts, config)
     if not any(host.survey.daemon_running for host in hosts):
-        findings += _probe_addresses(hosts, config, {node.facts.node: node.facts for node in examined})
+        findings += _probe_addresses(hosts, config, facts)
     return rules.sort_findings(findings), releases
 
 
@@ -81,6 +84,22 @@ def _adapt_finding(finding: DoctorFinding) -> DoctorFinding:
     if finding.fix == "fix-port-blocked":  # `hbctl system firewall` needs the configuration
         return replace(finding, fix="fix-setup-firewall")
     return replace(finding, fix="") if finding.fix in FIXES_BY_EDITING else finding
+
+
+def check_unicast_targets(
+    hosts: Sequence[Host], drafts: Mapping[str, FileContents], addresses: Mapping[str, Sequence[str]]
+) -> Iterator[DoctorFinding]:
+    """Yield an error if a host would send no heartbeats to another, such as a reinstalled node with a new address.
+
+    `addresses` has each node's IP addresses. A target outside the receiver's subnets may reach it through NAT.
+    """
+    for sender, receiver in permutations(hosts, 2):
+        links = parse_draft(drafts[sender.node]).links
+        is_direct = all(link.media is Media.UCAST and receiver.find_subnet_of(link.target) for link in links)
+        if links and is_direct and not any(link.target in addresses[receiver.node] for link in links):
+            node = sender.node if receiver.survey.daemon_running else receiver.node  # the one being provisioned
+            args = {"sender": sender.node, "receiver": receiver.node}
+            yield DoctorFinding(node, Severity.ERROR, "setup-no-ucast", "fix-setup-ucast", args)
 
 
 def _probe_heartbeats(hosts: Sequence[Host], config: ClusterConfig) -> Iterator[DoctorFinding]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
+from functools import partial
 from ipaddress import ip_network
 
 from msgspec import Struct
@@ -16,12 +17,15 @@ from msgspec.structs import replace
 
 from hbcore.admin.channel import ChannelFactory
 from hbcore.admin.dispatch import ProgressCallback
+from hbcore.admin.doctor.rules import DoctorFinding
 from hbcore.admin.first_config import InitOptions, check_services, parse_address, parse_option, render_files
+from hbcore.admin.group_suspension import list_suspended
 from hbcore.admin.provision import plan
 from hbcore.admin.provision.hosts import (
     Host,
     adapt_files,
     check_compatible,
+    check_names_unused,
     describe_subnets,
     inspect_host,
     list_common_networks,
@@ -29,14 +33,15 @@ from hbcore.admin.provision.hosts import (
 from hbcore.admin.provision.plan import ProvisionOutcome, ProvisionPlan, ProvisionStep
 from hbcore.admin.provision.preflight import check_hosts
 from hbcore.api.errors import ControlError, make_message
+from hbcore.api.requests.host import ResumeGroups
 from hbcore.api.requests.provision import HostSubnet, RehearseFailover
-from hbcore.api.schema import ClusterStatus, Message
+from hbcore.api.schema import ClusterStatus, GroupStatus, Message
 from hbcore.config.load import HBCORE_YAML, parse_draft
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.syntax import values
 from hbcore.host.storage.config_versions import VERSIONED_FILES, FileContents
 from hbcore.messages.coded_text import coded, join_sentences
-from hbcore.model.config import Address, ClusterConfig, GroupDef
+from hbcore.model.config import Address, ClusterConfig, GroupDef, Severity
 from hbcore.redact import mask_config_line
 
 DEFAULT_PROFILE = "vm"  # tolerates the pauses of virtual machines, and is safe on hardware too
@@ -90,8 +95,12 @@ def plan_setup(
     for host in newcomers:
         drafts[host.node] = plan.complete_files(host, adapt_files(files, source, host))
         _check_replaceable(host, drafts[host.node], options)
+    for host in hosts:
+        if host.survey.daemon_running:
+            _check_running_cluster(hosts, plan.read_status(host))
     on_progress(make_message("setup-checking"))
     findings, releases = check_hosts(hosts, drafts)
+    findings += _warn_of_former_peers(hosts, newcomers)
     steps: list[ProvisionStep] = []
     if not plan.has_errors(findings):
         # In name order, so that the first host accepts only one of two concurrent setups.
@@ -105,7 +114,7 @@ def plan_setup(
         findings=findings,
         steps=steps,
         files={name: _list_settings(data) for name in VERSIONED_FILES if newcomers and (data := files.get(name))},
-        verify=lambda report, timeout_s: _verify(hosts, parse_draft(files), options, report, timeout_s),
+        verify=partial(_verify, hosts, parse_draft(files), options, is_new=len(newcomers) == len(hosts)),
     )
 
 
@@ -239,17 +248,42 @@ def _check_replaceable(host: Host, files: FileContents, options: SetupOptions) -
         raise ControlError("setup-other-cluster", **args)
 
 
+def _check_running_cluster(hosts: Sequence[Host], status: ClusterStatus) -> None:
+    """Raise ControlError unless a running daemon would accept all hosts. Its ha.cf may have been edited since."""
+    nodes = [node.name for node in status.nodes]
+    if set(nodes) != {host.node for host in hosts}:
+        groups = ", ".join(group.display_name for group in status.groups) or "-"
+        raise ControlError("setup-other-cluster-running", node=status.node, nodes=", ".join(nodes), groups=groups)
+    check_names_unused(hosts, status)
+
+
+def _warn_of_former_peers(hosts: Sequence[Host], newcomers: Sequence[Host]) -> Iterator[DoctorFinding]:
+    """Yield a warning for each node of a replaced cluster that is left out, and could take its addresses again."""
+    former = {node for host in newcomers for node in parse_draft(host.files).nodes}
+    for node in sorted(former - {host.node for host in hosts}):
+        yield DoctorFinding(node, Severity.WARNING, "setup-former-peer", "fix-setup-former-peer")
+
+
 # -- The result --------------------------------------------------------------------------------------------------------
 
 
 def _verify(
-    hosts: Sequence[Host], config: ClusterConfig, options: SetupOptions, on_progress: ProgressCallback, timeout_s: float
+    hosts: Sequence[Host],
+    config: ClusterConfig,
+    options: SetupOptions,
+    on_progress: ProgressCallback,
+    timeout_s: float,
+    *,
+    is_new: bool,
 ) -> ProvisionOutcome:
     if idle := [host.node for host in hosts if not host.survey.has_systemd and not host.survey.daemon_running]:
         raise ControlError("setup-start-manually", nodes=", ".join(idle))
     on_progress(make_message("setup-waiting"))
     first = hosts[0]
     status = plan.await_status(first, lambda status: list(_list_pending(status, config)), timeout_s)
+    if is_new and list_suspended(status):  # the replaced cluster was stopped, and had a group with the same address
+        ProvisionStep(first.node, first.channel, ResumeGroups(), "", []).run(on_progress)
+        status = plan.await_status(first, lambda status: list(_list_pending(status, config)), timeout_s)
     messages = [make_message("setup-ready", nodes=", ".join(config.nodes))]
     messages += [
         make_message("setup-group-running", group=group.display_name, node=group.node)
@@ -260,7 +294,13 @@ def _verify(
         groups = (g for g in config.groups if not options.address or _has_address(g, options.address))
         request = RehearseFailover(group=next(groups).name)
         messages += ProvisionStep(first.node, first.channel, request, "", []).run(on_progress)
-    return ProvisionOutcome(True, messages, [*_list_gaps(config), *plan.list_node_problems(status, config.nodes)])
+    stopped = [
+        make_message("setup-group-pending", group=group.display_name, reason=_join_reasons(group))
+        for group in status.groups
+        if group.target_state != "started"
+    ]
+    problems = plan.list_node_problems(status, config.nodes)
+    return ProvisionOutcome(True, messages, [*stopped, *_list_gaps(config), *problems])
 
 
 def _has_address(group: GroupDef, spec: str) -> bool:
@@ -271,11 +311,15 @@ def _list_pending(status: ClusterStatus, config: ClusterConfig) -> Iterator[str]
     yield from plan.list_absent(status, config.nodes)
     for group in status.groups:
         if group.target_state == "started" and group.state not in ("started", "maintenance"):
-            reasons = [*group.reasons, *(reason for resource in group.resources for reason in resource.reasons)]
-            reason = join_sentences(message.coded for message in reasons)
+            reason = _join_reasons(group)
             if group.state == "failed":
                 raise ControlError("setup-group-failed", group=group.display_name, reason=reason)
             yield coded("setup-group-pending", group=group.display_name, reason=reason)
+
+
+def _join_reasons(group: GroupStatus) -> str:
+    reasons = [*group.reasons, *(reason for resource in group.resources for reason in resource.reasons)]
+    return join_sentences(message.coded for message in reasons)
 
 
 def _list_gaps(config: ClusterConfig) -> Iterator[Message]:

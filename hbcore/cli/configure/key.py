@@ -7,13 +7,12 @@ from contextlib import ExitStack
 from hbcore.admin.cluster_nodes import open_nodes
 from hbcore.admin.key_rotation import plan_rotation
 from hbcore.cli.changes import review_plan
-from hbcore.cli.command import Invocation, argument, command, config_option, confirmation_options
+from hbcore.cli.command import Invocation, argument, command, confirmation_options
 
 
 @command
 @argument("hosts", metavar="[[USER@]HOST]...", nargs=-1, help="help-key-nodes")
 @confirmation_options
-@config_option
 def rotate_key(invocation: Invocation, hosts: tuple[str, ...]) -> int:
     with ExitStack() as stack:
         nodes = open_nodes(stack, stack.enter_context(invocation.open_channel()), invocation.open_channel, hosts)

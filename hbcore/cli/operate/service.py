@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable
-from contextlib import ExitStack
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import click
 
 from hbcore.admin import service, whole_cluster
 from hbcore.admin.cluster_nodes import ClusterNodes, open_nodes
-from hbcore.admin.dispatch import ChangePlan
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.host import DEFAULT_STOP_TIMEOUT_S, ReloadDaemon, StartDaemon, StopDaemon
 from hbcore.api.server.listener import default_socket_path
@@ -25,10 +24,13 @@ from hbcore.cli.output import EXIT_OK
 @option("--enable", is_flag=True, help="help-start-enable")
 @confirmation_options
 def start(invocation: Invocation, all_nodes: bool, enable: bool) -> int:
-    invocation, request = dataclasses.replace(invocation, yes=True), StartDaemon(enable=enable)  # interrupts nothing
-    if all_nodes:
-        return _run_on_all_nodes(_bypass_socket(invocation), lambda nodes: whole_cluster.plan_start(nodes, request))
-    return run_change(_bypass_socket(invocation), request)
+    invocation, request = _bypass_socket(invocation), StartDaemon(enable=enable)
+    unasked = dataclasses.replace(invocation, yes=True)  # a start interrupts nothing, unless it gets a node fenced
+    if not all_nodes:
+        return run_change(unasked, request)
+    with _open_all_nodes(invocation) as nodes:
+        plan = whole_cluster.plan_start(nodes, request)
+        return review_plan(invocation if plan.preview.details["absent"] else unasked, plan)
 
 
 @command
@@ -45,9 +47,10 @@ def start(invocation: Invocation, all_nodes: bool, enable: bool) -> int:
 def stop(invocation: Invocation, all_nodes: bool, force: bool, timeout: float) -> int:
     invocation = dataclasses.replace(_bypass_socket(invocation), yes=invocation.yes or force)
     request = StopDaemon(force=force, timeout=timeout)
-    if all_nodes:
-        return _run_on_all_nodes(invocation, lambda nodes: whole_cluster.plan_stop(nodes, request))
-    return run_change(invocation, request)
+    if not all_nodes:
+        return run_change(invocation, request)
+    with _open_all_nodes(invocation) as nodes:
+        return review_plan(invocation, whole_cluster.plan_stop(nodes, request))
 
 
 def _bypass_socket(invocation: Invocation) -> Invocation:
@@ -61,10 +64,10 @@ def _bypass_socket(invocation: Invocation) -> Invocation:
     return dataclasses.replace(invocation, socket=None)
 
 
-def _run_on_all_nodes(invocation: Invocation, plan: Callable[[ClusterNodes], ChangePlan]) -> int:
+@contextmanager
+def _open_all_nodes(invocation: Invocation) -> Iterator[ClusterNodes]:
     with ExitStack() as stack:
-        nodes = open_nodes(stack, stack.enter_context(invocation.open_channel()), invocation.open_channel)
-        return review_plan(invocation, plan(nodes))
+        yield open_nodes(stack, stack.enter_context(invocation.open_channel()), invocation.open_channel)
 
 
 @command

@@ -31,7 +31,15 @@ from hbcore.engine.policy import constraints, forced_quorum, health
 from hbcore.engine.policy.placement import FAILBACK_DELAYED, FAILBACK_FAILED_EARLIER
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import FORCED_QUORUM_OVERRIDE, EngineState, definition_differs
-from hbcore.model.commands import MAINTENANCE_VERBS, Command, CommandPlan, CommandVerb, MessageArgs, PlanStep
+from hbcore.model.commands import (
+    MAINTENANCE_VERBS,
+    SUSPENSION_REASON,
+    Command,
+    CommandPlan,
+    CommandVerb,
+    MessageArgs,
+    PlanStep,
+)
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import CommandReceived
 from hbcore.model.heartbeat import MAX_NAME, CheckHealth, GroupRunState, OwnershipState, is_valid_name
@@ -647,7 +655,11 @@ def _plan_group_stop(state: EngineState, command: Command, now_ns: int) -> Comma
     """Plan stopping a group. If its holder is unreachable, the stop takes effect once communication resumes."""
     group = _require_group(state, command)
     if not state.is_enabled(group.name):
-        raise CommandRefusedError("already-stopped", group=group.name)
+        stop = state.overrides.get("run", group.name)
+        if stop is None or stop.reason != SUSPENSION_REASON:
+            raise CommandRefusedError("already-stopped", group=group.name)
+        step = PlanStep("override", group.name, state.node_name, "", -1, "plan-stop-kept", (("group", group.name),))
+        return CommandPlan(command, (step,), level=1, overrides=(("run", group.name, "stopped", 0),))
     location = locate_group(state, group, now_ns)
     steps = [PlanStep("stop", tracker.resource.name, location, "") for tracker in reversed(group.lifecycle.resources)]
     expected: tuple[tuple[str, str], ...] = ((group.name, ""),)

@@ -121,6 +121,8 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "help-key-nodes": "SSH targets of the other nodes, if they differ from the node names",
     "key-config-invalid": "The configuration in {path} has errors, so the key was not renewed. Run `hbctl check "
     "{path}`.",
+    "key-differs": "{first} and {node} sign with keys that the other's authkeys lacks, so nothing was changed. "
+    "Restore the key that is in use on both, and run the command again.",
     "key-limit-reached": "authkeys already has the maximum of {max} keys. Remove the unused ones.",
     "key-not-accepted": "{node} did not accept the new authkeys: {reason} Heartbeats are not affected. Fix the "
     "problem and run the command again.",

@@ -441,6 +441,7 @@ MESSAGES: dict[str, str] = {
     "nothing-to-restart": "nothing to restart in {group}: no service is affected, and virtual IPs stay up",
     "restart-not-running": "{group} is not fully running: `hbctl status` shows why",
     "restart-config-differs": "configuration of {group} differs on {node}: run the command on that node",
+    "plan-stop-kept": "{group} is already stopped, and now stays stopped after `hbctl cluster start --all`",
     "plan-stop-deferred": "{node} is unreachable. The group stops there once contact is restored, and does not start "
     "elsewhere before that",
     "plan-pin-removed": "no longer pinned to {node}",

@@ -88,6 +88,8 @@ MESSAGES: dict[str, str] = {
     "--all` to start them.",
     "start-all-step": "Start {groups}",
     "start-all-step-groups": "Start any groups that `hbctl cluster stop --all` has stopped",
+    "start-all-step-absent": "Warning: {node} cannot be started. A majority of the nodes fences it before starting an "
+    "exclusive group. {error}",
     "start-all-node": "Starting hbcored on {node}",
     "start-all-joining": "Waiting for the nodes to join",
     "start-all-starting": "Starting {groups}",

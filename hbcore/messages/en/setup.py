@@ -35,6 +35,8 @@ MESSAGES: dict[str, str] = {
     "set-hostname NAME.",
     "setup-same-name": "Two of the hosts are named {node}. Name each host once, or rename one: hostnamectl "
     "set-hostname NAME.",
+    "setup-name-in-use": "Another machine named {node} is running in the cluster, so nothing was changed. Rename the "
+    "new host: hostnamectl set-hostname NAME.",
     "setup-versions-differ": "The hosts have different releases of hbtui ({releases}). Install the same one on all.",
     "setup-no-common-subnet": "The hosts have no IPv4 subnet in common ({subnets}). For heartbeats through a router or "
     "over IPv6, start with `hbctl config init` and edit ha.cf.",
@@ -51,11 +53,16 @@ MESSAGES: dict[str, str] = {
     "setup-no-systemd": "systemd is not running, so you must start hbcored yourself once it is configured",
     "setup-heartbeats-blocked": "heartbeats from {other} ({ip}) do not reach UDP port {port} on {device}",
     "setup-address-in-use": "the virtual IP {ip} is already in use by {holder}",
+    "setup-no-ucast": "no ucast line in ha.cf on {sender} would have an address of {receiver}",
+    "setup-former-peer": "it is a node of the replaced cluster, and keeps that configuration. If hbcored runs there, "
+    "it can take the old virtual IPs and fence its former peers",
     "setup-probe-failed": "cannot test the network: {error}",
     "fix-setup-firewall": "allow UDP and TCP port {port} between the nodes, also in any cloud security group. With "
     "firewalld: firewall-cmd --permanent --add-port={port}/udp --add-port={port}/tcp; firewall-cmd --reload. With ufw: "
     "ufw allow {port}",
     "fix-setup-address": "choose an unused address with --address, or remove {ip} from that host",
+    "fix-setup-ucast": "list the current address of every node in the ucast lines of ha.cf",
+    "fix-setup-former-peer": "on that host, run: systemctl disable --now hbcored",
     "fix-setup-install": "install it on {node}, or correct its name",
     "setup-refused": "Nothing was changed. Fix the errors and repeat the command.",
     # the plan

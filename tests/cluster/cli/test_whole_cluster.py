@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from hbcore.model.commands import SUSPENSION_REASON
 from tests.support.cluster.harness import Cluster, RunResult
 from tests.support.cluster.node_ssh import DIR, set_up_ssh
 from tests.support.cluster.queries import HBCORED, until, write_file
@@ -99,6 +100,12 @@ def test_stop_all_stops_each_group_once_and_start_all_restores_them(count: int) 
         assert locate_groups(c) == {DB: "node1", APP: "node2"}
         assert take_calls(c, nodes) == ["start db node1", "start app node2"]
         assert not read_reply(hbctl("cluster", "start", "--all", "--json"))["changed"]
+
+        # An operator's stop outlasts the suspension that it finds, here that of an interrupted `cluster stop --all`.
+        assert c.hbctl("node1", "group", "stop", APP, "--reason", SUSPENSION_REASON).code == 0
+        assert read_reply(c.hbctl("node2", "group", "stop", APP, "--json"))["changed"]
+        assert not read_reply(hbctl("cluster", "start", "--all", "--json"))["changed"]
+        assert take_calls(c, nodes) == ["stop app node2"]
 
         assert c.run("node2", "sh", "-c", f"kill $(cat {DIR}/pid)").code == 0
         assert read_reply(hbctl("cluster", "stop", "--all", "--json"), 1)["error"]["code"] == "stop-all-unreachable"

@@ -187,6 +187,20 @@ def test_other_cluster_is_replaced_only_with_overwrite_and_is_backed_up(admin: W
 
 
 @pytest.mark.slow
+def test_stopped_cluster_that_is_overwritten_starts_its_group(admin: Workstation) -> None:
+    admin.add_server()
+    admin.add_server()
+    admin.run(*SETUP, "--yes")
+    admin.run("cluster", "stop", "--all", "--host", "node1")
+    admin.run(*SETUP, "--name", "shop", "--overwrite", "--yes")
+    assert admin.network.fetch_page() == "node1"
+    clone = admin.add_server()
+    clone.run("hostname node2")
+    refusal = admin.run_json("node", "add", "node3", "--host", "node1", "--yes", code=1)
+    assert refusal["error"]["code"] == "setup-name-in-use" and not clone.path("/etc/ha.d").exists()
+
+
+@pytest.mark.slow
 def test_added_node_is_started_with_its_secrets_and_its_missing_fence_device_is_flagged(admin: Workstation) -> None:
     node1, node2, node3 = admin.add_server(), admin.add_server(), admin.add_server("ens3")
     admin.run(*SETUP, "--yes")

@@ -57,7 +57,7 @@ def test_node_is_removed_and_a_dead_node_is_replaced(c: Cluster) -> None:
     c.wait_served(by="node1")
     wait_members(c, *NODES[:3])
     with assert_no_split_brain(c):
-        assert "hbctl stop" in c.hbctl("node1", "node", "remove", "node3", "--yes").err
+        assert "node-remove-running" in c.hbctl("node1", "node", "remove", "node3", "--json").out
         assert c.hbctl("node3", "stop").code == 0
         change_membership(c, "node1", "remove", "node3")
         wait_members(c, "node1", "node2")

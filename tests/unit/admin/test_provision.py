@@ -1,0 +1,53 @@
+"""The checks that keep `hbctl cluster setup` and `hbctl node add` from damaging a cluster."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from hbcore.admin.channel import LocalChannel
+from hbcore.admin.dispatch import AdminContext
+from hbcore.admin.provision.hosts import Host
+from hbcore.admin.provision.preflight import check_unicast_targets
+from hbcore.api.requests.provision import HostSubnet, HostSurvey
+
+
+def make_files(nodes: str, links: str = "bcast eth0\n") -> dict[str, bytes]:
+    return {"ha.cf": f"{links}node {nodes}\n".encode(), "authkeys": b"auth 1\n1 crc\n"}
+
+
+def make_host(number: int, files: dict[str, bytes]) -> Host:
+    survey = HostSurvey(
+        node=f"node{number}",
+        version="1",
+        is_root=True,
+        is_pacemaker=False,
+        has_systemd=True,
+        daemon_running=number == 1,
+        gateway="",
+        subnets=[HostSubnet(network="10.0.0.0/24", device="eth0", ip=f"10.0.0.{number}")],
+        services=[],
+    )
+    return Host(LocalChannel(AdminContext(config_dir=Path("/nonexistent"))), survey, files)
+
+
+@pytest.mark.parametrize(("nodes", "expected"), [("node1 node2 node3", True), ("node3 node4", False)])
+def test_common_key_does_not_make_a_host_a_former_member(nodes: str, expected: bool) -> None:
+    assert make_host(3, make_files(nodes)).was_member(make_files("node1 node2")) is expected
+
+
+@pytest.mark.parametrize(
+    ("targets", "refused"),
+    [
+        pytest.param(("10.0.0.1", "10.0.0.2"), [], id="both"),
+        pytest.param(("10.0.0.1", "10.0.0.9"), ["node2"], id="new-address"),
+        pytest.param(("10.0.0.2",), ["node2"], id="peer-only"),
+        pytest.param(("198.51.100.1", "198.51.100.2"), [], id="nat"),
+    ],
+)
+def test_each_host_needs_a_ucast_line(targets: tuple[str, ...], refused: list[str]) -> None:
+    files = make_files("node1 node2", "".join(f"ucast eth0 {ip}\n" for ip in targets))
+    hosts, drafts = [make_host(1, files), make_host(2, {})], {"node1": files, "node2": files}
+    findings = check_unicast_targets(hosts, drafts, {"node1": ["10.0.0.1"], "node2": ["10.0.0.2"]})
+    assert [finding.node for finding in findings] == refused
