@@ -23,7 +23,7 @@ from hbcore.api.schema import ApplyResult
 from hbcore.paths import get_runtime_dir
 from hbcore.redact import redact_secrets
 
-JOB_TIMEOUT_S = 3600  # every wait in a change has a shorter limit; this one frees the slot of a job that hangs
+JOB_TIMEOUT_S = 7200  # frees the slot of a job that hangs; longer than the longest --timeout and the steps around it
 
 
 def start_job(job_id: str, request: ChangeRequest, context: AdminContext, base: str) -> None:

@@ -41,43 +41,46 @@ class JobLogWriter:
             self._append(_JobEntry(progress=message))
 
     def add_result(self, result: ApplyResult) -> None:
-        self._append(_JobEntry(result=result))
+        if not self._append(_JobEntry(result=result)):
+            os.ftruncate(self.fd, 0)  # the result takes the space of the progress messages
+            self._append(_JobEntry(result=result))
 
-    def _append(self, entry: _JobEntry) -> None:
-        with contextlib.suppress(OSError):  # a full file system must not interrupt the change
-            os.write(self.fd, msgspec.json.encode(entry) + b"\n")
+    def _append(self, entry: _JobEntry) -> bool:
+        """Write a whole entry, or nothing and return False: a full file system must not interrupt the change."""
+        line, size = msgspec.json.encode(entry) + b"\n", os.fstat(self.fd).st_size
+        with contextlib.suppress(OSError):
+            if os.write(self.fd, line) == len(line):
+                return True
+            os.ftruncate(self.fd, size)
+        return False
 
 
 class JobLogs:
-    """The job logs of this process's user, in a runtime directory. A user who cannot write there uses /tmp."""
+    """The job logs of this process's user: in /run/hbcore-jobs or, if that is not writable or is full, in /tmp.
+
+    They are next to the runtime directory, not in it. On a Pacemaker host, systemd deletes that directory with the
+    service, and creating it as root would deny the members of haclient access to the cluster.
+    """
 
     def __init__(self, runtime_dir: Path) -> None:
-        self._directories = (runtime_dir / "jobs", Path(f"/tmp/hbcore-jobs-{os.geteuid()}"))
+        self._directories = (Path(f"{runtime_dir}-jobs"), Path(f"/tmp/hbcore-jobs-{os.geteuid()}"))
 
     def create(self, job_id: str) -> JobLogWriter | None:
         """Create the log of a job, and delete the oldest finished ones. Return None if the job already exists.
 
         Raises:
-            ControlError: Too many jobs are running.
+            ControlError: Too many jobs are running, or another user controls the directory in /tmp.
             OSError: The log cannot be created.
         """
-        directory = self._prepare_directory()
-        directory_fd = os.open(directory, os.O_RDONLY)
-        try:
-            fcntl.flock(directory_fd, fcntl.LOCK_EX)
-            if (directory / job_id).exists():
-                return None
-            logs = sorted(directory.iterdir(), key=lambda path: path.stat().st_mtime_ns)
-            finished = [path for path in logs if not _is_locked(path)]
-            if len(logs) - len(finished) >= MAX_RUNNING_JOBS:
-                raise ControlError("too-many-jobs", max=MAX_RUNNING_JOBS)
-            for path in finished[:-MAX_FINISHED_JOBS]:
-                path.unlink()
-            fd = os.open(directory / job_id, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_APPEND, 0o600)
-            fcntl.flock(fd, fcntl.LOCK_EX)
-            return JobLogWriter(fd)
-        finally:
-            os.close(directory_fd)
+        if any((directory / job_id).exists() for directory in filter(_is_private, self._directories)):
+            return None
+        preferred, fallback = self._directories
+        with contextlib.suppress(OSError):
+            if _make_private_directory(preferred):
+                return _create_log(preferred / job_id)
+        if not _make_private_directory(fallback):
+            raise ControlError("job-directory-unsafe", path=fallback)
+        return _create_log(fallback / job_id)
 
     def read(self, job_id: str, offset: int = 0) -> JobStatus:
         """Return the status of a job, without its first `offset` progress messages.
@@ -96,18 +99,37 @@ class JobLogs:
                 return JobStatus(job_id=job_id, progress=progress[offset:], result=result)
         raise ControlError("no-such-job")
 
-    def _prepare_directory(self) -> Path:
-        preferred, fallback = self._directories
-        with contextlib.suppress(OSError):
-            preferred.parent.mkdir(mode=0o750, exist_ok=True)  # as hbcored does; it may never have run
-            preferred.mkdir(mode=0o700, exist_ok=True)
-        if _is_private(preferred):
-            return preferred
-        with contextlib.suppress(FileExistsError):
-            fallback.mkdir(mode=0o700)
-        if not _is_private(fallback):
-            raise ControlError("job-directory-unsafe", path=fallback)
-        return fallback
+
+def _create_log(path: Path) -> JobLogWriter | None:
+    directory_fd = os.open(path.parent, os.O_RDONLY)
+    try:
+        fcntl.flock(directory_fd, fcntl.LOCK_EX)
+        if path.exists():
+            return None
+        logs = sorted(path.parent.iterdir(), key=lambda log: log.stat().st_mtime_ns)
+        finished = [log for log in logs if not _is_locked(log)]
+        if len(logs) - len(finished) >= MAX_RUNNING_JOBS:
+            raise ControlError("too-many-jobs", max=MAX_RUNNING_JOBS)
+        for log in finished[:-MAX_FINISHED_JOBS]:
+            log.unlink()
+        fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_APPEND, 0o600)
+        try:
+            fcntl.flock(fd, fcntl.LOCK_EX)
+            os.write(fd, b"{}\n")  # this empty entry allocates a block, so that there will be room for the result
+        except OSError:
+            os.close(fd)
+            path.unlink()
+            raise
+        return JobLogWriter(fd)
+    finally:
+        os.close(directory_fd)
+
+
+def _make_private_directory(directory: Path) -> bool:
+    """Create a directory unless it exists, and return whether only this user can access it."""
+    with contextlib.suppress(FileExistsError):
+        directory.mkdir(mode=0o700)
+    return _is_private(directory)
 
 
 def _is_private(directory: Path) -> bool:
@@ -132,6 +154,6 @@ def _read_entries(path: Path) -> list[_JobEntry]:
         lines = file.read(MAX_LOG_BYTES).split(b"\n")[:-1]  # the last line may be incomplete
     entries = []
     for line in lines:
-        with contextlib.suppress(MalformedMessageError):  # cut short by a full file system
+        with contextlib.suppress(MalformedMessageError):  # written by another release, or read while it was truncated
             entries.append(decode(line, _JobEntry))
     return entries

@@ -318,7 +318,7 @@ class AppModel(Struct):
             on_progress: Receives the progress messages.
 
         Raises:
-            ControlError: History is displayed, the role is viewer, or the request failed.
+            ControlError: History is displayed, or the role is viewer.
         """
         self._require_live()
         if self.store.sources[target].role == "viewer":
@@ -328,7 +328,10 @@ class AppModel(Struct):
             return self.get_client(target)  # the feed reconnects by itself
 
         async def apply_and_log() -> ApplyResult:
-            result = await apply_and_follow(get_client, build_apply_params(request, draft.base), on_progress)
+            try:
+                result = await apply_and_follow(get_client, build_apply_params(request, draft.base), on_progress)
+            except ControlError as error:  # the node may have made the change, so this is logged too
+                result = ApplyResult(refusal=error.message)
             refusal = result.refusal.text if result.refusal else ""
             self.log.record_config_change(time.time(), target, draft.command, refusal, changed=result.changed)
             return result

@@ -111,7 +111,7 @@ class ReviewDialog(ModalScreen[bool]):
             self.draft = await self.model.draft(self.target, self.request)
             self.note = note
         except ControlError as error:
-            self.note = ((format_message("tui-plan-failed", reason=str(error)), "bad"),)
+            self.note = note or ((format_message("tui-plan-failed", reason=str(error)), "bad"),)
             self.draft_failed = True
         self.paint()
         if not self.name_input.display:
@@ -130,7 +130,7 @@ class ReviewDialog(ModalScreen[bool]):
         draft = self.draft
         if draft is None or draft.refusal is not None or self.sent_at is not None or not draft.changed:
             return ""
-        if any(finding.severity == "error" for findings in draft.findings.values() for finding in findings):
+        if draft.has_errors:
             return format_message("tui-change-errors")
         if self.name_missing:
             return format_message("tui-plan-type", name=self.confirm_name)

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from hbcore.api.errors import ControlError
 from hbcore.api.requests.group import EditGroup
-from hbcore.api.schema import ApiStruct, ApplyResult, DraftResult, Message, PlannedEffect
+from hbcore.api.schema import ApiStruct, ApplyResult, DraftResult, JobStatus, Message, PlannedEffect
 from hbtui.views import validation
 from screens.dialogs.review_change import ReviewDialog
 from tests.support.tui.memory_cluster import NODE1, NODE2
@@ -47,3 +48,20 @@ async def test_result_names_the_node_that_missed_the_change(monkeypatch: pytest.
         await tui.app.push_screen(dialog)
         await tui.shows("missed-it")
         assert "routine" not in tui.text
+
+
+async def test_unknown_outcome_is_logged_and_stays_visible(monkeypatch: pytest.MonkeyPatch) -> None:
+    replies: list[ApiStruct] = [DraftResult(command="hbctl", files={"haresources": ["+x"]}), JobStatus(job_id="")]
+
+    async def answer(method: str, params: ApiStruct) -> ApiStruct:
+        if replies:
+            return replies.pop(0)
+        raise ControlError("no-such-job", "outcome-unknown") if method == "job" else ControlError("lost", "gone")
+
+    async with running_tui() as tui:
+        monkeypatch.setattr(tui.cluster, "handle_config_request", answer)
+        dialog = ReviewDialog(tui.app.model, "Review", EditGroup(group="web"))
+        dialog.confirmed_early = True
+        await tui.app.push_screen(dialog)
+        await tui.shows("outcome-unknown", "retry")
+        assert [entry.refusal for entry in tui.app.model.log.entries] == ["outcome-unknown"]

@@ -14,6 +14,7 @@ from collections.abc import Awaitable, Callable
 import msgspec
 
 from hbcore.api.client.connection import ApiClient
+from hbcore.api.client.session import MANUAL_RETRY_CODES
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.schema import ApplyParams, ApplyResult, JobStatus, Message
@@ -61,7 +62,7 @@ async def apply_and_follow(
             if is_refusal or error.code == "no-such-job":
                 raise
             failed_at = failed_at or time.monotonic()
-            if time.monotonic() - failed_at > RECONNECT_TIMEOUT_S:
+            if time.monotonic() - failed_at > RECONNECT_TIMEOUT_S or error.code in MANUAL_RETRY_CODES:
                 raise ControlError("job-contact-lost", target=client.target_name, reason=error) from None
             if time.monotonic() - failed_at > RECONNECT_NOTICE_S and not is_notified:
                 is_notified = True

@@ -26,7 +26,7 @@ BACKOFF_S = (0.5, 1.0, 2.0, 5.0, 10.0)
 BACKOFF_LOCAL_S = (0.2, 0.4, 0.6, 0.8, 1.0)
 # An automatic retry after these errors would repeat a prompt or lock an account.
 MANUAL_RETRY_CODES = frozenset(
-    {"bad-target", "no-ssh", "host-key-unknown", "host-key-refused", "host-key-changed", "ssh-auth"}
+    {"bad-target", "no-ssh", "host-key-unknown", "host-key-refused", "host-key-changed", "ssh-auth", "sudo-failed"}
 )
 PING_AFTER_IDLE_S = 20.0  # SSH only: a hung local daemon stays connected, and the TUI shows the status's age
 _PING_TIMEOUT_S = 3.0

@@ -11,6 +11,7 @@ import asyncio
 import base64
 import concurrent.futures
 import contextlib
+import fnmatch
 import logging
 import os
 import queue
@@ -243,7 +244,7 @@ class ParamikoTransport:
         Raises:
             ControlError: There is no prompt, the user did not accept the key in time, or it could not be saved.
         """
-        if settings.accept_new:
+        if settings.accept_new and not _matches_known_hosts_pattern(settings, name):
             _save_host_key(name, key)
             return
         if self._host_key_prompt is None:
@@ -336,6 +337,16 @@ def _read_public_key(path: Path) -> bytes | None:
 
 def _make_auth_error(settings: SshSettings, auth: _PublicKeyAuth) -> ControlError:
     return ControlError("ssh-auth", user=settings.user, host=settings.host_key_name, tried=", ".join(auth.tried) or "-")
+
+
+def _matches_known_hosts_pattern(settings: SshSettings, name: str) -> bool:
+    """True if a wildcard in known_hosts covers a host (sshd(8)). paramiko ignores those, but the host is not new."""
+    patterns: list[str] = []
+    for path in settings.known_hosts:
+        with contextlib.suppress(OSError):
+            for fields in map(str.split, path.read_text(errors="replace").splitlines()):
+                patterns += next((field for field in fields if not field.startswith("@")), "").split(",")
+    return any(fnmatch.fnmatchcase(name.lower(), pattern.lower().replace("[", "[[]")) for pattern in patterns)
 
 
 def _save_host_key(name: str, key: paramiko.PKey) -> None:

@@ -31,9 +31,11 @@ _CHUNK_BYTES = 65536
 
 
 @command
-@option("--role", type=click.Choice(list(ROLE_RANK)), help="help-role")
+@option("--role", "roles", type=click.Choice(list(ROLE_RANK)), multiple=True, help="help-role")
 @option("--direct", is_flag=True, help="help-stdio-direct")
-def stdio(invocation: Invocation, role: Role | None, direct: bool) -> int:
+def stdio(invocation: Invocation, roles: tuple[Role, ...], direct: bool) -> int:
+    # The lowest one counts, because a sudoers rule or a forced command may let the client append arguments.
+    role = min(roles, key=ROLE_RANK.__getitem__, default=None)
     i18n.set_language({})  # the client translates
     invocation.json = False  # stdout carries only the protocol
     path = parse_target(invocation.socket).socket

@@ -26,7 +26,7 @@ from hbcore.messages.coded_text import MessageRef, with_ref
 from hbcore.model.effects import LogCallback
 
 CONFIG_WRITTEN_CODE = "config-written"  # the event that is logged when hbctl has changed the configuration
-MAX_WORKERS = 4  # concurrent helper processes
+MAX_WORKERS = 4  # concurrent helper processes of each of the two kinds
 POLL_INTERVAL_S = 5.0
 ROLLOUT_GRACE_S = 15.0  # how long hbctl may take to distribute a change to all nodes and load it
 WRITE_METHODS = ("apply", "install-config", "catch-up")
@@ -77,7 +77,8 @@ class ConfigWorkerClient:
         self._active_digests = (active_digest, local_digest)
         self._answer_secrets = answer_secrets
         self._versions_dir = config_dir / ".versions"  # hbcore.host.storage.config_versions
-        self._slots = asyncio.Semaphore(MAX_WORKERS)
+        # A request may take minutes and calls the other methods on every node, so it must not occupy their slots.
+        self._slots, self._request_slots = asyncio.Semaphore(MAX_WORKERS), asyncio.Semaphore(MAX_WORKERS)
         self._runtime = runtime
         self._environment = {
             **os.environ,
@@ -103,7 +104,7 @@ class ConfigWorkerClient:
             return self._answer_secrets(params)
         if isinstance(params, JobParams):
             return await asyncio.to_thread(JobLogs(self._runtime).read, params.job_id, params.offset)
-        async with self._slots:
+        async with self._request_slots if method in REQUEST_METHODS else self._slots:
             try:
                 reply = await self._run_worker(method, msgspec.json.encode(params))
             except TimeoutError:

@@ -19,7 +19,7 @@ from tests.support.paths import ROOT
 pytestmark = [pytest.mark.system, pytest.mark.needs("sshd", "ssh", "ssh-keygen")]
 
 HBCTL = f"env PYTHONPATH={ROOT} {sys.executable} -m hbcore.cli.hbctl"
-DIR, JOBS = "/var/log/ssh", "/run/hbcore/jobs"
+DIR, JOBS = "/var/log/ssh", "/run/hbcore-jobs"
 SERVERS = [f"10.9.0.{number}" for number in range(1, 20)]
 UNUSED_SERVERS = iter(SERVERS)
 

@@ -89,7 +89,7 @@ def test_other_directory_is_that_of_the_remote_host(config: Path) -> None:
     assert is_drained(other) and not is_drained(config)
 
 
-@pytest.mark.parametrize("options", ["--role operator", "--role viewer --direct"])
+@pytest.mark.parametrize("options", ["--role operator", "--role viewer --direct --role admin"])
 def test_forced_command_keeps_its_role(place: SshNode, options: str) -> None:
     place.authorize_key(f'command="{HBCTL} --socket {place.dir}/hbcore.sock stdio {options}",restrict')
     with open_channel(NODE) as channel, pytest.raises(ControlError) as error:

@@ -169,6 +169,16 @@ async def test_accept_new_saves_an_unknown_host_key_but_rejects_a_changed_one(pl
     assert error.value.code == ("host-key-changed" if way == "paramiko" else "ssh-failed")
 
 
+async def test_accept_new_does_not_override_a_wildcard_in_known_hosts(place: SshNode, way: str) -> None:
+    _keygen(place.dir / "other")
+    place.known_hosts.write_text(f"[127.0.0.*]:{place.port} {(place.dir / 'other.pub').read_text()}")
+    place.write_ssh_config("  StrictHostKeyChecking accept-new")
+    with pytest.raises(ControlError) as error:
+        async with connect("node1"):
+            pass
+    assert error.value.code == ("host-key-unknown" if way == "paramiko" else "ssh-failed")
+
+
 @pytest.mark.parametrize("answer", ["once", "save", "abort"])
 async def test_unknown_host_key_is_handled_according_to_the_prompt_answer(place: SshNode, answer: str) -> None:
     place.known_hosts.write_text("")

@@ -34,7 +34,7 @@ from hbcore.api.server import server
 from hbcore.api.server.connection import ClientConnection
 from hbcore.api.server.server import MAX_CLIENTS, RESERVED_ADMIN_SLOTS, ApiServer
 from hbcore.daemon.api.backend import DaemonBackend
-from hbcore.daemon.api.config_worker import ConfigWorkerClient
+from hbcore.daemon.api.config_worker import MAX_WORKERS, ConfigWorkerClient
 from hbcore.daemon.api.peer_clients import PeerClients
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
 from hbcore.daemon.event_log import EventLog
@@ -302,3 +302,19 @@ async def test_config_timeout_reports_the_limit_of_the_method(monkeypatch: pytes
         await ConfigWorkerClient(tmp_path, tmp_path, "node1", "", lambda _: SecretsResult()).call(
             "apply", EmptyPayload()
         )
+
+
+async def test_requests_leave_workers_for_the_calls_that_they_make(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    workers = ConfigWorkerClient(tmp_path, tmp_path, "node1", "", lambda _: SecretsResult())
+
+    async def run_helper(argv: list[str], *args: object, **options: object) -> bytes:
+        await asyncio.sleep(0)
+        if argv[-1] == "draft":
+            await workers.call("validate-config", EmptyPayload())
+        return b"{}"
+
+    monkeypatch.setattr("hbcore.daemon.api.config_worker.call_helper", run_helper)
+    async with asyncio.timeout(30):
+        await asyncio.gather(*(workers.call("draft", EmptyPayload()) for _ in range(MAX_WORKERS)))
