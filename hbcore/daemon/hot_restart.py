@@ -18,6 +18,7 @@ from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.policy.reconfiguration import (
     check_membership_change,
     find_frozen_change,
+    find_impatient_peers,
     find_lost_exclusion,
     find_orphaned_resources,
 )
@@ -60,6 +61,8 @@ class HandoverCoordinator:
             refusal = _make_refusal("reload-exclusive-resource-moved", group)
         elif group := find_frozen_change(self._engine.state, request.groups, request.voters, now_ns):
             refusal = _make_refusal("reload-group-in-maintenance", group)
+        elif nodes := find_impatient_peers(self._engine.state, request.unaware_peers, now_ns):
+            refusal = _make_refusal("reload-timing-unconfirmed", ", ".join(nodes))
         elif path := self._find_unusable_secret(request):
             refusal = _make_refusal("reload-secret-unusable", path)
         elif request.voters != self._engine.state.config.voters:

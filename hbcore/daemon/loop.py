@@ -130,6 +130,7 @@ class DaemonLoop:
             peer_liveness=hello.peer_silence,
             incarnation=hello.incarnation,
             last_heartbeat_ns=hello.last_heartbeat_ns,
+            peer_timers=hello.peer_timers,
         )
         self._recorder = EngineRecorder(self._engine, state_dir, now, self._log)
         self._network = NetworkDriver(self._engine, self._pipe.send, self._on_addresses_observed, self._log)

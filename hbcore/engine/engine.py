@@ -52,7 +52,7 @@ from hbcore.model.events import (
     Tick,
 )
 from hbcore.model.heartbeat import Connectivity, NodeReport
-from hbcore.model.timing import compute_lease_timing
+from hbcore.model.timing import TakeoverTimers, compute_lease_timing
 
 MAX_EVALUATION_ROUNDS = 6  # upper bound on the rounds needed to settle in one step
 GROUP_EVENTS = (OperationFinished, AddressObserved, ProbeFinished)  # these concern specific groups only
@@ -101,6 +101,7 @@ class Engine:
         peer_liveness: Mapping[int, tuple[int, bool]] | None = None,
         incarnation: int = 0,
         last_heartbeat_ns: int = 0,
+        peer_timers: Mapping[int, TakeoverTimers] | None = None,
     ) -> None:
         """Create the engine from the stored state and from what pulse has observed so far.
 
@@ -120,6 +121,7 @@ class Engine:
             incarnation: The number that identifies this run of hbcored in heartbeats.
             last_heartbeat_ns: When pulse last received a heartbeat. Unlike `peer_heard_ns`, this is not adjusted for
                 stalls of pulse.
+            peer_timers: By node index, the deadtime and grace period that the peer last advertised.
         """
         lease = compute_lease_timing(config.timing)
         links = {link.name: PeerLink(link.name, link.media.value) for link in config.links}
@@ -137,6 +139,8 @@ class Engine:
         }
         for node_index, (silent_since_ns, left) in (peer_liveness or {}).items():
             peers[config.name_of(node_index)].resume(silent_since_ns, left=left)
+        for node_index, (deadtime_ms, grace_ms) in (peer_timers or {}).items():
+            peers[config.name_of(node_index)].report = NodeReport(deadtime_ms=deadtime_ms, grace_ms=grace_ms)
         if not config.uses_majority:
             peer, off = peers[config.peer_of(node_name)], stored.peer_off
             peer.restore_addresses(stored.peer_macs, stored.peer_base_ips)

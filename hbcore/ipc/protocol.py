@@ -38,6 +38,7 @@ from hbcore.model.events import (
 from hbcore.model.heartbeat import Heartbeat, HeartbeatHeader, NodeReport
 from hbcore.model.keys import Keyring
 from hbcore.model.tcp_flows import FlowsByAddress
+from hbcore.model.timing import NO_TIMERS, TakeoverTimers
 
 VERSION = 1
 MAX_PACKET_BYTES = 1 << 20  # enough to configure 2,000 resources; must fit into half of the socket buffer
@@ -60,6 +61,7 @@ class PulseHello(Struct, frozen=True, tag="hello"):
         votes: The votes that this node's heartbeats currently carry, by group.
         peer_silence: For each node index, the start of the peer's silence and whether it has left.
         last_heartbeat_ns: The arrival time of the latest accepted heartbeat from any peer.
+        peer_timers: For each node index, the deadtime and grace period that the peer last advertised.
     """
 
     version: int
@@ -77,6 +79,7 @@ class PulseHello(Struct, frozen=True, tag="hello"):
     votes: dict[int, int] = field(default_factory=dict)
     peer_silence: dict[int, tuple[int, bool]] = field(default_factory=dict)
     last_heartbeat_ns: int = 0
+    peer_timers: dict[int, TakeoverTimers] = field(default_factory=dict)
 
 
 class DaemonReady(Struct, frozen=True, tag="daemon-ready"):
@@ -152,12 +155,14 @@ class HandoverRequest(Struct, frozen=True, tag="handover-request"):
         successor_pid: Echoed in the reply, so that pulse can ignore a reply about a successor that has since died.
         voters: The voting nodes in the successor's configuration.
         digest: `ClusterConfig.digest()` of the successor's configuration.
+        unaware_peers: The indexes of the peers that have not confirmed its longer deadtime or grace period.
     """
 
     groups: tuple[GroupDef, ...]
     successor_pid: int
     voters: Voters
     digest: int
+    unaware_peers: tuple[int, ...] = ()
 
 
 class HandoverReply(Struct, frozen=True, tag="handover-reply"):
@@ -175,8 +180,8 @@ class HandoverReply(Struct, frozen=True, tag="handover-reply"):
 class SuccessorReady(Struct, frozen=True, tag="successor-ready"):
     """The new hbcored's message to the old pulse in a hot restart: it has loaded its configuration and is ready.
 
-    `cluster` (the cluster name), `groups`, `voters` and `digest` (`ClusterConfig.digest()`) describe that
-    configuration.
+    `cluster` (the cluster name), `groups`, `voters`, `digest` (`ClusterConfig.digest()`) and `timers` describe
+    that configuration.
     """
 
     version: int
@@ -185,6 +190,7 @@ class SuccessorReady(Struct, frozen=True, tag="successor-ready"):
     groups: tuple[GroupDef, ...]
     voters: Voters
     digest: int
+    timers: TakeoverTimers = NO_TIMERS
 
 
 class HandoverState(Struct, frozen=True, tag="handover-state"):

@@ -12,6 +12,7 @@ clocks drift (docs/decisions/0005-timing.md).
 from __future__ import annotations
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hbcore.model.config import MS, SECOND, Timing
 
@@ -23,6 +24,9 @@ WATCHDOG_NS = 10 * SECOND  # the watchdog reboots the machine this long after it
 WATCHDOG_RESET_NS = 2 * WATCHDOG_NS + 2 * SECOND
 TAKEOVER_MARGIN_NS = SECOND  # for scheduling delays and clock drift
 DRIFT_DIVISOR = 500  # slack >= D / 500: 500 ppm for each of two clocks, doubled as a margin
+
+TakeoverTimers = tuple[int, int]  # the deadtime and grace period that a node advertises, in milliseconds
+NO_TIMERS: TakeoverTimers = (0, 0)
 
 STANDARD = Timing()
 PROFILES = {  # safety.md 1
@@ -45,6 +49,10 @@ class LeaseTiming(Struct, frozen=True):
     slack_ns: int
     deadtime_ns: int  # D
     grace_ns: int  # G: no exclusive group is stopped, and no node is fenced, for a shorter loss of contact
+
+    @property
+    def takeover_timers(self) -> TakeoverTimers:
+        return self.deadtime_ns // MS, self.grace_ns // MS
 
     @property
     def claim_ns(self) -> int:
@@ -78,6 +86,13 @@ def compute_lease_timing(timing: Timing) -> LeaseTiming:
     if length < keepalive + token:
         raise ValueError("lease")
     return LeaseTiming(length, token, keepalive, slack, deadtime, max(timing.grace_ns, deadtime))
+
+
+def extend_to_deadtime(lease: LeaseTiming, deadtime_ns: int) -> LeaseTiming:
+    """Return the timing with a lease and a deadtime that also cover those of a peer that advertises `deadtime_ns`."""
+    return replace(
+        lease, lease_ns=max(lease.lease_ns, deadtime_ns * 6 // 10), deadtime_ns=max(lease.deadtime_ns, deadtime_ns)
+    )
 
 
 def can_coexist(first: Timing, second: Timing) -> bool:

@@ -18,6 +18,7 @@ from hbcore.host.process.spawn import spawn
 from hbcore.host.sd_notify import SystemdNotifier
 from hbcore.ipc import protocol
 from hbcore.model.config import ClusterConfig
+from hbcore.model.timing import compute_lease_timing
 
 SUCCESSOR_FD_ENV = "HBCORE_SUCCESSOR"  # holds the file descriptor of the successor's socket to the old pulse
 
@@ -29,6 +30,7 @@ class HotRestart:
         pid: The successor's process ID.
         pipe: The channel to the successor.
         ready: The successor's message that it is ready to take over, or None until it arrives.
+        requested: The old daemon has been asked to agree to the handover.
         accepted: The old daemon has agreed to the handover and is exiting.
         managed: The hot restart is part of a restart of the systemd unit.
     """
@@ -45,6 +47,7 @@ class HotRestart:
             child_sock.close()
         self.pipe = protocol.IpcChannel(parent_sock)
         self.ready: protocol.SuccessorReady | None = None
+        self.requested = False
         self.accepted = False
         self.managed = managed
 
@@ -100,7 +103,13 @@ def receive_handover(fd: int, config: ClusterConfig, node: str, runtime: Path) -
         pipe = protocol.IpcChannel(sock)
         pipe.send(
             protocol.SuccessorReady(
-                protocol.VERSION, config.cluster, node, config.groups, config.voters, config.digest()
+                protocol.VERSION,
+                config.cluster,
+                node,
+                config.groups,
+                config.voters,
+                config.digest(),
+                compute_lease_timing(config.timing).takeover_timers,
             )
         )
         sock.setblocking(True)

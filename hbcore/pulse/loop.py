@@ -52,6 +52,7 @@ from hbcore.model.events import DuplicateNodeName, GuardStatus, PingReplied, Pro
 from hbcore.model.keys import Keyring
 from hbcore.model.renewal import RenewalResult
 from hbcore.model.tcp_flows import FlowPage
+from hbcore.model.timing import NO_TIMERS
 from hbcore.pulse.counters import PulseCounters
 from hbcore.pulse.flow_relay import FlowRelay
 from hbcore.pulse.guard_renewal import GuardRenewer
@@ -276,6 +277,7 @@ class PulseLoop:
                 self._core.votes,
                 self._core.peer_silence,
                 self._core.last_heard_ns,
+                self._core.peer_timers,
             )
         )
         self._resumed = True
@@ -293,7 +295,8 @@ class PulseLoop:
             self._abort_hot_restart(self._hot_restart)
 
     def _supervise_daemon(self, now: int) -> None:
-        """Restart a dead daemon, kill a hung one, complete an accepted handover, and time out a shutdown."""
+        """Restart a dead daemon, kill a hung one, request or complete a handover, and time out a shutdown."""
+        self._request_handover(now)
         if self._daemon.pipe is None:
             if self._hot_restart is not None and self._hot_restart.accepted:
                 self._hand_over(self._hot_restart)
@@ -325,16 +328,24 @@ class PulseLoop:
         self._poll.register(self._hot_restart.pipe.fileno(), select.POLLIN)
 
     def _read_successor(self, restart: HotRestart) -> None:
-        was_ready = restart.ready
         if code := restart.read_messages(self._settings.config, self._settings.node):
             self._log("reload-failed-systemd" if restart.managed else code, "error")
             self._abort_hot_restart(restart)
-        elif (ready := restart.ready) and not was_ready and self._daemon.pipe is not None:
-            self._daemon.pipe.send(protocol.HandoverRequest(ready.groups, restart.pid, ready.voters, ready.digest))
+
+    def _request_handover(self, now: int) -> None:
+        """Ask the daemon to exit for a successor that is ready, once the peers have had time to confirm its timers."""
+        restart, pipe = self._hot_restart, self._daemon.pipe
+        if restart is None or (ready := restart.ready) is None or restart.requested or pipe is None:
+            return
+        self._core.announce_timers(ready.timers, now)
+        if (unaware := self._core.find_unaware_peers(now)) is not None:
+            restart.requested = True
+            pipe.send(protocol.HandoverRequest(ready.groups, restart.pid, ready.voters, ready.digest, unaware))
 
     def _abort_hot_restart(self, restart: HotRestart) -> None:
         self._poll.unregister(restart.pipe.fileno())
         restart.pipe.close()
+        self._core.announce_timers(NO_TIMERS, 0)
         self._hot_restart = None
 
     def _hand_over(self, restart: HotRestart) -> None:

@@ -66,6 +66,19 @@ def find_frozen_change(state: EngineState, definitions: Iterable[GroupDef], vote
     return ""
 
 
+def find_impatient_peers(state: EngineState, unaware: Iterable[int], now_ns: int) -> list[str]:
+    """Return the peers that could take over too early if this node lengthened its leases now.
+
+    `unaware` are the indexes of the peers that have not confirmed the longer deadtime or grace period. One that is off
+    does not matter. Neither do lost peers that cannot form a majority.
+    """
+    peers = [state.peers[state.config.name_of(index)] for index in unaware]
+    peers = [peer for peer in peers if not _is_safely_removable(state, peer, now_ns)]
+    if state.uses_majority and len(state.config.nodes) - len(peers) >= state.majority:
+        peers = [peer for peer in peers if peer.state(now_ns) not in (PeerState.LOST, PeerState.NEVER_SEEN)]
+    return [peer.name for peer in peers]
+
+
 def would_lose_exclusion(state: EngineState, group: Group, definition: GroupDef) -> bool:
     """True if an earlier exclusive `definition` has a resource that this node's configuration has made non-exclusive.
 

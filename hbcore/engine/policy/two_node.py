@@ -26,7 +26,7 @@ from hbcore.engine.policy.two_node_table import (
 )
 from hbcore.engine.state import EngineState
 from hbcore.model.heartbeat import Connectivity, OwnershipState
-from hbcore.model.timing import unfenced_takeover_ns
+from hbcore.model.timing import extend_to_deadtime, unfenced_takeover_ns
 
 OWNS_STOPPED_GROUPS = True
 LEASE_LOSS = OwnershipLoss.LEASE_EXPIRED
@@ -260,7 +260,8 @@ def _may_still_be_stopping(state: EngineState, group: Group, inputs: DecisionInp
     ):
         return False
     silent_ns = now_ns - (group.address_probe.peer_silent_since_ns or now_ns)
-    required_ns = unfenced_takeover_ns(state.lease, peer.grace_ns, state.config.timing.stop_allowance_ns)
+    peer_lease = extend_to_deadtime(state.lease, peer.deadtime_ns)
+    required_ns = unfenced_takeover_ns(peer_lease, peer.grace_ns, state.config.timing.stop_allowance_ns)
     return min(silent_ns, grace.unreachable_for_ns(state, peer, group, now_ns)) < required_ns
 
 

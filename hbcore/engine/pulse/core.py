@@ -12,6 +12,7 @@ from collections import OrderedDict
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.engine.pulse.advertised_timers import AdvertisedTimers
 from hbcore.engine.pulse.daemon_liveness import DaemonLiveness
 from hbcore.engine.pulse.duplicate_name import DuplicateNameDetector
 from hbcore.engine.pulse.effects import ForwardEvent, PulseEffect, RemoveAddresses, SendHeartbeat, SendPing
@@ -21,12 +22,12 @@ from hbcore.engine.pulse.peer_session import HeartbeatClass, PeerSession, SavedP
 from hbcore.engine.pulse.ping_schedule import PingSchedule
 from hbcore.engine.pulse.stall_detector import StallDetector
 from hbcore.engine.pulse.steady_state import SteadyStateFilter
-from hbcore.model.config import MS, NEVER, SECOND, Timing
+from hbcore.model.config import NEVER, SECOND, Timing
 from hbcore.model.effects import PublishReport, ReportEvidence, SetLeases
 from hbcore.model.events import ElectionWon, GroupsAbandoned, HeartbeatReceived, PingReplied, ReceiveQueueDrained
 from hbcore.model.heartbeat import Heartbeat, HeartbeatHeader, IncarnationKey, NodeMode, NodeReport, OwnershipState
 from hbcore.model.tcp_flows import FlowPage
-from hbcore.model.timing import compute_lease_timing
+from hbcore.model.timing import TakeoverTimers, compute_lease_timing
 
 MAX_SEND_TIMES = 1024  # number of recent heartbeats whose send time is remembered
 # An echo may carry only the low 32 bits of a sequence number. At ten heartbeats a second they wrap after 13 years.
@@ -119,9 +120,7 @@ class PulseCore:
         self._next_heartbeat_ns = now_ns
         self._last_received_ns = now_ns  # arrival of the latest valid heartbeat or ping reply
         self._steady_state = SteadyStateFilter(timing, enabled=filter_steady_state)
-        # After a hot restart with shorter timers: the predecessor's report, and when the last of its leases ends.
-        self._inherited_report: NodeReport | None = None
-        self._inherited_until_ns = 0
+        self._advertised = AdvertisedTimers(self.lease_timing.takeover_timers)
 
     def export_state(self) -> PulseState:
         """Return the state for a hot restart. This instance must not send heartbeats or renew leases afterwards.
@@ -131,7 +130,7 @@ class PulseCore:
         """
         header, detector, daemon = self._last_header, self.duplicate_detector, self.daemon
         report, send_from_ns, first_echoed_ns = daemon.report, detector.send_from_ns, detector.first_echoed_ns
-        report = report and self._cover_inherited_leases(report, self._last_sent_ns)
+        report = report and self._advertised.apply(report, self._last_sent_ns)
         if detector.refused:
             report, send_from_ns, first_echoed_ns = None, 0, 0
         return PulseState(
@@ -190,25 +189,19 @@ class PulseCore:
         self.pings.last_answered_ns, self.released_epochs = dict(state.last_answered_ns), dict(state.released_epochs)
         self.daemon.was_alive = self.daemon.is_presumed_alive(now_ns)
         self.leases.restore_leases(state.leases)
-        if (old := state.report) is not None and old.deadtime_ms:
-            timers = (self.lease_timing.deadtime_ns // MS, self.lease_timing.grace_ns // MS)
-            if (old.deadtime_ms, old.grace_ms) != timers:
-                # Leases get their new length at once, so the peers cannot wait for the new daemon's report.
-                self.daemon.report = replace(old, deadtime_ms=timers[0], grace_ms=timers[1])
-                self._inherited_report = old
-                self._inherited_until_ns = max((lease.until_ns for lease in state.leases.values()), default=0)
+        old, timers = state.report, self._advertised
+        if old is not None and old.deadtime_ms and (old.deadtime_ms, old.grace_ms) != timers.own:
+            self.daemon.report = replace(old, deadtime_ms=timers.own[0], grace_ms=timers.own[1])
+            timers.inherited = old.deadtime_ms, old.grace_ms
+            timers.inherited_until_ns = max((lease.until_ns for lease in state.leases.values()), default=0)
 
-    def _cover_inherited_leases(self, report: NodeReport, now_ns: int) -> NodeReport:
-        """Return the report with the predecessor's deadtime and grace period, if they are longer and its leases last.
+    def announce_timers(self, timers: TakeoverTimers, now_ns: int) -> None:
+        """Advertise a successor's deadtime and grace period if they are longer. NO_TIMERS withdraws them."""
+        self._advertised.announce(timers, max(now_ns, self._last_sent_ns + 1))
 
-        The peers wait for the advertised times before they take over, and a reload does not shorten a running lease.
-        """
-        old = self._inherited_report
-        if old is None or now_ns > self._inherited_until_ns:
-            return report
-        return replace(
-            report, deadtime_ms=max(report.deadtime_ms, old.deadtime_ms), grace_ms=max(report.grace_ms, old.grace_ms)
-        )
+    def find_unaware_peers(self, now_ns: int) -> tuple[int, ...] | None:
+        """Return the indexes of the peers that have not confirmed `announce_timers`, or None while they still may."""
+        return self._advertised.find_unaware_peers(self.peers, now_ns)
 
     # -- Received heartbeats -------------------------------------------------------------------------------------------
 
@@ -313,6 +306,11 @@ class PulseCore:
             )
             for node, peer in self.peers.items()
         }
+
+    @property
+    def peer_timers(self) -> dict[int, TakeoverTimers]:
+        """Map each peer's node index to the times that it advertises, for a newly started daemon."""
+        return {node: peer.timers for node, peer in self.peers.items()}
 
     @property
     def votes(self) -> dict[int, int]:
@@ -582,7 +580,7 @@ class PulseCore:
             )
         )
         self._last_header = replace(self._last_header, seq=seq, echoes=echoes)
-        report = self._cover_inherited_leases(report, now_ns)
+        report = self._advertised.apply(report, now_ns)
         if refused:
             report = replace(report, mode=NodeMode.REFUSED, groups=(), overrides=())
         ping_targets = (*self.daemon.ping_targets, *[""] * len(report.groups))[: len(report.groups)]

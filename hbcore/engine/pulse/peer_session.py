@@ -17,6 +17,7 @@ from msgspec import Struct, field
 
 from hbcore.model.config import Timing
 from hbcore.model.heartbeat import Echo, Heartbeat, HeartbeatHeader, IncarnationKey, NodeMode, NodeReport
+from hbcore.model.timing import NO_TIMERS, TakeoverTimers
 
 MAX_INCARNATIONS = 64  # incarnations remembered per node
 MAX_CANDIDATES = 16
@@ -58,6 +59,7 @@ class SavedPeerSession(Struct, frozen=True):
     votes: dict[int, int]
     votes_echo_ns: int
     min_echo_ns: int = 0
+    timers: TakeoverTimers = NO_TIMERS
 
 
 class PeerSession(Struct):
@@ -78,6 +80,7 @@ class PeerSession(Struct):
             that recent.
         min_echo_ns: Set when the peer is restored from a snapshot. Heartbeats with an older echo predate the restore
             and are rejected.
+        timers: The deadtime and grace period in the latest report. Unlike `report`, they survive a hot restart.
     """
 
     timing: Timing
@@ -92,6 +95,7 @@ class PeerSession(Struct):
     votes: dict[int, int] = field(default_factory=dict)
     votes_echo_ns: int = 0
     min_echo_ns: int = 0
+    timers: TakeoverTimers = NO_TIMERS
 
     def receive_heartbeat(self, link: str, at_ns: int, heartbeat: Heartbeat, echo_ns: int) -> HeartbeatClass:
         """Process a heartbeat that echoes this node's nonce, and return ACCEPTED, REPEAT or REPLAYED.
@@ -133,6 +137,7 @@ class PeerSession(Struct):
         self.votes_echo_ns = echo_ns
         if heartbeat.report is not self.report:
             self.report = heartbeat.report
+            self.timers = heartbeat.report.deadtime_ms, heartbeat.report.grace_ms
             self.votes = {group.group: group.vote for group in heartbeat.report.groups if group.vote}
         return HeartbeatClass.ACCEPTED
 
@@ -146,12 +151,14 @@ class PeerSession(Struct):
             self.votes,
             self.votes_echo_ns,
             self.min_echo_ns,
+            self.timers,
         )
 
     def restore_state(self, saved: SavedPeerSession) -> None:
         self.incarnations, self.current = OrderedDict(saved.incarnations), saved.current
         self.last_heard_ns, self.echo_ns, self.left = saved.last_heard_ns, saved.echo_ns, saved.left
         self.votes, self.votes_echo_ns, self.min_echo_ns = saved.votes, saved.votes_echo_ns, saved.min_echo_ns
+        self.timers = saved.timers
 
     def receive_unproven(self, heartbeat: Heartbeat, at_ns: int) -> None:
         """Process a heartbeat that could be a replay, because it does not echo this node's random nonce.

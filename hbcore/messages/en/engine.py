@@ -603,6 +603,9 @@ MESSAGES: dict[str, str] = {
     "reload-node-not-stopped": "reload refused: the new configuration removes {name}, which may still be running. Run "
     "`hbctl stop` there or, if it is off, `hbctl fence {name} --confirm-off`; then run `hbctl restart`",
     "reload-node-unreachable": "reload refused: the node list cannot change while {name} is unreachable",
+    "reload-timing-unconfirmed": "reload refused: {name} did not confirm the longer deadtime or grace period, and "
+    "could take over too early. Restore the heartbeats or, if that node is off, run `hbctl fence NODE --confirm-off`; "
+    "then reload again",
     "reload-config-mismatch": "reload refused: the node list cannot change while {name} has a different configuration",
     "reload-owner-disputed": "reload refused: the node list cannot change while the nodes disagree on the owner of "
     "{name}. Try again in a few seconds",

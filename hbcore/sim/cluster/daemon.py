@@ -128,6 +128,7 @@ class SimDaemon:
             peer_liveness=core.peer_silence,
             incarnation=core.incarnation_key[0],
             last_heartbeat_ns=core.last_heard_ns,
+            peer_timers=core.peer_timers,
         )
         self.event_queue += (GuardStatus(core.leases.guard_error), WallClockRead(UNIX_OFFSET_NS + machine.now))
         self.event_queue.append(WatchdogStatus("" if machine.config.watchdog else "none"))

@@ -18,6 +18,7 @@ from hbcore.engine.engine import Engine
 from hbcore.engine.policy.reconfiguration import (
     check_membership_change,
     find_frozen_change,
+    find_impatient_peers,
     find_lost_exclusion,
     find_orphaned_resources,
 )
@@ -27,7 +28,7 @@ from hbcore.engine.pulse.renumbering import renumber_state
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig
 from hbcore.model.events import AddressRemoved, Event, ShutdownRequested, Tick
-from hbcore.model.timing import DAEMON_GRACE_NS, WATCHDOG_NS, compute_lease_timing
+from hbcore.model.timing import DAEMON_GRACE_NS, NO_TIMERS, WATCHDOG_NS, compute_lease_timing
 from hbcore.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior, CrashPoint, SimDaemon
 from hbcore.sim.cluster.kernel import SimKernel
 from hbcore.sim.cluster.pulse import SimPulse
@@ -191,6 +192,12 @@ class SimMachine:
             return "no-daemon"
         if any(group.lifecycle.busy or group.hooks.op for group in engine.state.groups.values()):
             return "busy"
+        pulse.core.announce_timers(compute_lease_timing(config.timing).takeover_timers, self.now)
+        if (unaware := pulse.core.find_unaware_peers(self.now)) is None:
+            return "busy"
+        if find_impatient_peers(engine.state, unaware, self.now):
+            pulse.core.announce_timers(NO_TIMERS, self.now)
+            return "reload-timing-unconfirmed"
         if find_lost_exclusion(engine.state, config.groups, config.digest(), self.now):
             return "reload-exclusive-resource-moved"
         if find_frozen_change(engine.state, config.groups, config.voters, self.now):
