@@ -16,6 +16,8 @@ from hbcore.model.config import MS
 from hbcore.model.heartbeat import NodeReport
 from hbcore.model.timing import NO_TIMERS, TakeoverTimers
 
+MIN_CONFIRMATION_WAIT_MS = 3000  # so that a short stall of a peer does not make a reload fail
+
 
 class AdvertisedTimers(Struct):
     """The times that heartbeats must advertise at least, whatever the daemon reports.
@@ -52,10 +54,11 @@ class AdvertisedTimers(Struct):
     def find_unaware_peers(self, peers: Mapping[int, PeerSession], now_ns: int) -> tuple[int, ...] | None:
         """Return the indexes of the peers that have not echoed a heartbeat with the announcement.
 
-        The result is None while one of them may still do so, which takes at most a deadtime.
+        The result is None while one of them may still do so.
         """
         unaware = {node: peer for node, peer in peers.items() if peer.echo_ns < self.announced_ns and not peer.left}
         for peer in unaware.values():
-            if now_ns < min(self.announced_ns, peer.last_heard_ns) + max(self.own[0], peer.timers[0]) * MS:
+            wait_ns = max(self.own[0], peer.timers[0], MIN_CONFIRMATION_WAIT_MS) * MS
+            if now_ns < min(self.announced_ns, peer.last_heard_ns) + wait_ns:
                 return None
         return tuple(unaware)
