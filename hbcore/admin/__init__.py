@@ -1,9 +1,13 @@
 """Administrative logic shared by hbctl and the daemon's helper processes.
 
-`hbcore.cli` parses arguments, prompts and prints; the subpackages here do the work:
+hbctl and the TUI send the typed requests of `hbcore.api.requests`. A `channel` carries a request to this host, over SSH
+or to a daemon, and `dispatch` passes it to its function in `handlers`. Nothing here parses arguments, prompts or
+prints. The other subpackages do the work:
 
 - `check` validates a configuration against this host.
 - `change` validates a configuration change and applies it to all nodes.
+- `groups` edits groups and their resources.
+- `install` installs the systemd units and other files on a host.
 - `provision` turns hosts into the nodes of a new or a running cluster.
 - `install` installs the units and the other system files.
 - `doctor` diagnoses a node, or a pair of nodes.

@@ -1,17 +1,18 @@
 """The hbctl and hbcored commands: argument parsing, prompts and terminal output.
 
-`hbcored` validates the configuration and then runs the pulse process. `hbctl` parses its command line with `parser` and
-dispatches to a handler in one of these subpackages:
+`hbcored` validates the configuration and then runs the pulse process. `hbctl` runs a Click command from `tree`, which
+imports it on demand from one of these subpackages:
 
 - `operate` inspects and operates a running cluster.
 - `configure` creates and changes the configuration.
 - `diagnose` explains, tests and reports on a cluster.
-- `install` sets up a host, mostly from the templates in the `files` directory.
+- `install` sets up a host.
 
-A handler takes the parsed arguments, calls the API or `hbcore.admin`, prints the result and returns the exit code. It
-raises `ControlError` on failure, which `hbctl` turns into a message and an exit code. Handlers are imported on demand
-to keep startup fast.
+A command builds a request, sends it to the API or to `hbcore.admin`, prints the result and returns the exit code. It
+raises `ControlError` on failure, which `hbctl` turns into a message and an exit code. `command` has the decorators and
+shared options, and `changes` previews, confirms and applies a change.
 
-`render` formats output; `changes`, `prompts` and `passwords` prompt the user. `completion` and `manpages` are derived
-from the argument parser. `compat` has the replacements for heartbeat's commands.
+`output` and `render` print and format; `prompts` and `passwords` prompt the user. `help_page`, `usage`, `completion`
+and `manpages` derive the help, usage errors, shell completion and manual pages from the tree. `compat` has the
+replacements for heartbeat's commands.
 """

@@ -27,13 +27,17 @@ from click.core import ParameterSource
 from hbcore.messages import CATALOG, format_message
 
 if TYPE_CHECKING:
+    from click.shell_completion import CompletionItem
+
     from hbcore.admin.channel import AdminChannel
     from hbcore.api.client.connection import ApiClient
     from hbcore.api.client.target import ConnectionTarget
+    from hbcore.cli.help_page import HelpPage
 
 T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
 MAX_TIMEOUT_S = 3600
+_NEW_NAME_HELP = ("help-group-resource", "help-group-add-resource")  # of parameters that name nothing existing
 
 
 @dataclasses.dataclass
@@ -153,11 +157,27 @@ class TranslatedHelp:
         self.help_code = code
 
 
-class HbctlOption(TranslatedHelp, click.Option):
+class HbctlParameter(TranslatedHelp, click.Parameter):
+    """An argument or option that is completed with the values that its metavar names, such as NODE or DIR."""
+
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem[str]]:
+        from hbcore.cli.candidates import find_candidates
+
+        if isinstance(self.type, click.Choice | click.Path) or self.help_code in _NEW_NAME_HELP:
+            return super().shell_complete(ctx, incomplete)
+        invocation = ctx.ensure_object(Invocation)
+        return find_candidates(self.make_metavar(ctx), incomplete, is_local=not (invocation.host or invocation.socket))
+
+
+class HbctlOption(HbctlParameter, click.Option):
     pass
 
 
-class HbctlArgument(TranslatedHelp, click.Argument):
+class SharedOption(HbctlOption):
+    """An option whose value is stored in the `Invocation`."""
+
+
+class HbctlArgument(HbctlParameter, click.Argument):
     pass
 
 
@@ -165,16 +185,41 @@ class HbctlCommand(TranslatedHelp, click.Command):
     """A command whose callback takes the `Invocation` first.
 
     Attributes:
+        path: Its place in the tree, such as "group move".
         example_code: The message code of its examples, if the catalog has it.
     """
 
+    path = ""
     example_code = ""
 
-    def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        if self.example_code in CATALOG:
-            with formatter.section(format_message("help-examples")):
-                for line in format_message(self.example_code).splitlines():
-                    formatter.write(f"{'':{formatter.current_indent}}{line}\n")
+    def describe(self) -> HelpPage:
+        """Return the command's help in the current language."""
+        from hbcore.cli.help_page import HelpPage
+
+        ctx = click.Context(self)
+
+        def list_rows(matches: Callable[[click.Parameter], bool]) -> list[tuple[str, str]]:
+            rows = []
+            for param in filter(matches, self.params):
+                if isinstance(param, HbctlParameter) and (record := param.get_help_record(ctx)):
+                    is_required = param.required and isinstance(param, click.Option)
+                    text = param.help or ""
+                    rows.append((record[0], format_message("option-required", text=text) if is_required else text))
+            return rows
+
+        return HelpPage(
+            usage=" ".join(["hbctl", *self.path.split(), *self.collect_usage_pieces(ctx)]),
+            description=self.help or "",
+            arguments=list_rows(lambda param: isinstance(param, click.Argument)),
+            options=list_rows(lambda param: not isinstance(param, click.Argument | SharedOption)),
+            shared_options=list_rows(lambda param: isinstance(param, SharedOption)),
+            examples=format_message(self.example_code).splitlines() if self.example_code in CATALOG else [],
+        )
+
+    def get_help(self, ctx: click.Context) -> str:
+        from hbcore.cli.help_page import format_page
+
+        return format_page(self.describe())
 
     def invoke(self, ctx: click.Context) -> Any:
         invocation = ctx.ensure_object(Invocation)
@@ -214,8 +259,8 @@ def _store_in_invocation(ctx: click.Context, param: click.Parameter, value: obje
         setattr(ctx.ensure_object(Invocation), param.name, value)
 
 
-def _build_shared_option(*names: str, help: str, **settings: Any) -> HbctlOption:
-    return HbctlOption(names, help=help, expose_value=False, callback=_store_in_invocation, **settings)
+def _build_shared_option(*names: str, help: str, **settings: Any) -> SharedOption:
+    return SharedOption(names, help=help, expose_value=False, callback=_store_in_invocation, **settings)
 
 
 JSON = _build_shared_option("--json", is_flag=True, help="help-json")

@@ -81,14 +81,16 @@ def main(argv: Sequence[str] | None = None, tool: str = "hbctl") -> int:
     """
     reopen_closed_streams()
     arguments = tree.expand_alias(sys.argv[1:] if argv is None else argv)
-    if not _is_converted(arguments):  # TEMPORARY
-        from hbcore.cli import legacy
-
-        return legacy.main(argv, tool)
     i18n.set_language({} if "--json" in arguments else os.environ)  # programs that read JSON expect English
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(errors="replace")  # the locale may be unable to encode bar charts and non-ASCII names
+    if i18n.is_translating():
+        i18n.patch_click()
     try:
+        if instruction := os.environ.get(tree.COMPLETE_ENV_VAR):
+            from hbcore.cli import completion
+
+            return completion.run_instruction(instruction)
         return _run_command(Invocation(tool=tool), arguments)
     except KeyboardInterrupt:
         return _EXIT_INTERRUPTED
@@ -103,29 +105,15 @@ def main(argv: Sequence[str] | None = None, tool: str = "hbctl") -> int:
         return EXIT_FAILURE
 
 
-def _is_converted(arguments: list[str]) -> bool:  # TEMPORARY, with hbcore.cli.legacy and hbcore.cli.parser
-    words = [
-        w for i, w in enumerate(arguments) if w[:1] != "-" and arguments[i - 1 : i] not in (["--host"], ["--socket"])
-    ]
-    for length in (3, 2, 1):
-        if (path := " ".join(words[:length])) in tree.COMMANDS:
-            try:
-                return isinstance(tree.load_command(path), click.Command)
-            except (ModuleNotFoundError, AttributeError, TypeError):
-                return False
-    return False
-
-
 def _run_command(invocation: Invocation, arguments: list[str]) -> int:
     root = tree.CommandGroup()
     try:
-        with root.make_context("hbctl", arguments, obj=invocation) as ctx:
+        with root.make_context("hbctl", list(arguments), obj=invocation) as ctx:
             return int(root.invoke(ctx))
-    except click.exceptions.Exit as finished:  # after --help
+    except click.exceptions.Exit as finished:  # after --help or --version
         return finished.exit_code
     except click.UsageError as error:
-        error.show()
-        return _EXIT_NAGIOS_UNKNOWN if error.ctx is not None and error.ctx.info_name == "health" else EXIT_USAGE
+        return _report_usage_error(invocation, arguments, error)
     except ControlError as error:
         return _report_error(invocation, error)
     except UnicodeEncodeError as error:  # an argument is not UTF-8, so no request can carry it
@@ -134,6 +122,19 @@ def _run_command(invocation: Invocation, arguments: list[str]) -> int:
         if error.filename is None:
             raise
         return _report_error(invocation, ControlError.from_os_error(error))
+
+
+def _report_usage_error(invocation: Invocation, arguments: list[str], error: click.UsageError) -> int:
+    from hbcore.cli import usage
+
+    path, _ = tree.split_command(arguments)
+    if "--json" in arguments:  # parsing may have failed before it reached the option
+        print_json({"error": ControlError("usage-error", reason=usage.explain_error(error)).message})
+    elif isinstance(error, click.exceptions.NoArgsIsHelpError):
+        print_notice(error.format_message())
+    else:
+        print_notice("\n".join([f"{invocation.tool}: {usage.explain_error(error)}", *usage.format_advice(error, path)]))
+    return _EXIT_NAGIOS_UNKNOWN if path.rpartition(" ")[2] == "health" else EXIT_USAGE
 
 
 def _report_error(invocation: Invocation, error: ControlError) -> int:

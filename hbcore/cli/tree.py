@@ -9,10 +9,22 @@ from __future__ import annotations
 import copy
 import importlib
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 import click
 
-from hbcore.cli.command import CONNECTION_OPTIONS, JSON, HbctlCommand
+from hbcore import __version__
+from hbcore.cli.command import CONNECTION_OPTIONS, JSON, HbctlCommand, HbctlOption
+from hbcore.messages import format_message
+from hbcore.messages.i18n import first_sentence
+
+if TYPE_CHECKING:
+    from click.shell_completion import CompletionItem
+
+    from hbcore.cli.help_page import HelpPage
+
+VERSION_LINE = f"hbctl {__version__}"
+COMPLETE_ENV_VAR = "_HBCTL_COMPLETE"  # set by a shell that asks for completion
 
 # Each command's path, in the order of the help, and its definition as MODULE:NAME below hbcore.cli.
 COMMANDS = {
@@ -125,6 +137,16 @@ COMMANDS = {
 }
 HIDDEN = ("stdio", "replay", "group clear")
 
+# The sections of `hbctl --help`, by the message code of their title.
+SECTIONS = {
+    "heading-everyday": ("status", "events", "standby", "online", "takeover", "maintenance"),
+    "heading-manage": (
+        "cluster", "node", "group", "resource", "constraint", "fence", "alert", "link", "lb", "config", "agent"
+    ),
+    "heading-diagnose": ("check", "doctor", "report", "health", "simulate", "monitor"),
+    "heading-other": ("system", "help", "version"),
+}  # fmt: skip
+
 # Other spellings, which the help does not list. The longest match applies, unless it begins a longer command path.
 ALIASES = {
     "ack": "alert ack",
@@ -158,12 +180,34 @@ ALIASES = {
 _OPTIONS_WITH_VALUE = ("--host", "--socket")
 
 
+class UnknownCommandError(click.UsageError):
+    """The first of `words` is not a command below the path `parent`."""
+
+    def __init__(self, parent: str, words: Sequence[str]) -> None:
+        super().__init__(words[0])
+        self.parent, self.words = parent, words
+
+
+def _find_words(arguments: Sequence[str]) -> list[int]:
+    """Return the positions of the arguments that can be part of a command's path."""
+    return [
+        index
+        for index, word in enumerate(arguments)
+        if not word.startswith("-") and not (index and arguments[index - 1] in _OPTIONS_WITH_VALUE)
+    ]
+
+
+def split_command(arguments: Sequence[str]) -> tuple[str, list[str]]:
+    """Return the longest path of a command or group that the arguments name, and the words that follow it."""
+    path, words = "", [arguments[index] for index in _find_words(arguments)]
+    while words and words[0] in list_children(path):
+        path = f"{path} {words.pop(0)}".lstrip()
+    return path, words
+
+
 def expand_alias(arguments: Sequence[str]) -> list[str]:
     """Return the arguments with an alias replaced by the command that it stands for."""
-    positions: list[int] = []
-    for index, word in enumerate(arguments):
-        if not word.startswith("-") and not (index and arguments[index - 1] in _OPTIONS_WITH_VALUE):
-            positions.append(index)
+    positions = _find_words(arguments)
     words = [arguments[index] for index in positions]
     for length in range(min(len(words), 2), 0, -1):
         spelling = " ".join(words[:length])
@@ -181,24 +225,83 @@ def list_children(path: str) -> list[str]:
     return list(dict.fromkeys(name[len(prefix) :].partition(" ")[0] for name in COMMANDS if name.startswith(prefix)))
 
 
+def summarize_children(path: str) -> dict[str, str]:
+    """Return the summary of each name below a path that is not hidden. No command is imported."""
+    paths = {name: f"{path} {name}".lstrip() for name in list_children(path)}
+    return {
+        name: first_sentence(format_message(f"help-{child.replace(' ', '-')}")).removesuffix(".")
+        for name, child in paths.items()
+        if child not in HIDDEN
+    }
+
+
+def _print_version(ctx: click.Context, param: click.Parameter, is_given: bool) -> None:
+    if is_given and not ctx.resilient_parsing:
+        click.echo(VERSION_LINE)
+        ctx.exit()
+
+
+_VERSION = HbctlOption(
+    ["--version"], is_flag=True, is_eager=True, expose_value=False, callback=_print_version, help="argparse-version"
+)
+
+
 class CommandGroup(HbctlCommand, click.Group):
     """The commands below one path of the tree."""
 
-    invoke = click.Group.invoke
-
     def __init__(self, path: str = "") -> None:
-        super().__init__(params=[*CONNECTION_OPTIONS, JSON], context_settings={"help_option_names": ["-h", "--help"]})
-        self.path = path
-        _name_command(self, path or "hbctl")
+        super().__init__(
+            params=[*CONNECTION_OPTIONS, JSON, *([] if path else [_VERSION])],
+            context_settings={"help_option_names": ["-h", "--help"]},
+        )
+        _name_command(self, path)
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return list_children(self.path)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        if cmd_name not in list_children(self.path):
-            return None
-        path = f"{self.path} {cmd_name}".lstrip()
-        return load_command(path) if path in COMMANDS else CommandGroup(path)
+        return load_path(f"{self.path} {cmd_name}".lstrip()) if cmd_name in list_children(self.path) else None
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        if args[0] not in list_children(self.path) and not ctx.resilient_parsing:
+            raise UnknownCommandError(self.path, args)
+        return super().resolve_command(ctx, args)
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        has_command = bool(_find_words(args))
+        rest = super().parse_args(ctx, args)
+        if not has_command and not ctx.resilient_parsing:  # Click shows the help only if there is no option either
+            raise click.exceptions.NoArgsIsHelpError(ctx)
+        return rest
+
+    invoke = click.Group.invoke
+
+    def describe(self) -> HelpPage:
+        summaries = summarize_children(self.path)
+        sections = {"heading-commands": tuple(summaries)} if self.path else SECTIONS
+        see_also = format_message("help-see-commands", command=f"hbctl {self.path}".rstrip())
+        page = super().describe()
+        return page._replace(
+            commands=[
+                (format_message(title), [(name, summaries[name]) for name in names])
+                for title, names in sections.items()
+            ],
+            notes=[see_also] if self.path else [format_message("help-exit-codes"), see_also],
+        )
+
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem[str]]:
+        from click.shell_completion import CompletionItem
+
+        summaries = summarize_children(self.path)
+        commands = [CompletionItem(name, help=text) for name, text in summaries.items() if name.startswith(incomplete)]
+        return [*commands, *click.Command.shell_complete(self, ctx, incomplete)]
+
+
+def load_path(path: str) -> HbctlCommand:
+    """Return the command or the group at a path; "" is the root."""
+    return load_command(path) if path in COMMANDS else CommandGroup(path)
 
 
 def load_command(path: str) -> HbctlCommand:
@@ -210,6 +313,6 @@ def load_command(path: str) -> HbctlCommand:
 
 
 def _name_command(command: HbctlCommand, path: str) -> None:
-    code = path.replace(" ", "-")
-    command.name, command.hidden = path.rpartition(" ")[2], path in HIDDEN
+    code = path.replace(" ", "-") or "hbctl"
+    command.path, command.name, command.hidden = path, path.rpartition(" ")[2] or "hbctl", path in HIDDEN
     command.help_code, command.example_code = f"help-{code}", f"example-{code}"

@@ -22,7 +22,7 @@ class CommandEquivalent(NamedTuple):
     remark: str = ""
 
 
-HEARTBEAT, KEEPALIVED, PACEMAKER, SYSTEMD = "heartbeat", "keepalived", "Pacemaker", "systemd"
+HEARTBEAT, KEEPALIVED, PACEMAKER = "heartbeat", "keepalived", "Pacemaker"
 
 COMMAND_EQUIVALENTS: dict[str, CommandEquivalent] = {
     "heartbeat": CommandEquivalent(
@@ -83,9 +83,6 @@ COMMAND_EQUIVALENTS: dict[str, CommandEquivalent] = {
     "nopreempt": CommandEquivalent(KEEPALIVED, "ha.cf: auto_failback off"),
     "priority": CommandEquivalent(KEEPALIVED, "hbctl group edit GROUP --prefer NODE"),
     "advert_int": CommandEquivalent(KEEPALIVED, "ha.cf: keepalive 100ms"),
-    "start": CommandEquivalent(SYSTEMD, "systemctl start hbcored", "`hbctl group start GROUP` starts a group"),
-    "reload": CommandEquivalent(SYSTEMD, "hbctl restart", "reloads the configuration without stopping services"),
-    "move": CommandEquivalent(PACEMAKER, "hbctl group move GROUP NODE"),
     "crm_mon": CommandEquivalent(PACEMAKER, "hbctl status", "for live updates, use `hbtui` or `hbctl watch`"),
     "crm_standby": CommandEquivalent(PACEMAKER, "hbctl standby NODE"),
     "crm_resource": CommandEquivalent(PACEMAKER, "hbctl group move GROUP NODE"),
@@ -100,12 +97,3 @@ COMMAND_EQUIVALENTS: dict[str, CommandEquivalent] = {
         PACEMAKER, "hbctl fence NODE", "set the fence device under `fencing` in hbcore.yaml"
     ),
 }
-
-
-def render_markdown_table() -> str:
-    """Return the hbctl equivalents of other cluster software's commands as Markdown, for docs/reference/hbctl.md."""
-    rows = [
-        f"| `{name}` | {equivalent.software} | `{equivalent.replacement}` | {equivalent.remark} |"
-        for name, equivalent in COMMAND_EQUIVALENTS.items()
-    ]
-    return "\n".join(("| Name | Software | Equivalent | Notes |", "|---|---|---|---|", *rows)) + "\n"

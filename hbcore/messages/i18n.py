@@ -13,7 +13,7 @@ import contextlib
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from hbcore.messages.en import cli
+from hbcore.messages.en import cli_help
 from hbcore.messages.plural import Plural
 
 if TYPE_CHECKING:
@@ -87,13 +87,29 @@ def first_sentence(text: str) -> str:
     return text.partition("。")[0].partition(". ")[0]
 
 
+def patch_click() -> None:
+    """Make Click use the message catalog for its own texts."""
+    from click import core, decorators, exceptions, parser, types
+
+    codes = {text: code for code, text in cli_help.MESSAGES.items() if code.startswith("click-")}
+
+    def translate(text: str) -> str:
+        return translate_template(codes[text], text, {}) if text in codes else text
+
+    def translate_plural(singular: str, plural: str, count: int) -> str:
+        return translate(singular if count == 1 else plural)
+
+    for module in (core, decorators, exceptions, parser, types):
+        vars(module).update(_=translate, ngettext=translate_plural)
+
+
 def _patch_argparse() -> None:
     """Make argparse use the message catalog, and wrap its help by terminal cells instead of characters."""
     import argparse
 
     from hbcore.messages.text_width import wrap_text
 
-    codes = {text: code for code, text in cli.MESSAGES.items() if code.startswith("argparse-")}
+    codes = {text: code for code, text in cli_help.MESSAGES.items() if code.startswith("argparse-")}
 
     def translate(text: str) -> str:
         return translate_template(codes[text], text, {}) if text in codes else text

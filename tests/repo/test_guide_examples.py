@@ -1,4 +1,4 @@
-"""The examples in docs/guide are valid: configurations pass `hbctl check`, and the parser accepts the command lines.
+"""The examples in docs/guide are valid: configurations pass `hbctl check`, and hbctl accepts the command lines.
 
 A configuration example is a code block whose first line is a comment with the file's path, such as
 `# /etc/ha.d/haresources`. Examples under the same heading are checked together, and `BASE` supplies whatever they omit.
@@ -7,14 +7,11 @@ A configuration example is a code block whose first line is a comment with the f
 from __future__ import annotations
 
 import contextlib
-import functools
-import io
 import json
 import os
 import re
 import shlex
 from collections.abc import Iterator
-from itertools import takewhile
 from pathlib import Path
 from typing import NamedTuple
 
@@ -23,8 +20,9 @@ import pytest
 from markdown_it import MarkdownIt
 
 from hbcore.admin.check import lvs
-from hbcore.cli import hbctl, parser, tree
+from hbcore.cli import hbctl, usage
 from hbcore.config.parsers.hbcore_yaml import GROUP_KEYS, TOP_LEVEL_KEYS
+from tests.support.command_lines import iter_command_lines, parse_command_line
 from tests.support.config.invalid_configs import write_config
 from tests.support.paths import ROOT
 
@@ -117,44 +115,18 @@ def check_example(files: dict[str, str], directory: Path, capsys: pytest.Capture
     return problems
 
 
-def iter_commands(markdown: str) -> Iterator[tuple[Snippet, list[str]]]:
-    """Yield the arguments of each hbctl command, up to the next shell operator or comment."""
-    for snippet in iter_snippets(markdown):
-        for match in re.finditer(r"(?<![\w-])hbctl (?=(.*))", snippet.text.replace("\\\n", " ")):
-            lexer = shlex.shlex(match[1], posix=True, punctuation_chars=True)
-            lexer.whitespace_split = True
-            yield snippet, list(takewhile(lambda word: word[:1] not in tuple(";&|<>()"), lexer))
-
-
-def find_usage_error(argv: list[str]) -> str:
-    """Parse a command without running it. Return the error, or "" if it is valid."""
-    arguments, output = tree.expand_alias(argv), io.StringIO()
-    try:
-        with contextlib.redirect_stderr(output), contextlib.redirect_stdout(output):
-            if not hbctl._is_converted(arguments):  # TEMPORARY
-                parser.parse_args(argv)
-                return ""
-            command: click.Command | None = tree.CommandGroup()
-            while isinstance(command, click.Group):
-                ctx = click.Context(command)
-                _, command, arguments = command.resolve_command(ctx, command.make_parser(ctx).parse_args(arguments)[1])
-            assert command is not None
-            command.make_context("hbctl", arguments)
-    except click.UsageError as error:
-        return error.format_message()
-    except (SystemExit, click.exceptions.Exit):
-        return output.getvalue().strip().rpartition("\n")[2]
-    return ""
-
-
 def find_rejected_commands(markdown: str) -> list[str]:
-    """Return an error for each command that the parser rejects. Prose may name a command without its arguments."""
+    """Return an error for each command that hbctl rejects. Prose may name a command without its arguments."""
     errors = []
-    for snippet, argv in iter_commands(markdown):
-        if error := find_usage_error(argv):
-            is_name = not snippet.is_block and all(re.fullmatch(r"[a-z][a-z-]*", word) for word in argv)
-            if "--help" not in argv and not (is_name and re.search("arguments are required|^Missing", error)):
-                errors.append(f"line {snippet.line}: hbctl {shlex.join(argv)}: {error}")
+    for snippet in iter_snippets(markdown):
+        for argv in iter_command_lines(snippet.text):
+            try:
+                with contextlib.suppress(click.exceptions.Exit):
+                    parse_command_line(argv)
+            except click.UsageError as error:
+                is_name = not snippet.is_block and all(re.fullmatch(r"[a-z][a-z-]*", word) for word in argv)
+                if not (is_name and isinstance(error, click.MissingParameter | click.exceptions.NoArgsIsHelpError)):
+                    errors.append(f"line {snippet.line}: hbctl {shlex.join(argv)}: {usage.explain_error(error)}")
     return errors
 
 
@@ -162,12 +134,6 @@ def find_rejected_commands(markdown: str) -> list[str]:
 def ipvs_available(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """Keep `hbctl check` from running modprobe, and from warning on a host without IPVS."""
     monkeypatch.setattr(lvs, "PROC_IP_VS", tmp_path)
-
-
-@pytest.fixture(autouse=True)
-def cached_parser(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Build the parser once per test, because that takes far longer than parsing a command."""
-    monkeypatch.setattr(parser, "build_parser", functools.cache(parser.build_parser))
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)

@@ -37,6 +37,9 @@ class AnyFormat:
     def __format__(self, specification: str) -> str:
         return "some"
 
+    def __repr__(self) -> str:
+        return "some"
+
 
 def literal_codes() -> set[str]:
     """Return the literal first argument of every call to a function in CALLS."""

@@ -11,19 +11,12 @@ from pathlib import Path
 import pytest
 
 from hbcore.admin.install import components
-from hbcore.cli import hbctl, tree
+from hbcore.cli import hbctl
+from tests.support.command_lines import parse_command_line
 from tests.support.paths import ROOT
 
 SCRIPTS = ROOT / "scripts/package"
 UNIT_PATH = "/usr/lib/systemd/system/hbcored.service"
-
-
-def parse_command(line: str) -> str:
-    """Return the path of the command in an hbctl command line. Raise click.UsageError if the line is invalid."""
-    words = tree.expand_alias(line.split())
-    path = " ".join(word for word in words if not word.startswith("-"))
-    tree.load_command(path).make_context(path, [word for word in words if word.startswith("-")])
-    return path
 
 
 def test_packaged_units_use_the_packaged_paths() -> None:
@@ -39,7 +32,7 @@ def test_maintainer_scripts_parse_and_use_valid_hbctl_commands() -> None:
     for name in ("steps", "postinst", "prerm", "postrm"):
         subprocess.run(["sh", "-n", str(SCRIPTS / name)], check=True)
     commands = re.findall(r"^[^#\n]*\bhbctl ([a-z][\w -]*)", (SCRIPTS / "steps").read_text(), re.MULTILINE)
-    assert {parse_command(command) for command in commands} == {
+    assert {parse_command_line(command.split()) for command in commands} == {
         "cluster stop",
         "system reload",
         "system install compat",
@@ -50,7 +43,7 @@ def test_stop_command_of_current_and_earlier_units_is_valid() -> None:
     """An upgrade of a source installation leaves the unit file as it was."""
     unit = components.render_package_files("/bin")[UNIT_PATH]
     (current,) = re.findall(r"^ExecStop=-/usr/bin/hbctl (.*)", unit, re.MULTILINE)
-    assert parse_command(current) == parse_command("restart --by-systemd") == "system reload"
+    assert parse_command_line(current.split()) == parse_command_line(["restart", "--by-systemd"]) == "system reload"
 
 
 def test_lock_file_does_not_depend_on_the_python_version() -> None:

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from importlib import resources
-
-from hbcore.cli import manpages
+from hbcore.cli import completion, manpages
 from hbcore.cli.output import print_json
 
 _COMPLETIONS = {
-    "hbctl.bash": "bash-completion/completions/hbctl",
-    "hbctl.zsh": "zsh/site-functions/_hbctl",
-    "hbctl.fish": "fish/vendor_completions.d/hbctl.fish",
+    "bash": "bash-completion/completions/hbctl",
+    "zsh": "zsh/site-functions/_hbctl",
+    "fish": "fish/vendor_completions.d/hbctl.fish",
 }
 
 
@@ -22,8 +20,8 @@ def render_documentation(mark: str, *, translated: bool) -> dict[str, str]:
         translated: Include the Chinese manual pages.
     """
     texts = {
-        path: resources.files("hbcore.cli").joinpath("files", name).read_text("utf-8").replace("@MARK@", mark)
-        for name, path in _COMPLETIONS.items()
+        path: f"{completion.render_script(shell)}\n# hbtui: {shell} completion for hbctl, {mark}\n"
+        for shell, path in _COMPLETIONS.items()
     }
     for locale, directory in (("C", "man"), ("zh_CN", "man/zh_CN"))[: 2 if translated else 1]:
         texts |= {f"{directory}/man{name[-1]}/{name}": text for name, text in manpages.render_pages(locale).items()}

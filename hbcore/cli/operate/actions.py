@@ -56,7 +56,7 @@ def _default_node(node: str | None) -> str:
 
 
 group_argument = argument("group", help="help-group-name")
-resource_argument = argument("resource", help="help-resource")
+resource_argument = argument("resource", help="help-resource-name")
 resource_group_option = option("--group", metavar="GROUP", help="help-resource-group")
 _optional_node = argument("node", required=False, help="help-one-node")
 _optional_scope = argument("scope", required=False, help="help-scope")

@@ -60,7 +60,7 @@ def list_resources(invocation: Invocation, group: str | None) -> int:
 
 
 @command
-@argument("resource", help="help-resource")
+@argument("resource", help="help-resource-name")
 @option("--group", metavar="GROUP", help="help-resource-group")
 def show_resource(invocation: Invocation, resource: str, group: str | None) -> int:
     status = invocation.call_api(fetch_status)

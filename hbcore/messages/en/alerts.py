@@ -39,7 +39,6 @@ MESSAGES: dict[str, str] = {
     "alert-secret-exposed": "other users can read the password or token in this line: move the URL to a file with "
     "mode 600 and put the file's path here",
     # hbctl alert
-    "help-alert": "alert notifications (`alerts` in hbcore.yaml)",
     "help-alert-list": "List the recipients of alerts. Their passwords and tokens are not shown.",
     "example-alert-list": "hbctl alert list",
     "help-alert-add": "Send alerts to a webhook, chat or mailbox. The recipient's URL may contain a token, so hbctl "

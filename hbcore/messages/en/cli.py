@@ -3,32 +3,17 @@
 from hbcore.messages.plural import Plural
 
 MESSAGES: dict[str, str] = {
-    # hbctl --help
-    "hbctl-about": "Manage a high-availability cluster.",
-    "hbctl-epilog": """examples:
-  hbctl status
-  hbctl standby node1 --dry-run        show the plan
-  hbctl standby node1 --reason "kernel update"
-  hbctl group move web node2
-  hbctl group add 192.168.100.100/24/eth0 systemd:apache2 --note shop
-  hbctl output httpd --operation start
-  hbctl --host root@node1 watch
-  hbctl check /etc/ha.d
-
-exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access""",
+    # Options and arguments
     "help-socket": "control socket of the daemon (default: hbcore.sock in HBCORE_RUNTIME or /run/hbcore)",
     "help-host": "connect to another host over SSH",
     "help-json": "print JSON",
     "help-sudo": "run hbctl through sudo on the target host",
-    "help-examples": "Examples",
     "help-since": "start time: 10m, 2h or 3d (ago), 14:05, 2026-11-22T14:05, or Unix seconds",
-    "help-group": "start, stop, restart, move, add, edit or delete a group",
     "help-restart-resource": "restart only this resource and those after it in the group",
     "help-maintenance-mode": "on: do not start, stop or recover resources; off: resume",
     "help-maintenance-group": "apply only to the named group",
     "stop-group-maintenance": "{group} is in maintenance and was left as it is",
     "help-maintenance-node": "apply only to the named node (default: the whole cluster)",
-    "help-group-undo": "undo the last configuration change (run it again to redo)",
     "help-group-resource": "as in haresources: 192.168.100.100/24/eth0, Filesystem::/dev/sdb1::/srv::ext4, "
     "systemd:apache2, ocf:heartbeat:mysql::datadir=/srv/mysql",
     "help-group-prefer": "preferred node (default for a new group: the node with the fewest groups)",
@@ -49,8 +34,6 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "example-config-copy": "hbctl config copy\nhbctl config copy --host admin@node1 --sudo --yes node3",
     "help-config-copy-nodes": "The nodes to copy to. By default, all other nodes in ha.cf.",
     "help-config-copy-all": "Copy all files and shared secrets (the default), or only ha.cf and authkeys.",
-    "help-version": "version number from `hbctl config history`",
-    "help-node": "add, remove or replace nodes, even while the cluster is running",
     "help-node-add": "Add a node to the running cluster. hbtui must be installed on it. The command checks it over "
     "SSH, copies the configuration and the shared secrets, enables and starts hbcored, and lists what is missing for "
     "full protection, such as a fence device. No group is stopped. Repeat the command to resume it.",
@@ -111,8 +94,6 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "node-list-not-loaded": "{nodes} did not load the new node list. On each of them, check `hbctl events`, then run "
     "`hbctl restart`",
     "node-change-local-only": "only the local configuration was written; it has not been loaded",
-    "help-key": "manage the key that signs heartbeats",
-    "help-key-renew": "rotate the key on all nodes over SSH, without missing a heartbeat",
     "help-cluster-rotate-key": "Replace the key that signs heartbeats on all nodes. Each node is reached over SSH, and "
     "no heartbeat is lost. An interrupted rotation is harmless, and can be run again.",
     "example-cluster-rotate-key": "hbctl cluster rotate-key\nhbctl cluster rotate-key --host admin@node1 --sudo",
@@ -131,17 +112,12 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "key-step-3": "{nodes}: old keys removed",
     "reload-unconfirmed": "hbcored did not confirm the reload within {seconds} s.",
     "help-local": "write only this node's configuration, and do not reload it",
-    "help-dry-run-edit": "show the changes without writing them",
-    "help-reason-version": "reason to record with the version",
-    "help-resource": "resource name from `hbctl status`, or a unique prefix",
+    "help-resource-name": "resource name from `hbctl status`, or a unique prefix",
     "help-resource-group": "the resource's group, if several groups have a resource of that name",
     "help-output-resource": "resource name from `hbctl status` or a unique prefix, or `hooks` for the groups' hooks",
     "help-operation": "show only this operation",
     "help-output-event": "show only the hooks of this event",
     "help-class": "list only this class",
-    "help-fence": "power off a node through its fence device, or confirm that it is off so that its groups can fail "
-    "over",
-    "help-drill": "simulate failures with this cluster's configuration and report the results",
     "help-simulate-drill": "Simulate random failures with the cluster's configuration. The report shows recovery times "
     "and any data risks. The simulation runs on this machine, and the real cluster is not affected.",
     "example-simulate-drill": "hbctl simulate drill\nhbctl simulate drill --host root@node1 --seeds 1000",
@@ -156,27 +132,23 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "help-one-node": "default: the connected node",
     "help-group-name": "group name from `hbctl status`, or a unique prefix",
     "help-group-node": "target node (default: chosen by the cluster)",
-    "help-cluster": "commands for the cluster as a whole",
     "force-unconfirmed": "forcing quorum needs confirmation: run the command in a terminal, or add --yes",
     "help-fence-node": "full node name or short host name",
     "help-confirm-off": "confirm that you have verified that the node is powered off",
     "help-role": "limit this connection to a role; viewer is read-only",
     "help-dry-run": "show the plan without executing it",
     "help-wait": "wait until the command has taken effect (the default)",
-    "help-no-wait": "return once the command is accepted, without verifying its effect",
     "help-timeout": "how long to wait for the effect (default 60)",
     "help-reason": "reason to record with the event",
     "help-yes": "do not ask for confirmation",
     "usage-equivalent": "{value} belongs to {software}. The equivalent is: {line}{remark}",
     "usage-nearest": "'{value}' is not recognized; did you mean {closest}?",
     "usage-invalid-choice": "'{value}' is not recognized; choose from {known}",
-    "usage-unknown": "unexpected argument '{value}'",
     "usage-socket-or-host": "use --socket or --host, not both",
     "usage-scope": "'{value}' is not a valid scope; did you mean {closest}?",
     "usage-after": "--after must follow an --add",
     "usage-duration": "{value} is not a duration of up to {days} days: use a number and a unit, such as 30m, 2h or 7d",
     "usage-standby-duration": "--for requires a scope; standby itself lasts until `hbctl online`",
-    "usage-range": "{value} is not between {min} and {max}",
     # Names and times
     "unknown-node": "Unknown node {value}; closest match: {closest}.",
     "unknown-group": "Unknown group {value}; closest match: {closest}.",
@@ -344,18 +316,4 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "watch-connected": "connected to {node} of cluster {cluster}",
     "watch-retry": "Retrying in {seconds} s.",
     "watch-change": "{kind} {name}: {old} -> {new}",
-    # argparse's own messages, exactly as it passes them to gettext. "invalid choice" is left out, because
-    # hbcore.cli.parser matches its English text.
-    "argparse-usage": "usage: ",
-    "argparse-positionals": "positional arguments",
-    "argparse-options": "options",
-    "argparse-help": "show this help message and exit",
-    "argparse-version": "show program's version number and exit",
-    "argparse-error": "%(prog)s: error: %(message)s\n",
-    "argparse-required": "the following arguments are required: %s",
-    "argparse-argument": "argument %(argument_name)s: %(message)s",
-    "argparse-expected-one": "expected one argument",
-    "argparse-expected-at-least-one": "expected at least one argument",
-    "argparse-not-both": "not allowed with argument %s",
-    "argparse-value": "invalid %(type)s value: %(value)r",
 }

@@ -27,7 +27,6 @@ MESSAGES: dict[str, str] = {
     "send-arp-device": "cannot send on {device}: {error}",
     "send-arp-pidfile": "cannot use {path} as the pidfile: {error}",
     # ha_propagate and `hbctl config copy`
-    "help-receive": "receive configuration files on standard input (the remote end of ha_propagate)",
     "propagate-usage": "usage: ha_propagate [--all] [--yes] [--config DIR] [[USER@]HOST...]\nCopy ha.cf and authkeys "
     "to the other nodes in ha.cf over SSH, showing the differences first. With --all, this is\nequivalent to `hbctl "
     "config copy`, which also copies the other files. Replaced files are saved as NAME.before.\nExits with 0 once all "

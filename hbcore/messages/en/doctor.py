@@ -6,7 +6,6 @@ MESSAGES: dict[str, str] = {
     "files, keys, clocks and users. It changes nothing, and exits with 1 if it finds an error or a warning.",
     "example-doctor": "hbctl doctor\nhbctl doctor --peer\nhbctl doctor --host admin@node1 --sudo --peer",
     "help-doctor-peer": "also check other nodes over SSH (default: all nodes in ha.cf)",
-    "help-facts": "print facts about this host as JSON (used by doctor --peer)",
     "doctor-good": "{node}: no problems found in the configuration, host name, interfaces, services, ports or "
     "firewall; hbcored reports no alarms.",
     "doctor-good-no-daemon": "{node}: no problems found in the configuration, host name, interfaces, services, ports "

@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 MESSAGES: dict[str, str] = {
-    "help-lvs": "manage LVS load balancers and their real servers",
-    "help-lvs-real-server": "set up this machine as a real server for direct routing: add the virtual IP to lo and "
-    "suppress ARP replies for it, now and at every boot. Does not require hbcored",
     "help-lb-drain": "Send no new connections to a real server. Existing ones continue.",
     "example-lb-drain": "hbctl lb drain 192.168.100.3",
     "help-lb-restore": "Give a drained real server its weight back.",

@@ -4,8 +4,6 @@ MESSAGES: dict[str, str] = {
     "help-metrics-output": "write the metrics to FILE (*.prom) for node_exporter's textfile collector",
     "help-metrics-listen": "serve the metrics at http://ADDRESS:PORT/metrics until stopped; use 127.0.0.1:9694 for "
     "local access only",
-    "help-install-monitoring": "install systemd units that update the metrics, Prometheus alerting rules, a Grafana "
-    "dashboard and a Zabbix template",
     "usage-listen": "{value} is not a valid ADDRESS:PORT, such as 127.0.0.1:9694 or [::1]:9694",
     "metrics-listen-failed": "Cannot listen on {address} port {port}: {error}.",
     "metrics-served": "Serving metrics at {url}",

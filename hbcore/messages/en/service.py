@@ -1,7 +1,6 @@
 """Messages about system integration: installed files, the systemd service, manual pages and the firewall."""
 
 MESSAGES: dict[str, str] = {
-    "help-install-compat": "install heartbeat's commands (hb_standby, cl_status, ...) for existing scripts",
     "help-prefix": "install under this directory instead of / (for packaging)",
     "help-remove": "remove the installed files",
     "help-system-install-service": "Install the systemd service on a node. This adds hbcored.service, log rotation, "
@@ -52,17 +51,11 @@ MESSAGES: dict[str, str] = {
     "install-conflict": "Nothing was installed: {path} exists and does not belong to hbtui. If it comes from Debian's "
     "heartbeat package, remove that package first.",
     "install-failed": "Cannot write {path}: {error}",
-    "help-install-service": "install hbcored as a systemd service, with manual pages, log rotation and shell "
-    "completion",
     "help-service-pacemaker": "on a Pacemaker node: install the service that records history and provides read-only "
     "access",
     "help-print": "print the unit and the logrotate file without installing them",
-    "help-firewall": "print the firewall rules that this configuration requires",
     "hbcored-already-running": "hbcored is already running (PID {pid}, {path})",
-    "help-restart": "reload the configuration and the program (hot restart), without interrupting heartbeats, virtual "
-    "IPs or services",
     "help-by-systemd": "act only if systemd is restarting the unit",
-    "help-stop": "move this node's groups to other nodes and stop hbcored; refused if a group would go down",
     "help-stop-force": "stop without confirmation, even if groups go down",
     "help-stop-timeout": "how long to wait for hbcored to exit (default 300)",
     "stop-in-progress": "hbcored is still stopping its resources ({seconds} s elapsed)",

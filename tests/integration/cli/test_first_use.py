@@ -70,7 +70,8 @@ def test_unknown_command_suggests_the_closest_or_lists_all() -> None:
 )
 def test_usage_error_shows_the_usage_of_the_subcommand(words: list[str], usage: str) -> None:
     result = hbctl(*words)
-    assert result.returncode == 2 and error_text(result).lower().startswith(usage)
+    problem, synopsis, _ = error_text(result).lower().splitlines()
+    assert result.returncode == 2 and problem.startswith("hbctl: ") and synopsis.startswith(usage)
 
 
 # -- missing or unreadable files ---------------------------------------------------------------------------------------

@@ -21,7 +21,6 @@ from msgspec.structs import replace
 from hbcore.api.action_commands import format_action
 from hbcore.api.schema import Action, Message
 from hbcore.api.server.server import ApiServer
-from hbcore.messages import command_aliases
 from tests.support.api.hbctl import HBCTL, NODE1, NODE2, ServerThread, runtime, served
 from tests.support.api.memory_backend import FakeBackend, sample_status
 from tests.support.paths import ROOT
@@ -221,7 +220,7 @@ def test_output_and_agents_commands_print_text_and_json(served: ServerThread) ->
         (["standby", "node1", "forein"], 2, "did you mean foreign?"),
         (["takeover", "node1", "node2"], 2, "'node2' is not a valid scope"),
         (["stauts"], 2, "did you mean status?"),
-        (["group", "mvoe", "vip"], 2, "did you mean move?"),
+        (["group", "mvoe", "vip"], 2, "did you mean group move?"),
         (["standby", "--timeout", "0"], 2, "--timeout"),
         (["standby", "--timeout", "x"], 2, "--timeout"),
         (["events", "--limit", "x"], 2, "--limit"),
@@ -474,9 +473,6 @@ def test_pacemaker_command_suggests_the_hbctl_equivalent() -> None:
     result = subprocess.run([*HBCTL, "crm_mon"], capture_output=True, text=True, timeout=60, check=False)
     assert (result.returncode, result.stdout) == (2, "") and result.stderr.count("\n") == 1
     assert result.stderr.startswith("hbctl: crm_mon belongs to Pacemaker. The equivalent is: hbctl status ")
-    assert command_aliases.render_markdown_table() in (ROOT / "docs/reference/hbctl.md").read_text(), (
-        "the reference must contain the same table"
-    )
 
 
 def test_report_is_printed_written_to_a_file_or_given_as_json(served: ServerThread, tmp_path: Path) -> None:

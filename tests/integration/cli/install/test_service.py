@@ -7,10 +7,10 @@ import re
 import subprocess
 from pathlib import Path
 
+import click
 import pytest
 
-from hbcore.cli import hbcored, manpages
-from hbcore.cli.parser import build_parser
+from hbcore.cli import hbcored, manpages, tree
 from hbcore.config.parsers import ha_cf_directives
 from hbcore.daemon.event_log import EventLog
 from hbcore.host.process import async_writer
@@ -116,15 +116,10 @@ def unescape_roff(page: str) -> str:
 
 def test_every_command_and_option_is_in_the_man_pages() -> None:
     pages = {name: unescape_roff(text) for name, text in manpages.render_pages().items()}
-    parser = build_parser()
-    (commands,) = [action.choices for action in parser._actions if isinstance(action.choices, dict)]
-    assert len(commands) > 12
-    for name, command in commands.items():
-        part = pages["hbctl.8"].partition(f"\n.SS {name}")[2].partition("\n.SS ")[0]
-        assert part, name
-        for action in command._actions:
-            section = part if action.dest not in ("help", "json", "socket", "host") else pages["hbctl.8"]
-            assert all(option in section for option in action.option_strings), (name, action)
+    for path in tree.COMMANDS.keys() - tree.HIDDEN:
+        part = pages["hbctl.8"].partition(f"\n.SS {path}\n")[2].partition("\n.SS ")[0]
+        options = [p for p in tree.load_command(path).params if isinstance(p, click.Option) and not p.hidden]
+        assert part and all(name in part for option in options for name in option.opts), path
     for action in hbcored.build_parser()._actions:
         assert all(option in pages["hbcored.8"] for option in action.option_strings)
     for word in ha_cf_directives.KNOWN:

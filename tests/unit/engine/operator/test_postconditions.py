@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import argparse
-
 import pytest
 from msgspec.structs import replace
 
-from hbcore.cli import parser
+from hbcore.cli import tree
 from hbcore.engine.operator.postconditions import POSTCONDITIONS, PendingCommand
 from hbcore.model.commands import PREVIEW_ONLY, Command, CommandVerb
 from hbcore.model.config import SECOND, FenceDevice
@@ -19,40 +17,9 @@ from tests.support.engine.plan_states import A, B, running_groups, sim_in_state,
 from tests.support.engine.single_node import owner_node
 from tests.support.paths import ROOT
 
-# hbctl commands that do not change the cluster's state. Any other command must be in the table of postconditions.
-READ_ONLY = {
-    "status",
-    "events",
-    "watch",
-    "report",
-    "replay",
-    "output",
-    "explain",
-    "doctor",
-    "facts",
-    "health",
-    "metrics",
-    "agents",
-    "whatif",
-    "check",
-    "drill",
-    "firewall",
-    "alert test",
-    "lvs status",
-    "config history",
-    "config show",
-    "config diff",
-}
-LOCAL_FILES_ONLY = {
-    "init",
-    "import keepalived",
-    "install-compat",
-    "install-service",
-    "install-monitoring",
-    "lvs real-server",
-}
-TRANSPORTS = {"stdio", "receive"}
-PACEMAKER_ONLY = {f"group {verb}" for verb in parser.PACEMAKER_ACTIONS}
+# Commands with --dry-run that change only the host, or need Pacemaker. Any other is in the table of postconditions.
+HOST_ONLY = {"lb setup-backend", *(f"system install {name}" for name in tree.list_children("system install"))}
+PACEMAKER_ONLY = {"group ban", "group promote", "group unmanage", "group manage"}
 
 
 def execute(machine: SimMachine, verb: str, node: str = "", group: str = "") -> PendingCommand:
@@ -69,15 +36,6 @@ def result(command: PendingCommand) -> tuple[str, set[str]]:
     return outcome, {unmet.code for unmet in command.unmet if unmet.final or outcome == "pending"}
 
 
-def command_names(command_parser: argparse.ArgumentParser, prefix: str = "") -> set[str]:
-    for action in command_parser._actions:
-        if isinstance(action, argparse._SubParsersAction):
-            return {name for word, sub in action.choices.items() for name in command_names(sub, f"{prefix} {word}")}
-        if action.dest == "act" and action.required and action.choices:
-            return {f"{prefix} {word}".strip() for word in action.choices}
-    return {prefix.strip()}
-
-
 def test_every_engine_command_has_a_postcondition() -> None:
     assert set(POSTCONDITIONS) == set(CommandVerb) - set(PREVIEW_ONLY)
 
@@ -85,7 +43,8 @@ def test_every_engine_command_has_a_postcondition() -> None:
 def test_every_state_changing_hbctl_command_has_a_documented_postcondition() -> None:
     section = (ROOT / "docs/reference/hbctl.md").read_text().partition("\n## Postconditions\n")[2].partition("\n## ")[0]
     first_column = " ".join(line.split("|")[1] for line in section.splitlines() if line.startswith("|"))
-    changing = command_names(parser.build_parser()) - READ_ONLY - LOCAL_FILES_ONLY - TRANSPORTS - PACEMAKER_ONLY
+    changing = {path for path in tree.COMMANDS if any(p.name == "dry_run" for p in tree.load_command(path).params)}
+    changing -= {*HOST_ONLY, *PACEMAKER_ONLY, *tree.HIDDEN}
     assert "group move" in changing
     assert {name for name in changing if f"`{name}`" not in first_column} == set()
 

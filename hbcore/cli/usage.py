@@ -1,0 +1,93 @@
+"""Explain usage errors: what is wrong, the command that was probably meant, and where to find help."""
+
+from __future__ import annotations
+
+import difflib
+from collections.abc import Sequence
+
+import click
+
+from hbcore.cli import tree
+from hbcore.messages import format_message
+from hbcore.messages.command_aliases import COMMAND_EQUIVALENTS
+from hbcore.messages.i18n import _
+
+MIN_SIMILARITY = 0.7
+MAX_SUGGESTIONS = 4
+# Words of other tools, and the last words of hbctl's commands that mean the same.
+_SYNONYMS = {
+    "create": ("add", "setup"),
+    "new": ("add", "setup"),
+    "delete": ("remove",),
+    "remove": ("delete",),
+    "rm": ("remove", "delete"),
+    "ls": ("list",),
+    "get": ("show",),
+    "describe": ("show",),
+    "status": ("list",),
+    "show": ("list",),
+    "list": ("status", "show"),
+    "set": ("edit",),
+    "edit": ("set",),
+    "update": ("set", "edit"),
+    "enable": ("start", "online"),
+    "disable": ("stop", "standby"),
+    "drain": ("standby",),
+    "migrate": ("move",),
+    "failover": ("move", "takeover"),
+    "switchover": ("move", "takeover"),
+    "validate": ("check",),
+}
+
+
+def explain_error(error: click.UsageError) -> str:
+    """Return what is wrong with the command line, in one line."""
+    if isinstance(error, click.exceptions.NoArgsIsHelpError):
+        return format_message("usage-no-command", command=error.ctx.command_path)
+    if not isinstance(error, tree.UnknownCommandError):
+        return " ".join(error.format_message().split())
+    word = error.words[0]
+    if not error.parent and (equivalent := COMMAND_EQUIVALENTS.get(word)):
+        remark = f" ({_(equivalent.remark)})" if equivalent.remark else ""
+        return format_message(
+            "usage-equivalent", value=word, software=equivalent.software, line=equivalent.replacement, remark=remark
+        )
+    if suggestions := suggest_commands(error.parent, error.words)[:MAX_SUGGESTIONS]:
+        return format_message("usage-nearest", value=word, closest=format_message("usage-or").join(suggestions))
+    return format_message("usage-invalid-choice", value=word, known=", ".join(tree.summarize_children(error.parent)))
+
+
+def format_advice(error: click.UsageError, path: str) -> list[str]:
+    """Return the lines that follow the explanation of an error in the command at `path`."""
+    if isinstance(error, tree.UnknownCommandError):
+        return []
+    return [
+        format_message("usage-line", usage=tree.load_path(path).describe().usage),
+        format_message("usage-see-help", command=f"hbctl {path}".rstrip()),
+    ]
+
+
+def suggest_commands(parent: str, words: Sequence[str]) -> list[str]:
+    """Return the paths that may have been meant by `words`, the first of which is no command below `parent`."""
+    word = words[0].lower()
+    meanings = (word, *_SYNONYMS.get(word, ()))
+    visible = [path for path in tree.COMMANDS if path not in tree.HIDDEN]
+    siblings = {name: f"{parent} {name}".lstrip() for name in tree.summarize_children(parent)}
+    noun = parent or "".join(words[1:2]).removesuffix("s")  # the verb may come first, as in `hbctl list groups`
+    listing = [] if parent else [f"{word.removesuffix('s')} list"]
+    aliases = {} if parent else {alias.split()[0]: path for alias, path in reversed(tree.ALIASES.items())}
+
+    def find_ending(last_words: Sequence[str]) -> list[str]:
+        return [path for path in visible if path.rpartition(" ")[2] in last_words]
+
+    def find_similar(names: Sequence[str]) -> list[str]:
+        return difflib.get_close_matches(word, names, 1, MIN_SIMILARITY)
+
+    return (
+        [path for path in (*listing, *(f"{noun} {verb}" for verb in meanings)) if path in visible][:1]
+        or find_ending([word])
+        or [siblings[name] for name in find_similar(list(siblings))]
+        or find_ending(meanings)
+        or [aliases[name] for name in find_similar(list(aliases))]
+        or find_ending(find_similar([path.rpartition(" ")[2] for path in visible]))
+    )
