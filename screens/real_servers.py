@@ -119,4 +119,4 @@ class RealServersPage(InputPage, TablePage):
             self.open_review("add", event.value.strip(), self.service_to_extend)
 
     def clipboard_text(self) -> str:
-        return " ".join(["hbctl", "lvs", "status"])
+        return "hbctl lb status"

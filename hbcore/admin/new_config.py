@@ -1,4 +1,4 @@
-"""Create the files of a new configuration, for `hbctl init` and `hbctl import`.
+"""Create the files of a new configuration, for `hbctl config init` and `hbctl config import`.
 
 Either all files are written or none, and no existing file is overwritten. The key is never printed.
 """

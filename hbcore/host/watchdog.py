@@ -92,7 +92,7 @@ class Watchdog:
 
 
 def _is_nowayout(path: str) -> bool:
-    """True if the watchdog cannot be disarmed, so that it would reset the machine after `hbctl stop`."""
+    """True if the watchdog cannot be disarmed, so that it would reset the machine after `hbctl cluster stop`."""
     device = os.stat(path).st_rdev
     sysfs_name = (
         "class/watchdog/watchdog0"

@@ -26,20 +26,20 @@ HEARTBEAT, KEEPALIVED, PACEMAKER = "heartbeat", "keepalived", "Pacemaker"
 
 COMMAND_EQUIVALENTS: dict[str, CommandEquivalent] = {
     "heartbeat": CommandEquivalent(
-        HEARTBEAT, "systemctl start hbcored", "install the unit first with `hbctl install-service`"
+        HEARTBEAT, "systemctl start hbcored", "install the unit first with `hbctl system install service`"
     ),
     "hb_standby": CommandEquivalent(HEARTBEAT, "hbctl standby"),
     "hb_takeover": CommandEquivalent(HEARTBEAT, "hbctl takeover"),
     "cl_status": CommandEquivalent(
-        HEARTBEAT, "hbctl status", "`hbctl install-compat` installs cl_status for old scripts"
+        HEARTBEAT, "hbctl status", "`hbctl system install compat` installs cl_status for old scripts"
     ),
     "ha_propagate": CommandEquivalent(
         HEARTBEAT, "hbctl config copy", "copies the configuration to the other nodes over SSH"
     ),
     "send_arp": CommandEquivalent(
-        HEARTBEAT, "hbctl install-compat", "only old scripts need it: hbcored announces its virtual IPs"
+        HEARTBEAT, "hbctl system install compat", "only old scripts need it: hbcored announces its virtual IPs"
     ),
-    "meatclient": CommandEquivalent(HEARTBEAT, "hbctl fence NODE --confirm-off"),
+    "meatclient": CommandEquivalent(HEARTBEAT, "hbctl fence confirm NODE"),
     "hb_gui": CommandEquivalent(HEARTBEAT, "hbtui", "a TUI that needs neither a password nor port 5560"),
     "ha_gui": CommandEquivalent(HEARTBEAT, "hbtui"),
     "haclient": CommandEquivalent(HEARTBEAT, "hbtui", "members of the group haclient may operate the cluster"),
@@ -60,13 +60,11 @@ COMMAND_EQUIVALENTS: dict[str, CommandEquivalent] = {
         KEEPALIVED, "hbctl group edit GROUP --prefer NODE", "the preferred node replaces MASTER"
     ),
     "router_id": CommandEquivalent(KEEPALIVED, "ha.cf: node NAME"),
-    "auth_pass": CommandEquivalent(KEEPALIVED, "hbctl key renew", "the key is in authkeys"),
+    "auth_pass": CommandEquivalent(KEEPALIVED, "hbctl cluster rotate-key", "the key is in authkeys"),
     "unicast_peer": CommandEquivalent(
-        KEEPALIVED, "ha.cf: ucast DEVICE ADDRESS", "`hbctl init` uses multicast by default"
+        KEEPALIVED, "ha.cf: ucast DEVICE ADDRESS", "`hbctl config init` uses multicast by default"
     ),
-    "notification_email": CommandEquivalent(
-        KEEPALIVED, "hbctl alert test", "set the recipients under `alerts` in hbcore.yaml"
-    ),
+    "notification_email": CommandEquivalent(KEEPALIVED, "hbctl alert add NAME"),
     "virtual_router_id": CommandEquivalent(
         KEEPALIVED, "ha.cf: node NAME", "clusters are distinguished by their node names"
     ),
@@ -83,7 +81,7 @@ COMMAND_EQUIVALENTS: dict[str, CommandEquivalent] = {
     "nopreempt": CommandEquivalent(KEEPALIVED, "ha.cf: auto_failback off"),
     "priority": CommandEquivalent(KEEPALIVED, "hbctl group edit GROUP --prefer NODE"),
     "advert_int": CommandEquivalent(KEEPALIVED, "ha.cf: keepalive 100ms"),
-    "crm_mon": CommandEquivalent(PACEMAKER, "hbctl status", "for live updates, use `hbtui` or `hbctl watch`"),
+    "crm_mon": CommandEquivalent(PACEMAKER, "hbctl status", "for live updates, use `hbtui` or `hbctl events --follow`"),
     "crm_standby": CommandEquivalent(PACEMAKER, "hbctl standby NODE"),
     "crm_resource": CommandEquivalent(PACEMAKER, "hbctl group move GROUP NODE"),
     "crm_verify": CommandEquivalent(PACEMAKER, "hbctl check"),
@@ -92,8 +90,6 @@ COMMAND_EQUIVALENTS: dict[str, CommandEquivalent] = {
     ),
     "crm": CommandEquivalent(PACEMAKER, "hbctl group add RESOURCE...", "`hbctl --help` lists the other commands"),
     "pcs": CommandEquivalent(PACEMAKER, "hbctl group add RESOURCE...", "`hbctl --help` lists the other commands"),
-    "stonith": CommandEquivalent(PACEMAKER, "hbctl fence NODE", "set the fence device under `fencing` in hbcore.yaml"),
-    "stonith_admin": CommandEquivalent(
-        PACEMAKER, "hbctl fence NODE", "set the fence device under `fencing` in hbcore.yaml"
-    ),
+    "stonith": CommandEquivalent(PACEMAKER, "hbctl node fence NODE", "add the device with `hbctl fence add`"),
+    "stonith_admin": CommandEquivalent(PACEMAKER, "hbctl node fence NODE", "add the device with `hbctl fence add`"),
 }

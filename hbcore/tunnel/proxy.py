@@ -76,7 +76,7 @@ class Tunnel:
     async def drain(self) -> None:
         """Wait up to DRAIN_TIMEOUT_S for local clients to disconnect.
 
-        `hbctl stop` needs its connection to outlive the daemon, to query another node for the groups' new locations.
+        `hbctl cluster stop` needs its connection to outlive the daemon, to ask another node where the groups run.
         """
         if self._clients:
             await asyncio.wait(self._clients, timeout=DRAIN_TIMEOUT_S)

@@ -120,7 +120,7 @@ s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); s.bind(("", 694)); time.sl
 sleep 0.5
 """
 MOUNT = f"echo 'node1.xiaofei.com Filesystem::/dev/sdq1::{{}}::ext4' >>{HARESOURCES}"
-ADD_LINK = f"echo 'mcast eth0 225.100.0.1 695 1 0' >>{HA_CF}; hbctl restart; sleep 6\n"
+ADD_LINK = f"echo 'mcast eth0 225.100.0.1 695 1 0' >>{HA_CF}; hbctl system reload; sleep 6\n"
 ECHO_GROUP = "echo 'node2.xiaofei.com 192.168.100.101/24/eth0'"
 FAULTS = [
     Fault("service", "The service fails to start on both nodes.", write_httpd(start=SYNTAX_ERROR, status="exit 3"),
@@ -163,7 +163,7 @@ FAULTS = [
     Fault("link", "hbcored is frozen on node2.", 'lab:freeze {"node": "node2"}', "unreachable"),
     Fault("link", "hbcored is killed on node2.", "pkill -9 hbcored", "unreachable", "node2"),
     Fault("link", "hbcored is killed on the local node.", "pkill -9 hbcored", "is not running on this node"),
-    Fault("link", "hbcored is stopped on node2.", "hbctl stop", "was stopped on node2", "node2"),
+    Fault("link", "hbcored is stopped on node2.", "hbctl cluster stop", "was stopped on node2", "node2"),
     Fault("link", "The virtual IP is removed.", "ip addr del 192.168.100.100/24 dev eth0", "removed",
           command=("hbctl", "events")),
     Fault("link", "Another host uses the virtual IP.", "lab:foreign_on {}", "IP address conflict",
@@ -179,9 +179,9 @@ FAULTS = [
     Fault("key", "authkeys is missing.", f"rm {AUTHKEYS}", "authkeys", command=RESTART),
     Fault("key", "The key is too short.", f"printf 'auth 1\\n1 sha1 0576e27920f46d92\\n' >{AUTHKEYS}",
           "64 bits", command=CHECK),
-    Fault("file", "haresources differs on node2.", f"{ECHO_GROUP} >>{HARESOURCES}; hbctl restart",
+    Fault("file", "haresources differs on node2.", f"{ECHO_GROUP} >>{HARESOURCES}; hbctl system reload",
           "differ", "node2"),
-    Fault("file", "ha.cf differs on node2.", f"echo 'deadtime 2' >>{HA_CF}; hbctl restart", "differ", "node2"),
+    Fault("file", "ha.cf differs on node2.", f"echo 'deadtime 2' >>{HA_CF}; hbctl system reload", "differ", "node2"),
     Fault("file", "A directive is misspelled.", f"echo 'keepalve 2' >>{HA_CF}", "keepalive", command=RESTART),
     Fault("file", "ha.cf is missing.", f"rm {HA_CF}", "ha.cf", command=RESTART),
     Fault("file", "A value is missing.", f"echo deadtime >>{HA_CF}", "requires a value", command=RESTART),
@@ -207,7 +207,8 @@ FAULTS = [
     Fault("name", "node2 is started with node1's name.", relaunch("--node", HOST["node1"]),
           "[Dd]uplicate node name|use the node name|uses its name", "node2",
           undo="pkill hbcored"),
-    Fault("name", "The virtual IP's interface is misspelled.", edit_file(HARESOURCES, "s/eth0/eht0/") + "hbctl restart",
+    Fault("name", "The virtual IP's interface is misspelled.",
+          edit_file(HARESOURCES, "s/eth0/eht0/") + "hbctl system reload",
           "eht0"),
     Fault("disk", "The state disk is full.", "mount -t tmpfs -o size=4k none /var/lib/hbcore; "
           "cat /dev/zero >/var/lib/hbcore/x 2>/dev/null; hbctl standby node2 --no-wait", "No space left",
@@ -325,7 +326,7 @@ def restore_cluster(cluster: Cluster, fault: Fault, config: Path) -> None:
         if not cluster.pids(node, "hbcore"):
             run_shell(cluster, node, f"setsid {' '.join(HBCORED)} </dev/null >>/var/log/hbcored.err 2>&1 &")
         elif changed:
-            run_shell(cluster, node, "pkill -HUP -x hbcored; hbctl restart")
+            run_shell(cluster, node, "pkill -HUP -x hbcored; hbctl system reload")
     try:
         reset_cluster(cluster)
     except (AssertionError, OSError):  # nodes with a duplicate name reject each other until they restart

@@ -1,6 +1,6 @@
 """Warn about groups that run on this node but are no longer in the configuration.
 
-`hbctl restart` would refuse such a configuration (`hbcore.daemon.hot_restart`); this check reports it in advance.
+`hbctl system reload` would refuse such a configuration (`hbcore.daemon.hot_restart`); this check reports it in advance.
 """
 
 from __future__ import annotations

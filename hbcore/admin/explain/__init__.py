@@ -1,8 +1,8 @@
-"""`hbctl explain` and `hbctl drill`: describe and simulate how a configuration handles failures.
+"""`hbctl simulate explain` and `hbctl simulate drill`: describe and simulate how a configuration handles failures.
 
-For `hbctl explain`, `model.ClusterDescription` classifies the groups and derives the timings. The functions in
+For `simulate explain`, `model.ClusterDescription` classifies the groups and derives the timings. The functions in
 `two_node.EXPLAINERS` or `majority.EXPLAINERS` then select the messages for each fault, using `monitoring` for resource
 failures.
 
-For `hbctl drill`, `drill_scenario` adapts the configuration to the simulator, and `drill_transcript` formats the runs.
+For `simulate drill`, `drill_scenario` adapts the configuration to the simulator; `drill_transcript` formats runs.
 """

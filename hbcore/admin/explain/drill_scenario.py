@@ -1,4 +1,4 @@
-"""Adapt a configuration to the simulator for `hbctl drill`.
+"""Adapt a configuration to the simulator for `hbctl simulate drill`.
 
 Every difference between the real cluster and the simulated one is reported as an assumption. If the simulator cannot
 model a protection exactly, it normally simulates a weaker one. The exception is the guard, the nftables rules that

@@ -1,4 +1,4 @@
-"""The cluster description that `hbctl explain` works from, and the explanations that it produces."""
+"""The cluster description that `hbctl simulate explain` works from, and the explanations that it produces."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Describe the monitoring and timeouts of resources for `hbctl explain`.
+"""Describe the monitoring and timeouts of resources for `hbctl simulate explain`.
 
 Resources with equal settings share one message, and none is named if all have the same settings. Addresses are left out
 of these messages, because no agent monitors them.

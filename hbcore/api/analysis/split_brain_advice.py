@@ -259,16 +259,16 @@ def list_recovery_options(views: Sequence[NodeView], contradictions: Sequence[Co
         ]
     idle = not any(view.active_since for view in views if view.node == victim)
     has_fence_device = any(device.node == victim for device in view.status.fence_devices)
-    fence_code, confirm_flag = ("split-fence", "") if has_fence_device else ("split-confirm-off", " --confirm-off")
+    fence_code, command = ("split-fence", "node fence") if has_fence_device else ("split-confirm-off", "fence confirm")
     return [
         make_option("split-repair", "split-repair-duplicate" if dual_owned else "split-repair-effect"),
         make_option(
-            "split-stop", "split-stop-idle" if idle else "split-stop-effect", f"ssh {victim} hbctl stop --force"
+            "split-stop", "split-stop-idle" if idle else "split-stop-effect", f"ssh {victim} hbctl cluster stop --force"
         ),
         make_option(
             fence_code,
             f"{fence_code}{votes_suffix or '-effect'}",
-            f"ssh {survivor} hbctl fence {victim}{confirm_flag}",
+            f"ssh {survivor} hbctl {command} {victim}",
             Action(verb="fence", node=victim, confirm_off=not has_fence_device),
         ),
         make_option("split-wait", "split-wait-duplicate" if dual_owned else f"split-wait{votes_suffix or '-effect'}"),
@@ -296,12 +296,12 @@ def _list_minor_options(contradiction: Contradiction, views: Sequence[NodeView])
         yield RecoveryOption(
             format_message("split-firewall", **names),
             format_message("split-firewall-effect", **names),
-            f"ssh {first} hbctl firewall",
+            f"ssh {first} hbctl system firewall",
         )
     else:
         yield RecoveryOption(
             format_message("split-restart", **names),
             format_message("split-restart-effect", **names),
-            f"ssh {first} hbctl restart",
+            f"ssh {first} hbctl system reload",
         )
     yield RecoveryOption(format_message("split-wait"), format_message("split-wait-no-change", **names))

@@ -1,7 +1,7 @@
 """The entry point for hb_standby, hb_takeover, cl_status, ha_propagate, send_arp and hb_gui.
 
-`hbctl install-compat` links these names to a script that calls `main`; `python -m hbcore.cli.compat.main NAME ...` also
-works. Each command is delegated to hbctl or to its own module, and keeps heartbeat's exit codes.
+`hbctl system install compat` links these names to a script that calls `main`; `python -m hbcore.cli.compat.main NAME
+...` also works. Each command is delegated to hbctl or to its own module, and keeps heartbeat's exit codes.
 """
 
 from __future__ import annotations

@@ -85,4 +85,4 @@ LOCAL_CHECK_BLOCKERS = frozenset(
     {Blocker.CHECK_FAILED, Blocker.CHECK_UNKNOWN, Blocker.CHECK_PENDING, Blocker.LESS_HEALTHY}
 )
 STANDBY_BLOCKERS = frozenset({Blocker.STANDBY_HERE, Blocker.PEER_STANDBY})  # removed by `hbctl online`
-FAILURE_BLOCKERS = frozenset({Blocker.FAILED_HERE, Blocker.PEER_FAILED})  # removed by `hbctl group clear`
+FAILURE_BLOCKERS = frozenset({Blocker.FAILED_HERE, Blocker.PEER_FAILED})  # removed by `hbctl group cleanup`

@@ -65,7 +65,7 @@ class Group:
     )
     last_shared: GroupDef | None = None  # the last definition that both nodes had in common
     restart: AcceptedRestart | None = None
-    cleared_version: int = 0  # version of the last `hbctl group clear` that was applied
+    cleared_version: int = 0  # version of the last `hbctl group cleanup` that was applied
     decision: str = ""  # the last matching row of the two-node decision table, or the state of the vote
     # The peer has been lost for so long, with connectivity OK, that it cannot be taking over (row O7).
     settled: bool = False

@@ -39,7 +39,7 @@ class ResourceState(Struct):
     state: ResourcePhase = ResourcePhase.UNKNOWN
     op: int = 0  # ID of the operation in progress, 0 if there is none
     operation: str = ""  # the current or last operation: "start", "stop", "status", MONITOR or STATUS_AFTER_STOP
-    failures: int = 0  # all failures since the last `hbctl group clear`
+    failures: int = 0  # all failures since the last `hbctl group cleanup`
     failure_times_ns: tuple[int, ...] = ()  # recent monitor failures that count toward the restart limit
     status_trusted: bool = False  # the status action has reported "running" at least once
     presumed_running: bool = False  # the initial probe suggested that it runs, but could not verify it

@@ -11,5 +11,5 @@ A command such as `hbctl standby` does not start or stop resources itself. It pa
 `repetition` recognizes a command that is already in force, and verifies its postcondition without executing it.
 `pins` tracks whether a move is still pending.
 
-`what_if` forecasts the effect of node failures, for `hbctl whatif` and for the plans of fencing and shutdown.
+`what_if` forecasts the effect of node failures, for `simulate node-loss` and for the plans of fencing and shutdown.
 """

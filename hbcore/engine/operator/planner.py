@@ -129,7 +129,7 @@ def apply_overrides(overrides: OverrideSet, plan: CommandPlan, now_s: int, by: s
 def apply_clear_overrides(state: EngineState, now_ns: int) -> None:
     """Clear the failures of each group that has a new "clear" override.
 
-    `hbctl group clear` is replicated as an override so that it takes effect on all nodes, whichever one received it.
+    `hbctl group cleanup` is replicated as an override so that it takes effect on all nodes, whichever one received it.
     """
     for group in state.groups.values():
         override = state.overrides.get("clear", group.name)

@@ -93,7 +93,7 @@ MESSAGES: dict[str, str] = {
     "resource-without-script": "no executable script for {kind} (found: {path})",
     "agent-invalid-name": "{value} is not a valid agent name: use ocf:PROVIDER:TYPE, systemd:UNIT, lsb:SCRIPT or a "
     "script name",
-    "agent-not-installed": "{value} is not installed on this node; `hbctl agents` lists the available agents",
+    "agent-not-installed": "{value} is not installed on this node; `hbctl agent list` lists the available agents",
     "agent-not-installed-near": "{value} is not installed on this node; did you mean {closest}?",
     "agent-unusable": "{path} exists but is not executable",
     "agent-invalid-metadata": "{path} meta-data returned no valid metadata (exit code {exit}, {reason}). Output: "

@@ -63,7 +63,7 @@ MESSAGES: dict[str, str] = {
     "provides no security. Add a sha256 key.",
     "tunnel-no-heartbeat": "hbcored on {node} is unreachable: no heartbeats arrive from it over the network.",
     "tunnel-unreachable": (
-        "hbcored on {node} is unreachable ({reason}). Run `hbctl firewall` to see the required rules."
+        "hbcored on {node} is unreachable ({reason}). Run `hbctl system firewall` to see the required rules."
     ),
     "tunnel-lost": "The management tunnel to {node} is down.",
     "tunnel-listen-failed": "The management tunnel cannot listen on TCP port {port} on {device} ({error}), so other "

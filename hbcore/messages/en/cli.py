@@ -69,13 +69,13 @@ MESSAGES: dict[str, str] = {
     "node-joined": "{node} has joined the cluster.",
     "node-start-after-copy": "{node} has not joined yet. To copy the configuration to it and start it, run `hbctl node "
     "add {node}`",
-    "node-no-config": "{path} does not exist. Run `hbctl init` to create a configuration",
+    "node-no-config": "{path} does not exist. Run `hbctl config init` to create a configuration",
     "node-down": "{node} is down, but all remaining nodes must be up to change the node list. Start it, or remove it "
     "first with `hbctl node remove`",
-    "node-remove-self": "{node} is this node. Run `hbctl stop`, then run this command on another node",
-    "node-remove-running": "{node} is still running. Run `hbctl stop` on it first",
+    "node-remove-self": "{node} is this node. Run `hbctl cluster stop`, then run this command on another node",
+    "node-remove-running": "{node} is still running. Run `hbctl cluster stop` on it first",
     "node-remove-unfenced": "{node} is unreachable and may still be running. If you are sure that it is powered off, "
-    "run `hbctl fence {node} --confirm-off` and try again",
+    "run `hbctl fence confirm {node}` and try again",
     "node-listed": "cluster nodes: {nodes}",
     "node-start": "{node} has not joined yet, because it has no systemd. Start hbcored on it, also at boot",
     "node-old-address": "cannot tell which ucast line in ha.cf belongs to {node}, because its name does not resolve to "
@@ -92,7 +92,7 @@ MESSAGES: dict[str, str] = {
     "node-no-daemon": "hbcored is not running on this node, so the state of the other nodes is unknown. Run this on a "
     "node where it is running, or use --local to change only the local configuration",
     "node-list-not-loaded": "{nodes} did not load the new node list. On each of them, check `hbctl events`, then run "
-    "`hbctl restart`",
+    "`hbctl system reload`",
     "node-change-local-only": "only the local configuration was written; it has not been loaded",
     "help-cluster-rotate-key": "Replace the key that signs heartbeats on all nodes. Each node is reached over SSH, and "
     "no heartbeat is lost. An interrupted rotation is harmless, and can be run again.",
@@ -159,7 +159,7 @@ MESSAGES: dict[str, str] = {
     "ambiguous-resource": "{value} is ambiguous: it matches {matches}.",
     "resource-in-groups": "{resource} is in several groups ({groups}). Select one with --group.",
     "bad-time": "{value} is not a valid time. Use 10m, 2h or 3d (ago), 14:05, 2026-11-22T14:05, or Unix seconds.",
-    "no-such-path": "{path} does not exist. Run `hbctl init` to create a configuration.",
+    "no-such-path": "{path} does not exist. Run `hbctl config init` to create a configuration.",
     "path-failed": "{path}: {error}.",
     "path-denied": "{path}: {error}. Add --sudo, or run the command as root.",
     "agents-local": "hbcored is not running on this node. Listing the locally installed agents.",
@@ -191,7 +191,7 @@ MESSAGES: dict[str, str] = {
     "change-no-quorum": "configuration changes need quorum, and this node cannot reach {nodes}. Make the change on a "
     "node that has quorum. If the other nodes are down for good, see `hbctl cluster force-quorum`",
     "change-peer-unknown": "{node} is unreachable and may be running, so the configuration cannot be changed. Restore "
-    "the connection, or make sure that it is off and run `hbctl fence {node} --confirm-off`",
+    "the connection, or make sure that it is off and run `hbctl fence confirm {node}`",
     "review-down": "{node} is down. It will get the change when it rejoins; until then, new groups cannot fail over "
     "to it.",
     "review-deferred": "{group} keeps its old settings until it next starts or moves. To apply them now, run `hbctl "
@@ -213,12 +213,13 @@ MESSAGES: dict[str, str] = {
     "group-awaiting-start": "Waiting for {group} to start ({seconds} s). {reason}",
     "group-starting-on": "{group} is starting on {node} ({seconds} s). Ctrl-C ends only this wait.",
     "group-start-failed": "On {node}: {failure}. The cluster keeps retrying on all nodes: fix the cause, or run "
-    "`hbctl group undo`.",
+    "`hbctl config undo`.",
     "director-not-loaded": "The configuration is written, but the load balancer on {node} has not applied it. {reason}",
     "review-partly-written": "The change was written on {done}, but not on {node}: {reason}",
     "review-rejected-by-peer": "Nothing was written: {node} rejected the change. {reason}",
-    "change-weak-key": "{node} accepts no changes from other nodes, because a key in authkeys is too weak (less "
-    "than 128 bits). Run `hbctl key renew` and try again, or make the change with --local and run `hbctl config copy`.",
+    "change-weak-key": "{node} accepts no changes from other nodes, because a key in authkeys is too weak (less than "
+    "128 bits). Run `hbctl cluster rotate-key` and try again, or make the change with --local and run `hbctl config "
+    "copy`.",
     "config-load-timeout": "{node} did not load the new configuration within {seconds} s. Check `hbctl events`.",
     "draft-invalid": "Invalid request: {reason}",
     "config-changed-by": "The configuration on that node was changed by {by}: {command}",
@@ -234,10 +235,10 @@ MESSAGES: dict[str, str] = {
     "before loading it",
     "config-sync-failed": "cannot apply the newer configuration from {node}: {error}",
     "config-diverged": "configuration conflicts with that of {node}: both were changed independently. Run `hbctl "
-    "config copy` on the node with the correct one, then `hbctl restart` on both",
+    "config copy` on the node with the correct one, then `hbctl system reload` on both",
     "review-written": "Saved as version {version}: {names}. To revert, run `hbctl config undo`.",
     "review-next": "The change is not active yet. Run `hbctl config copy` to copy it to the other nodes, then `hbctl "
-    "restart` on each node.",
+    "system reload` on each node.",
     "review-changed": "{name} was changed by someone else in the meantime.",
     "undo-nothing": "There is no hbctl change to undo in {path}.",
     "undo-changed": "Version {version} cannot be undone, because the configuration has changed since. See `hbctl "

@@ -200,8 +200,8 @@ HA_CF = {
     "add`",
     "unsupported-stonith-agent": "fence agent {agent} replaces {type}: remove {option} on every node, then run `hbctl "
     "fence add NODE {agent} NAME=VALUE...` for each node",
-    "unsupported-stonith-manual": "{type} is replaced by manual confirmation with `hbctl fence NODE --confirm-off`: "
-    "remove {option}",
+    "unsupported-stonith-manual": "{type} is replaced by manual confirmation with `hbctl fence confirm NODE`: remove "
+    "{option}",
     "unsupported-stonith-unsafe": "{type} cannot fence an unresponsive node, which risks data loss: configure a real "
     "fence device under `fencing` in hbcore.yaml, and remove {option}",
     "unsupported-failfast": "failfast is not supported, because one failed program would reboot the node and disrupt "
@@ -292,8 +292,8 @@ AUTHKEYS = {
     "key-method-near": "key {id} has an unknown method; did you mean {closest}? Valid methods: {methods}",
     "key-missing": "key {id} is empty, but {method} requires a key: generate one with `openssl rand -hex 16`",
     "key-comment": "the word starting with # is used as key {id}, not as a comment: insert the key after {method}",
-    "key-contains-space": "key {id} contains a space, so only its first word is used, as in heartbeat: run `hbctl key "
-    "renew`",
+    "key-contains-space": "key {id} contains a space, so only its first word is used, as in heartbeat: run `hbctl "
+    "cluster rotate-key`",
     "key-quotes": "the quotes are part of key {id}, as in heartbeat, so all nodes need them",
     "key-long": "key {id} is longer than {limit} characters: use 32 hexadecimal digits from `openssl rand -hex 16`",
     "crc-with-key": "crc does not accept a key, and would leave heartbeats unprotected: replace crc with sha256 in "
@@ -301,7 +301,7 @@ AUTHKEYS = {
     "key-crc": "key {id} uses crc, which anyone can forge, and it is accepted even if `auth` selects another key: use "
     "sha256 with a key",
     "key-weak": "key {id} ({method}) has only {bits} bits; with fewer than {min_bits}, heartbeats could be forged: "
-    "run `hbctl key renew` to install a strong key on all nodes",
+    "run `hbctl cluster rotate-key` to install a strong key on all nodes",
 }
 
 HARESOURCES = {
@@ -324,9 +324,9 @@ HARESOURCES = {
     "groups in haresources",
     "too-many-groups": "more than {limit} groups: merge related groups into one line",
     "group-removed-while-running": "group {group} is running on this node but is no longer configured, so `hbctl "
-    "restart` would fail: run `hbctl group stop {group}` first",
+    "system reload` would fail: run `hbctl group stop {group}` first",
     "group-renamed": "group {group} is running on this node, but its new first resource renames it to {new_name}, so "
-    "`hbctl restart` would fail: put {group} first again, or run `hbctl group stop {group}` first",
+    "`hbctl system reload` would fail: put {group} first again, or run `hbctl group stop {group}` first",
     "group-exclusivity": "group {group} is {exclusivity}: {reason}",
     "group-exclusivity-assumed": "group {group} is {exclusivity}: {reason}. If a brief overlap is harmless, run "
     "`hbctl group edit {group} --no-exclusive`",
@@ -590,7 +590,7 @@ HOST_CHECKS = {
     "ipv6-off": "IPv6 is disabled on {device}, so {ip} cannot be added: sysctl -w "
     "net.ipv6.conf.{device}.disable_ipv6=0",
     "vip-on-lo": "this node has {ip} on lo and answers ARP for it even while another node runs the group: run `hbctl "
-    "lvs real-server {ip}`",
+    "lb setup-backend {ip}`",
     "arp-ignore": "{device} has arp_ignore {value} and does not answer ARP for {ip}, so other nodes would consider "
     "the address free: sysctl -w net.ipv4.conf.{device}.arp_ignore=0 (also for conf.all)",
     "arp-proxy": "{device} has proxy_arp_pvlan 1, so this node answers ARP for {ip} even while another node holds it, "
@@ -657,7 +657,7 @@ LDIRECTORD = {
     "lvs-ignored-autoreload": "autoreload has no effect: the file is always reloaded when it changes",
     "lvs-ignored-callback": "callback has no effect: use `hbctl config copy` to copy the file to the other nodes",
     "lvs-ignored-readd": "readdquiescent has no effect: with quiescent=yes, a failed server always stays in the table",
-    "lvs-ignored-monitorfile": "monitorfile has no effect: `hbctl lvs status` shows each server's last check result",
+    "lvs-ignored-monitorfile": "monitorfile has no effect: `hbctl lb status` shows each server's last check result",
     "lvs-ignored-mail": "ldirectord's email options have no effect: configure `alerts` in hbcore.yaml, or see `hbctl "
     "events`",
     "lvs-ignored-execute": "execute has no effect: add ldirectord::FILE to haresources for each file",

@@ -64,16 +64,16 @@ MESSAGES: dict[str, str] = {
     # Fixes
     "fix-edit": "edit {location}, then: hbctl check {config}",
     "fix-device": "none needed if the interface comes up later (`ip link` lists interfaces); otherwise edit {location}",
-    "fix-init": "copy it from another node, or create a new configuration: hbctl init {config} --peer NAME",
+    "fix-init": "copy it from another node, or create a new configuration: hbctl config init {config} --peer NAME",
     "fix-root": "run again as root",
     "fix-install-like-peer": "{other} has it installed: install the same package, or copy {kind} from that node",
     "fix-name": "hostnamectl set-hostname NAME, using a name from the `node` lines in ha.cf; or add this host's name "
     "to them",
     "fix-uname": "hostnamectl set-hostname {node}; or unset HBCORE_NODE",
-    "fix-key": "hbctl key renew",
+    "fix-key": "hbctl cluster rotate-key",
     "fix-mode": "chmod 600 {location}",
     "fix-guard": "modprobe nf_tables; or set `guard: auto` in hbcore.yaml",
-    "fix-realtime": "run hbcored as root: hbctl install-service",
+    "fix-realtime": "run hbcored as root: hbctl system install service",
     "fix-hosts": "add to /etc/hosts: {address} {node}",
     "fix-disable": "systemctl disable {unit}",
     "fix-disable-now": "systemctl disable --now {unit}",
@@ -89,12 +89,13 @@ MESSAGES: dict[str, str] = {
     "fix-port-in-use": "stop {program}, or change udpport in ha.cf on both nodes",
     "fix-audit-flood": "echo '-a never,exclude -F msgtype=NETFILTER_CFG' >/etc/audit/rules.d/hb.rules; augenrules "
     "--load",
-    "fix-reinstall": "reinstall hbtui with this host's current Python, then: hbctl restart",
-    "fix-port-blocked": "add the rules printed by: hbctl firewall",
-    "fix-daemon-stopped": "systemctl enable --now hbcored (if not yet installed: hbctl install-service)",
-    "fix-daemon-not-enabled": "systemctl enable hbcored (if not yet installed: hbctl install-service)",
-    "fix-group-down": "check the group with `hbctl status`, and its script output with `hbctl output RESOURCE`",
-    "fix-config-differs": "on the node with the correct configuration: hbctl config copy; then on both: hbctl restart",
+    "fix-reinstall": "reinstall hbtui with this host's current Python, then: hbctl system reload",
+    "fix-port-blocked": "add the rules printed by: hbctl system firewall",
+    "fix-daemon-stopped": "systemctl enable --now hbcored (if not yet installed: hbctl system install service)",
+    "fix-daemon-not-enabled": "systemctl enable hbcored (if not yet installed: hbctl system install service)",
+    "fix-group-down": "check the group with `hbctl status`, and its script output with `hbctl resource logs RESOURCE`",
+    "fix-config-differs": "on the node with the correct configuration: hbctl config copy; then on both: hbctl system "
+    "reload",
     "fix-keys": "on the node with the correct key: hbctl config copy; then on the other: systemctl reload hbcored",
     "fix-owner": "give the service user the same uid on both nodes, then: chown -R USER {path}",
     "fix-unchecked-daemon": "run as root or as a member of the haclient group",
@@ -107,7 +108,8 @@ MESSAGES: dict[str, str] = {
     "fix-user": "on {other}: stop the services of {user}, run `groupmod -g {gid} GROUP` and `usermod -u {uid} "
     "{user}`, then chown its files",
     "fix-ping-member": "set `ping` in ha.cf to the router's address",
-    "fix-link": "run `hbctl firewall` on both nodes to list the required rules; then check the cable and the switch",
+    "fix-link": "run `hbctl system firewall` on both nodes to list the required rules; then check the cable and the "
+    "switch",
     "fix-unchecked-peer": "make sure that you can log in with ssh, then run hbctl doctor --peer [USER@]HOST; or run "
     "hbctl doctor on that node",
     "fix-unchecked-firewall": "run `nft list ruleset` as root to see the error. If the kernel lacks nf_tables, no "

@@ -9,7 +9,7 @@ MESSAGES: dict[str, str] = {
     # -- Peers and links -----------------------------------------------------------------------------------------------
     "peer-two-way": "{node} joined",
     "peer-one-way": "{node} sends heartbeats but does not receive them: check the network and its firewall (`hbctl "
-    "firewall` prints the required rules)",
+    "system firewall` prints the required rules)",
     "peer-lost": "{node} is unreachable (no heartbeat within deadtime)",
     "peer-not-seen-quorum": "{node} has not been seen since startup",
     "peer-not-seen": "{node} has not been seen since startup, so its groups will be taken over",
@@ -79,7 +79,7 @@ MESSAGES: dict[str, str] = {
     "output. Starting it again, which is harmless if it is running",
     "stop-failed": "{group}: {resource} failed to stop on {node}: {detail}",
     "stop-blocked": "{group}: blocked on all nodes because {resource} failed to stop. Stop {resource} manually on "
-    "{node}, then run `hbctl group clear {group}`",
+    "{node}, then run `hbctl group cleanup {group}`",
     "stop-slow": "{group} took {seconds} s to stop on {node}, longer than the peer waits before taking over (stop "
     "allowance). In a network partition it could run on both nodes. Configure fencing, or raise `stop_allowance` "
     "under `timing` in hbcore.yaml",
@@ -96,7 +96,7 @@ MESSAGES: dict[str, str] = {
     "vip-conflict": "{group}: IP address conflict: another host (MAC {mac}) also uses {ip}, so clients may reach the "
     "wrong host. Change its address or, if it is a router, disable proxy ARP",
     "vip-conflict-director": "{group}: another host (MAC {mac}) also answers for {ip}, so clients may bypass the load "
-    "balancer. If it is a real server, run `hbctl lvs real-server {address}` on it. Otherwise change its address",
+    "balancer. If it is a real server, run `hbctl lb setup-backend {address}` on it. Otherwise change its address",
     "peer-answers": "{group}: stopping on {node} to avoid an IP address conflict: {peer} released the group but still "
     "answers for {ip}",
     "persist-restored": "state is being saved to disk again",
@@ -104,7 +104,7 @@ MESSAGES: dict[str, str] = {
     "be lost on restart: check the file system of /var/lib/hbcore",
     "leaving": "hbcored is shutting down on {node}: its groups stop, and move to another node where possible",
     "group-blocked": "blocked on all nodes because a resource failed to stop on {node}. Stop the resource manually, "
-    "then run `hbctl group clear {group}`",
+    "then run `hbctl group cleanup {group}`",
     "stopping-because": "stopping: {reason}",
     # -- Operator commands ---------------------------------------------------------------------------------------------
     "asked-standby": "standby requested for {about} ({scope})",
@@ -169,27 +169,27 @@ MESSAGES: dict[str, str] = {
     "why-duplicate-name": "another host also uses the name {node}, so nothing starts on that node",
     "why-standby-here": "{node} is in standby",
     "why-standby": "{node} is in standby",
-    "why-start-failed-here": "{failed_here}. The node is retried after a delay. To retry now: `hbctl group clear "
+    "why-start-failed-here": "{failed_here}. The node is retried after a delay. To retry now: `hbctl group cleanup "
     "{group}`",
-    "why-start-failed-peer": "{failed_there}. The node is retried after a delay. To retry now: `hbctl group clear "
+    "why-start-failed-peer": "{failed_there}. The node is retried after a delay. To retry now: `hbctl group cleanup "
     "{group}`",
     "failed-unknown-cause": "failed on {node}: run `hbctl events` there for the cause",
     "why-start-failed": "failed to start on {node}",
     "why-start-not-ready": "the interface for its virtual IP does not exist",
     "why-leaving": "hbcored is shutting down",
-    "why-config-differs": "its configuration differs between the nodes: copy the correct one, then run `hbctl "
-    "restart` on both",
+    "why-config-differs": "its configuration differs between the nodes: copy the correct one, then run `hbctl system "
+    "reload` on both",
     "why-script-missing-here": "a required script is missing on {node}: see `hbctl check`",
     "why-secret-missing-here": "a required secret file is missing or unusable on {node}: see `hbctl check`",
     "why-disk-locked": "{node} has no write access to the shared disk yet: see the alarm in `hbctl status`",
     "why-unlisted": "may still be running on {previous_owner}, which was removed from the cluster. Verify that it is "
-    "not, then run `hbctl group clear {group}` on {node}",
+    "not, then run `hbctl group cleanup {group}` on {node}",
     "why-unprobed": "its state on {unprobed} is unknown, so it is not started elsewhere. Run `hbctl status` there, or "
-    "`hbctl fence NODE` if that node is down",
+    "`hbctl node fence NODE` if that node is down",
     "why-resource-held": "one of its resources still runs on {node} as part of {holder}. Stop that group to apply the "
     "change: `hbctl group stop {holder}`",
-    "why-active-elsewhere": "it has not stopped on {active} yet. Run `hbctl status` there, or `hbctl fence NODE` if "
-    "that node is down",
+    "why-active-elsewhere": "it has not stopped on {active} yet. Run `hbctl status` there, or `hbctl node fence NODE` "
+    "if that node is down",
     "why-waits-for-group": "waiting for {after} to start",
     "why-follows-group": "colocated with {together}",
     "why-keeps-apart": "must not share a node with {apart} (anti-colocation), and another node can run it",
@@ -224,9 +224,9 @@ MESSAGES: dict[str, str] = {
     "why-failback-off": "failback is manual (auto_failback in ha.cf, or failback in hbcore.yaml)",
     "why-failback-waits": "fails back once {preferred_node} has been stable for at least two deadtimes",
     "why-failback-damped": "automatic failback is suspended because the group is flapping: it left {preferred_node} "
-    "again after three failbacks in ten minutes. When {preferred_node} is stable, run `hbctl group clear {group}`",
+    "again after three failbacks in ten minutes. When {preferred_node} is stable, run `hbctl group cleanup {group}`",
     "why-failback-failed-earlier": "fails back once the recent failure on {preferred_node} has expired. To fail back "
-    "now: `hbctl group clear {group}`",
+    "now: `hbctl group cleanup {group}`",
     "why-isolated-handover": "ping target {ping_target} is reachable from {peer} but not from the active node",
     "why-one-way-claim": "the peer is taking over",
     "why-yielded": "running on {peer}",
@@ -245,8 +245,8 @@ MESSAGES: dict[str, str] = {
     "network between the nodes",
     "why-no-majority": "cannot run on {node}: no quorum",
     "why-vote-pending": "cannot run on {node} yet: hbcored has just started and must wait briefly before it can vote",
-    "why-waits-for-fencing": "{previous_owner} is unreachable and may still be running it. Verify that it is off, then "
-    "run `hbctl fence {previous_owner} --confirm-off`",
+    "why-waits-for-fencing": "{previous_owner} is unreachable and may still be running it. Verify that it is off, "
+    "then run `hbctl fence confirm {previous_owner}`",
     "why-isolated-here": "{node} cannot reach the group's ping node or gateway, but another node can",
     "why-no-carrier": "one of its interfaces has no carrier on {node}",
     "cause-no-carrier": "interface lost carrier",
@@ -300,16 +300,16 @@ MESSAGES: dict[str, str] = {
     "maintenance-not-running": "{group} is in maintenance and is not known to be running. It is not started until "
     "`hbctl maintenance off`",
     "maintenance-owner-lost": "{group} is in maintenance, and its node {node} is unreachable; no other node takes "
-    "over. Start hbcored on {node}. If the machine is off, run `hbctl fence {node} --confirm-off` and `hbctl "
-    "maintenance off`",
+    "over. Start hbcored on {node}. If the machine is off, run `hbctl fence confirm {node}` and `hbctl maintenance "
+    "off`",
     "maintenance-pending": "maintenance of {group} is not in effect yet: waiting for {nodes} to store it. Do not "
-    "touch the service. Confirm a node that is off with `hbctl fence NODE --confirm-off`",
+    "touch the service. Confirm a node that is off with `hbctl fence confirm NODE`",
     "maintenance-duplicate": "{group} stays in maintenance: its resources are running on {nodes}. It is adopted once "
     "they run on only one node",
     "maintenance-unaccounted": "{group} stays in maintenance: it may be running on {nodes}, which cannot be reached. "
-    "Start hbcored there, or run `hbctl fence NODE --confirm-off` if the machine is off",
-    "maintenance-probing": "{group} stays in maintenance: its state on {nodes} is not known yet. If that lasts, check"
-    " the status action of its resources with `hbctl output`",
+    "Start hbcored there, or run `hbctl fence confirm NODE` if the machine is off",
+    "maintenance-probing": "{group} stays in maintenance: its state on {nodes} is not known yet. If that lasts, check "
+    "the status action of its resources with `hbctl resource logs`",
     "maintenance-adopting": "{group} is leaving maintenance; that needs quorum and a working state disk, and a "
     "failing health check is given time to recover",
     "maintenance-no-failover": "groups in maintenance are not recovered and do not fail over, even if their node dies",
@@ -324,7 +324,7 @@ MESSAGES: dict[str, str] = {
     "not-in-maintenance": "maintenance is not on",
     "group-in-maintenance": "{group} is in maintenance. Run `hbctl maintenance off` first",
     "reload-group-in-maintenance": "reload refused: the new configuration changes the resources or removes the node "
-    "of {name}, which is in maintenance. Run `hbctl maintenance off`, then `hbctl restart`",
+    "of {name}, which is in maintenance. Run `hbctl maintenance off`, then `hbctl system reload`",
     "mode-maintenance": "{node} accepts no groups until `hbctl maintenance off --node {node}`",
     "plan-maintenance-on": "left as it is: not started, stopped, restarted or moved",
     "plan-maintenance-off": "probed on every node, then adopted where it runs, or started if it runs nowhere",
@@ -338,9 +338,8 @@ MESSAGES: dict[str, str] = {
     "force-risk": "if {nodes} are in fact running, they may serve the same addresses and accept other configuration "
     "changes",
     "force-needs-fencing": "exclusive groups wait until {nodes} are off. Fence devices are used automatically; "
-    "otherwise check each machine and run `hbctl fence NODE --confirm-off`",
-    "force-two-nodes": "a two-node cluster does not use quorum. If the peer is off, run "
-    "`hbctl fence NODE --confirm-off`",
+    "otherwise check each machine and run `hbctl fence confirm NODE`",
+    "force-two-nodes": "a two-node cluster does not use quorum. If the peer is off, run `hbctl fence confirm NODE`",
     "force-already": "quorum is already forced on {node}",
     "force-has-quorum": "this node already has quorum",
     "force-witness": "{node} is a witness and cannot run groups. Force quorum on a node that can",
@@ -356,12 +355,12 @@ MESSAGES: dict[str, str] = {
     "command-no-quorum": "{node} has no quorum, so no group can start or move. Restore the other nodes. If they are "
     "down for good, run `hbctl cluster force-quorum`",
     "why-unfenced": "quorum is forced, so it starts only after every offline node is fenced or confirmed off: `hbctl "
-    "fence NODE --confirm-off`",
+    "fence confirm NODE`",
     "why-peer-no-quorum": "{peer} has no quorum: forced quorum applies only to this node",
     "why-ping-target-lost": "no failover: {node} cannot reach ping target {ping_target}, so it may itself be isolated",
     "why-ping-target-unstable": "no failover yet: ping target {ping_target} must first respond for one full deadtime",
-    "why-host-answers": "no failover: {peer} sends no heartbeats, but the host still responds; power it off, then "
-    "run `hbctl fence {peer} --confirm-off`",
+    "why-host-answers": "no failover: {peer} sends no heartbeats, but the host still responds; power it off, then run "
+    "`hbctl fence confirm {peer}`",
     "why-vip-foreign": "no failover yet: an unknown host (MAC {mac}) answers for {ip}",
     "why-initdead": "waiting for {peer} to join, until the startup timeout (initdead) expires",
     "why-one-way": "no failover: {peer} sends heartbeats but does not receive them",
@@ -383,7 +382,7 @@ MESSAGES: dict[str, str] = {
     "gap-H6": "the kernel cannot block the virtual IP if hbcored hangs ({error}), so it may stay active on the "
     "failed node for up to {seconds} s. Failover is delayed by that time",
     "gap-H7": "the weakest key in authkeys has only {bits} bits, so heartbeats could be forged: replace it with "
-    "`hbctl key renew`",
+    "`hbctl cluster rotate-key`",
     "gap-unfenced": "no fence device covers {nodes}, so a failure there cannot be resolved by fencing: add one with "
     "`hbctl fence add`",
     "gap-blind": "{peer} does not answer ARP or NDP probes for the virtual IP while it runs the group. A failover "
@@ -396,22 +395,23 @@ MESSAGES: dict[str, str] = {
     "alarm-node-not-seen": "{node} has not been seen since startup. No failover is possible until it joins. Run "
     "`systemctl start hbcored` on it; if hbcored is already running, check the network between the nodes",
     "alarm-one-way": "{node} sends heartbeats but does not receive them: check the network and its firewall (`hbctl "
-    "firewall` prints the required rules)",
+    "system firewall` prints the required rules)",
     "alarm-no-heartbeat": "no heartbeat from {node} on {link}: {reason}",
     "alarm-link": "heartbeat link {link} to {node} is down, leaving only {left}. If that fails too, neither node can "
     "tell whether the other is down: check the cable, switch and firewall of {link}",
     "alarm-group-state-unknown": "the state of {group} on {node} is unknown, which can block a failover. Run `hbctl "
     "status` on {node}",
     "alarm-no-failover-target": "{peer} cannot take over {group}: {failed_there}. Fix the cause, then run `hbctl "
-    "group clear {group}`",
+    "group cleanup {group}`",
     "alarm-failed-earlier": "{group} failed on {nodes} recently, so a failover there may not succeed. `hbctl events` "
-    "shows the cause. Fix it, then run `hbctl group clear {group}`",
-    "alarm-hook-failed": "{group}: hook failed on {node} ({events}). `hbctl output hooks --group {group}` shows the "
-    "cause. Fix it, then run `hbctl group clear {group}`",
+    "shows the cause. Fix it, then run `hbctl group cleanup {group}`",
+    "alarm-hook-failed": "{group}: hook failed on {node} ({events}). `hbctl resource logs hooks --group {group}` "
+    "shows the cause. Fix it, then run `hbctl group cleanup {group}`",
     "alarm-unmanaged": "hbcored on {node} died. Its services are still running but are unmanaged: start hbcored there",
     "alarm-config": "configuration of {node} differs ({differences}). Until it matches, failover uses each group's "
-    "last common settings, and new groups do not start. If a node has not reloaded yet, run `hbctl restart` on it. "
-    "Otherwise run `hbctl config copy` on the node with the correct configuration, then `hbctl restart` on both",
+    "last common settings, and new groups do not start. If a node has not reloaded yet, run `hbctl system reload` on "
+    "it. Otherwise run `hbctl config copy` on the node with the correct configuration, then `hbctl system reload` on "
+    "both",
     "alarm-duplicate-node-name": "duplicate node name: another host (MAC {macs}) is also called {node}; rename one of "
     "them",
     "alarm-duplicate-node-ignored": "two hosts use the node name {node}. The second one (MAC {macs}) is ignored: "
@@ -424,7 +424,7 @@ MESSAGES: dict[str, str] = {
     "alarm-disk": "{node} cannot write its state to disk ({error}). Running services continue, but with three or more "
     "nodes it cannot vote for or take over an exclusive group. Check the file system of /var/lib/hbcore on {node}",
     "alarm-restart-would-fail": "hbcored on {node} is running but would fail to restart ({reason}): reinstall hbtui "
-    "there, then run `hbctl restart`",
+    "there, then run `hbctl system reload`",
     "alarm-share": "{group}: {share} is not responding, so access to {directory} on {node} hangs: check the file "
     "server and the network",
     "alarm-ping-unreachable": "ping node {ping_target} is unreachable from {node}. That node may be unable to take "
@@ -525,8 +525,8 @@ MESSAGES: dict[str, str] = {
     "not-stopped-yet": "{group} has not stopped yet",
     "not-started-yet": "{group} has not started on any reachable node yet",
     "stop-failed-on-node": "{group} failed to stop on {node}: see `hbctl status`",
-    "stop-unconfirmed": "{node} has not received the command and may run {group}. If {node} is powered off: "
-    "`hbctl fence {node} --confirm-off`",
+    "stop-unconfirmed": "{node} has not received the command and may run {group}. If {node} is powered off: `hbctl "
+    "fence confirm {node}`",
     "group-in-transition": "{group} is still in state {state} on {node}",
     "group-still-active": "{group} is still active on {node}",
     "command-not-saved": "{node} has not saved the command to disk yet",
@@ -551,12 +551,12 @@ MESSAGES: dict[str, str] = {
     "fenced": "{node} was fenced, as confirmed by its fence device. Its groups can now fail over",
     "confirm-off-revoked": "{node} is sending heartbeats although {by} confirmed it off; the confirmation is revoked",
     "fence-failed": "fencing {node} failed: {error}. Retrying in a minute. If you have verified that it is off: "
-    "`hbctl fence {node} --confirm-off`",
+    "`hbctl fence confirm {node}`",
     "alarm-not-confirmed-off": "{node} has not been seen since startup and its fence device does not report it off "
-    "({error}), so groups that it may be running cannot start. Start hbcored there, or run `hbctl fence {node}`",
+    "({error}), so groups that it may be running cannot start. Start hbcored there, or run `hbctl node fence {node}`",
     "alarm-fence-failed": "fencing {node} failed, so its groups are not started elsewhere: {error}. It is retried "
-    "every minute; to retry now: `hbctl fence {node}`. If you have verified that it is off: `hbctl fence {node} "
-    "--confirm-off`",
+    "every minute; to retry now: `hbctl node fence {node}`. If you have verified that it is off: `hbctl fence confirm "
+    "{node}`",
     "watchdog-inactive": "the watchdog is not active ({error}), so the host will not be reset if hbcored hangs",
     "watchdog-active": "the watchdog is active",
     "alarm-membership-change": "a membership change is in progress, so {nodes} must both be up to run groups. If it "
@@ -577,7 +577,7 @@ MESSAGES: dict[str, str] = {
     "why-still-answers": "not started: its previous node was confirmed off, but MAC {holder} still answers for {ip}",
     "why-being-fenced": "the node is being fenced, so nothing starts on it until the result is known",
     "why-waits-for-stop": "{peer} is unreachable and has no fence device. The takeover waits until {peer} has had "
-    "time to stop the group. If it is off: `hbctl fence {peer} --confirm-off`",
+    "time to stop the group. If it is off: `hbctl fence confirm {peer}`",
     "why-grace-period": "{peer} is unreachable, and is fenced unless it returns within the grace period",
     "daemon-started": "hbcored {version} started",
     "daemon-reloaded": "hbcored reloaded; resources unaffected",
@@ -586,22 +586,24 @@ MESSAGES: dict[str, str] = {
         "killed {count} scripts left running by the previous hbcored; probing their resources again",
     ),
     "reload-failed": "the new hbcored failed to start, so the old one keeps running: see `hbctl check` and the log",
-    "reload-failed-systemd": "the new hbcored failed to start, so systemd is stopping the old one and its "
-    "services. `hbctl check` shows the error. Next time use `hbctl restart`, which keeps the old hbcored running if "
-    "the new one fails",
+    "reload-failed-systemd": "the new hbcored failed to start, so systemd is stopping the old one and its services. "
+    "`hbctl check` shows the error. Next time use `hbctl system reload`, which keeps the old hbcored running if the "
+    "new one fails",
     "reload-process-died": "reload canceled: an hbcored process died, possibly for lack of memory. The old hbcored "
-    "keeps running, and services are not affected. Make sure that 70 MB are free (`free -m`), then run `hbctl restart`",
+    "keeps running, and services are not affected. Make sure that 70 MB are free (`free -m`), then run `hbctl system "
+    "reload`",
     "reload-incompatible-version": "reload refused: the new hbcored is incompatible with the running version. Run "
-    "`hbctl stop`, then start hbcored",
-    "reload-name-changed": "reload refused: the cluster or node name has changed. Run `hbctl stop`, then start hbcored",
+    "`hbctl cluster stop`, then start hbcored",
+    "reload-name-changed": "reload refused: the cluster or node name has changed. Run `hbctl cluster stop`, then "
+    "start hbcored",
     "reload-local-node-removed": "reload refused: the local node {name} is not in the new configuration. To take it "
-    "out of the cluster, run `hbctl stop`",
+    "out of the cluster, run `hbctl cluster stop`",
     "reload-multiple-node-changes": "reload refused: the new configuration changes more than one node ({name}). "
     "Change one node at a time with `hbctl node`",
     "reload-needs-two-steps": "reload refused: going from two nodes to three or back ({name}) changes the quorum mode "
     "and takes two steps. Use `hbctl node`",
     "reload-node-not-stopped": "reload refused: the new configuration removes {name}, which may still be running. Run "
-    "`hbctl stop` there or, if it is off, `hbctl fence {name} --confirm-off`; then run `hbctl restart`",
+    "`hbctl cluster stop` there or, if it is off, `hbctl fence confirm {name}`; then run `hbctl system reload`",
     "reload-node-unreachable": "reload refused: the node list cannot change while {name} is unreachable",
     "reload-timing-unconfirmed": "reload refused: {name} did not confirm the longer deadtime or grace period, and "
     "could take over too early. Restore the heartbeats or, if that node is off, run `hbctl fence NODE --confirm-off`; "
@@ -612,12 +614,12 @@ MESSAGES: dict[str, str] = {
     "reload-timeout": "reload canceled: {name} did not load the new configuration within 60 s. See `hbctl events`",
     "reload-exclusive-resource-moved": "reload refused: the new configuration moves a resource from the running "
     "exclusive group {name} to a non-exclusive group, which would start it twice. Run `hbctl group stop {name}`, then "
-    "`hbctl restart`",
+    "`hbctl system reload`",
     "reload-secret-unusable": "reload refused: a running group needs the secret file {name}, which is missing or "
-    "unusable. See `hbctl check`, correct the file, then run `hbctl restart`",
+    "unusable. See `hbctl check`, correct the file, then run `hbctl system reload`",
     "reload-deferred": "the change to {group} takes effect at its next start or move",
     "reload-orphaned-resources": "reload refused: the new configuration removes {resources} from {group}, which is "
-    "still running. Undo the removal or run `hbctl group stop {group}`; then run `hbctl restart`",
+    "still running. Undo the removal or run `hbctl group stop {group}`; then run `hbctl system reload`",
     "pulse-died": "the heartbeat process of hbcored died; restarting it",
     "pulse-removes-vips": "hbcored: removing the virtual IPs of {groups}: the network is unreachable or hbcored is "
     "hung",
@@ -631,7 +633,7 @@ MESSAGES: dict[str, str] = {
     ),
     "authkeys-reloaded": "authkeys reloaded; signing with key {id} ({method})",
     "authkeys-invalid": "authkeys is invalid; keeping the current keys: {problem}",
-    "config-files-changed": "ha.cf, haresources or hbcore.yaml has changed. Run `hbctl restart` to reload",
+    "config-files-changed": "ha.cf, haresources or hbcore.yaml has changed. Run `hbctl system reload` to reload",
     "hbcored-config-invalid": "hbcored did not start: {path} has the errors above. To list them again, run `hbctl "
     "check {path}`",
     "hbcored-about": "High-availability daemon: heartbeats, failover and virtual IPs. Runs in the foreground.",

@@ -1,4 +1,4 @@
-"""Messages of `hbctl explain`: how a cluster handles each fault, compared with heartbeat 3.
+"""Messages of `hbctl simulate explain`: how a cluster handles each fault, compared with heartbeat 3.
 
 Codes that start with "when-" name a fault. "behavior-" describes this cluster's behavior, "quorum-" its behavior under
 majority voting, and "heartbeat3-" that of heartbeat 3 with the same configuration.
@@ -54,12 +54,12 @@ TWO_NODE = {
     "behavior-frozen-unguarded": "{groups}: the kernel does not block the virtual IP (no guard), so it may stay "
     "active for another {valid}. The peer waits that long and raises an alarm",
     "behavior-frozen-no-vip": "{groups}: there is no virtual IP to block, and the host still responds. The peer "
-    "raises an alarm and waits for `hbctl fence NODE --confirm-off`",
+    "raises an alarm and waits for `hbctl fence confirm NODE`",
     "behavior-frozen-exclusive": "{groups}: keeps running unmanaged. The host still responds, so the peer raises an "
-    "alarm and waits for `hbctl fence NODE --confirm-off`",
+    "alarm and waits for `hbctl fence confirm NODE`",
     "behavior-fenced": "{groups}: the node is fenced after {grace} without heartbeats, and the group starts elsewhere "
     "as soon as a fence device confirms it. Without confirmation, an alarm is raised and the group waits for `hbctl "
-    "fence NODE --confirm-off`",
+    "fence confirm NODE`",
     "behavior-fence-delay": "{groups}: to avoid a fence race, the node running fewer of these groups waits "
     "{extra_delay} longer before fencing its peer",
     "behavior-process": "a crashed process is restarted immediately and adopts the running resources. If a process "
@@ -108,9 +108,9 @@ TWO_NODE = {
     "behavior-start-hangs": "{resources}a hung start counts as failed after {limit}",
     "behavior-stop": Plural(
         "the stop is tried {tries} time. The group is then blocked with an alarm, and cannot start on any node until "
-        "`hbctl group clear`. Other groups are unaffected",
+        "`hbctl group cleanup`. Other groups are unaffected",
         "the stop is tried {tries} times, one second apart. The group is then blocked with an alarm, and cannot start "
-        "on any node until `hbctl group clear`. Other groups are unaffected",
+        "on any node until `hbctl group cleanup`. Other groups are unaffected",
         by="tries",
     ),
     "behavior-stop-fenced": "{groups}: if the stop still fails after {grace}, the node is fenced by another node that "
@@ -124,7 +124,7 @@ MAJORITY = {
     "quorum-power-watchdog": "{groups}: starts on the next node in its list about {after} after the last heartbeat. "
     "By then the watchdog has reset any host that was still running it",
     "quorum-power-unfenced": "{groups}: the cluster cannot verify that the node is off. An alarm is raised, and the "
-    "group waits until the node returns, or until you check it and run `hbctl fence NODE --confirm-off`",
+    "group waits until the node returns, or until you check it and run `hbctl fence confirm NODE`",
     "quorum-same-as-power-loss": "same as a power loss",
     "quorum-frozen-guarded": "{groups}: the kernel blocks the virtual IP {delay} after the last lease renewal, before "
     "another node starts the group (requires nftables, see H6 in `hbctl status -v`)",

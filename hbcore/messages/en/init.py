@@ -29,7 +29,7 @@ FILE_COMMENTS = {
     "file-yaml-witness": "Witness nodes vote, but never run groups.",
     "file-keys": "The key that signs heartbeats. Anyone who has it can change the cluster configuration, and "
     "therefore run programs as root on every node. Keep it readable only by root, and copy it only over SSH. To "
-    "rotate it on all nodes, run `hbctl key renew`.",
+    "rotate it on all nodes, run `hbctl cluster rotate-key`.",
     "file-res-header": "Each line defines a group: its preferred node, then its resources. The resources always run on "
     "the same node; they start from left to right and stop from right to left.",
     "file-res-script": "A resource is a virtual IP, or a script that supports start, stop and status, in resource.d "
@@ -76,12 +76,12 @@ COMMAND_OUTPUT = {
     "/etc/hosts, so that the configuration can be copied to it.",
     "init-next-read": "1. Review the files and adjust them as needed.",
     "init-next-copy": "2. Copy them: {command}",
-    "init-next-start": "{number}. On every node, run hbctl check {dir}, then hbctl install-service, which prints the "
-    "command to start hbcored.",
+    "init-next-start": "{number}. On every node, run hbctl check {dir}, then hbctl system install service, which "
+    "prints the command to start hbcored.",
     "init-next-boot": "3. On every node that runs groups, disable the services that the cluster will manage: "
     "systemctl disable --now {units}",
     "init-next-doctor": "Compare the nodes: hbctl doctor --peer",
-    "init-next-explain": "See how this cluster handles failures: hbctl explain {dir}",
+    "init-next-explain": "See how this cluster handles failures: hbctl simulate explain {dir}",
 }
 
 MESSAGES: dict[str, str] = FILE_COMMENTS | COMMAND_OUTPUT

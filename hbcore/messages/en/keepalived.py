@@ -1,8 +1,8 @@
-"""Messages of `hbctl import`: its output, its problem reports, and the comments in the files that it writes."""
+"""Messages of `hbctl config import`: its output, its problem reports, and the comments in the files that it writes."""
 
 FILE_COMMENTS = {
-    "file-import-header": "Cluster configuration for {nodes}, translated from keepalived.conf by `hbctl import`. Use "
-    "the same file on every node, and validate it with `hbctl check`. All directives are described in "
+    "file-import-header": "Cluster configuration for {nodes}, translated from keepalived.conf by `hbctl config "
+    "import`. Use the same file on every node, and validate it with `hbctl check`. All directives are described in "
     "docs/reference/ha.cf.md.",
     "file-import-deadtime": "keepalived's detection time, from advert_int. It is kept because every failover runs "
     "hooks.",

@@ -21,10 +21,10 @@ MESSAGES: dict[str, str] = {
     "link-nothing-received-unfiltered": "heartbeats are sent, but none are received. The local firewall does not drop "
     "them: check the peer, its firewall and the network",
     "link-firewall-in": "the local firewall drops incoming heartbeats on {device}, UDP port {port} (chain `{chain}`): "
-    "`hbctl firewall` prints the rule to allow them",
+    "`hbctl system firewall` prints the rule to allow them",
     "link-firewall-in-possible": "heartbeats are sent, but none are received. The local firewall drops incoming "
-    "traffic by default (chain `{chain}`), possibly including UDP port {port} on {device}: `hbctl firewall` prints "
-    "the rule",
+    "traffic by default (chain `{chain}`), possibly including UDP port {port} on {device}: `hbctl system firewall` "
+    "prints the rule",
     "link-firewall-out": "the local firewall drops outgoing heartbeats on {device}, UDP port {port} (chain `{chain}`): "
     "allow them",
     "link-firewall-out-possible": "heartbeats are sent, but none are received. The local firewall drops outgoing "

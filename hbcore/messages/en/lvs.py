@@ -1,4 +1,4 @@
-"""Messages of `hbctl lvs` and of the load balancer process."""
+"""Messages of `hbctl lb` and of the load balancer process."""
 
 from __future__ import annotations
 
@@ -33,8 +33,8 @@ MESSAGES: dict[str, str] = {
     "a service for the group's virtual IP to ldirectord.cf",
     "group-servers": "--servers requires a virtual IP and a load balancer in the group: hbctl group add "
     "192.168.100.100 ldirectord::ldirectord.cf --servers 10.0.0.11,10.0.0.12",
-    "lvs-service-exists": "{path} already defines service {service} with different real servers: add the group without "
-    "--servers, then use `hbctl lvs add` and `hbctl lvs remove`.",
+    "lvs-service-exists": "{path} already defines service {service} with different real servers: add the group "
+    "without --servers, then use `hbctl lb add` and `hbctl lb remove`.",
     "lvs-none": "No group has a load balancer (ldirectord::ldirectord.cf in haresources).",
     "lvs-active": "{node}: active ({file})",
     "lvs-standby": "{node}: standby, health checks only ({file})",
@@ -67,9 +67,9 @@ MESSAGES: dict[str, str] = {
     "lvs-delete": "delete {path}",
     "lvs-no-systemd": "This machine does not use systemd, so the script will not run at boot: add `sh {path}` to "
     "/etc/rc.local or an equivalent boot script.",
-    "lvs-done": "This machine is now a real server for {ip}. To undo: `hbctl lvs real-server {ip} --undo`",
+    "lvs-done": "This machine is now a real server for {ip}. To undo: `hbctl lb setup-backend {ip} --undo`",
     "lvs-undone": "This machine is no longer a real server for {ip}.",
-    "lvs-unfinished": "The setup is incomplete: {reason}. To undo the completed steps: `hbctl lvs real-server {ip} "
+    "lvs-unfinished": "The setup is incomplete: {reason}. To undo the completed steps: `hbctl lb setup-backend {ip} "
     "--undo`",
     "lvs-root-only": "Only root can change this machine's addresses.",
     # The load balancer process

@@ -1,4 +1,4 @@
-"""Messages for external monitoring: `hbctl metrics`, `hbctl health` and `hbctl install-monitoring`."""
+"""Messages for external monitoring: `hbctl monitor metrics`, `hbctl health` and `hbctl system install monitoring`."""
 
 MESSAGES: dict[str, str] = {
     "help-metrics-output": "write the metrics to FILE (*.prom) for node_exporter's textfile collector",
@@ -35,9 +35,9 @@ For Nagios and Icinga: hbctl health""",
     # Alarms of groups and load balancers
     "alarm-duplicate": "{group} is active on several nodes (split brain): {nodes}. Check its data once it runs on one "
     "node again",
-    "alarm-no-real-server": "virtual service {service} on {node} has no healthy real server. Run `hbctl lvs status`",
+    "alarm-no-real-server": "virtual service {service} on {node} has no healthy real server. Run `hbctl lb status`",
     "alarm-no-real-server-standby": "the standby load balancer on {node} finds no healthy real server for {service}. "
-    "Run `hbctl lvs status`",
+    "Run `hbctl lb status`",
     "alarm-real-server": "virtual service {service} has real servers that fail their checks from {node}: {servers}",
     "alarm-director": "the load balancer for {file} on {node} reports an error: {reason}",
     # Alarms of other nodes

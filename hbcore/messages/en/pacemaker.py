@@ -26,17 +26,20 @@ MESSAGES: dict[str, str] = {
     "pcmk-why-after": "Starts after {other}, which is not running.",
     "pcmk-why-needs": "Depends on {other}, which is not running.",
     "pcmk-why-nowhere": "No node can run it: {reasons}.",
-    "pcmk-why-nowhere-failed": "No node can run it: {reasons}. Fix the cause, then retry: hbctl cleanup {name}",
+    "pcmk-why-nowhere-failed": "No node can run it: {reasons}. Fix the cause, then retry: hbctl resource cleanup "
+    "{name}",
     "pcmk-why-invalid": "No node can start it because its parameters are invalid: {reason}. Correct them: hbctl group "
-    "edit. Then: hbctl cleanup {name}",
-    "pcmk-why-failed": "Failed on {node}: {reason}. Nothing else is known to block it. To retry: hbctl cleanup {name}",
+    "edit. Then: hbctl resource cleanup {name}",
+    "pcmk-why-failed": "Failed on {node}: {reason}. Nothing else is known to block it. To retry: hbctl resource "
+    "cleanup {name}",
     "pcmk-why-unclean": "May still be running on {node}, which is unreachable. It starts elsewhere only after {node} "
     "is fenced.",
     "pcmk-why-unknown": "Nothing is known to block it, so it should start within seconds. If not, check the "
     "scheduler's scores: crm_simulate --live-check --show-scores",
     "pcmk-why-multiple-active": "Active on several nodes at once: {nodes}. Check its data for corruption first.",
     "pcmk-why-orphan": "{name} was removed from the configuration but is still running.",
-    "pcmk-why-blocked": "Blocked until an operator intervenes: {reason}. Fix the cause, then run: hbctl cleanup {name}",
+    "pcmk-why-blocked": "Blocked until an operator intervenes: {reason}. Fix the cause, then run: hbctl resource "
+    "cleanup {name}",
     "pcmk-op-failed": "The last {task} on {node} failed: {reason}",
     "pcmk-failed-before": "Running. An earlier {task} failed on {node}: {reason}",
     "pcmk-failed-unknown": "reason unknown",
@@ -65,13 +68,13 @@ MESSAGES: dict[str, str] = {
     "pcmk-link-down": "Corosync gets no response on this link. The cable, the switch or the node is down.",
     # Alarms
     "pcmk-alarm-unclean": "{node} is unreachable. Its resources are blocked until it is fenced. If you are sure that "
-    "it is powered off: hbctl fence {node} --confirm-off",
+    "it is powered off: hbctl fence confirm {node}",
     "pcmk-alarm-not-fenced": "{node} is unreachable and could not be fenced. Its resources are blocked. Details: "
-    "stonith_admin --history {node}. If you are sure that it is powered off: hbctl fence {node} --confirm-off",
+    "stonith_admin --history {node}. If you are sure that it is powered off: hbctl fence confirm {node}",
     "pcmk-alarm-fencing": "{node} is being fenced, after which its resources start elsewhere. If fencing does not "
-    "complete and you are sure that it is powered off: hbctl fence {node} --confirm-off",
-    "pcmk-alarm-failed": "{resource}: {task} failed on {nodes}: {reason}. Fix the cause, then run: hbctl cleanup "
-    "{resource}",
+    "complete and you are sure that it is powered off: hbctl fence confirm {node}",
+    "pcmk-alarm-failed": "{resource}: {task} failed on {nodes}: {reason}. Fix the cause, then run: hbctl resource "
+    "cleanup {resource}",
     # Protection gaps
     "pcmk-gap-disabled": "Fencing is disabled (stonith-enabled=false): after a network partition, both sides may run "
     "the same resource.",
@@ -105,11 +108,11 @@ MESSAGES: dict[str, str] = {
     "pcmk-node-unavailable": "Unknown or offline node: {node}.",
     "pcmk-fence-not-pending": "The cluster is not waiting for {node} to be fenced.",
     "pcmk-no-device": "No fence device can fence {node}. Configure one, for example with hbctl group add "
-    "stonith:AGENT. If you have verified that {node} is powered off: hbctl fence {node} --confirm-off",
+    "stonith:AGENT. If you have verified that {node} is powered off: hbctl fence confirm {node}",
     "pcmk-power-off-warning": "{node} will be powered off immediately, without a clean shutdown. Fence device: "
     "{devices}",
     "pcmk-not-fenced": "{node} was not fenced. Details: stonith_admin --history {node}. If you have verified that it "
-    "is powered off: hbctl fence {node} --confirm-off",
+    "is powered off: hbctl fence confirm {node}",
     "pcmk-command-failed": "{command} exited with code {exit}.",
     "pcmk-needs-node": "Specify the node: {command} NODE",
     "pcmk-refused": "Pacemaker rejected the request: {reason}",
@@ -141,7 +144,7 @@ MESSAGES: dict[str, str] = {
     "pcmk-no-script": "Script {kind} not found in /etc/init.d.",
     "pcmk-no-script-near": "Script {kind} not found in /etc/init.d. Did you mean {closest}?",
     "pcmk-no-fence-agent": "{name} returned no metadata. The common agents are in Debian's fence-agents package. To "
-    "list them: hbctl agents --class stonith",
+    "list them: hbctl agent list --class stonith",
     "pcmk-host_list": "Space-separated list of the nodes that it can fence. By default, the device is queried.",
     "pcmk-host_map": "Maps node names to the device's port names: node1:plug1;node2:plug2",
     "pcmk-not-stopped": "Nothing was changed. Resources must stop before they are removed, and these did not: "

@@ -46,9 +46,9 @@ MESSAGES: dict[str, str] = {
     "it. It rejoins automatically once hbcored is running.",
     "report-action-node-cut": "Check the network between {subject} and {node}: both are up, but cannot reach each "
     "other.",
-    "report-action-service": "Fix the failure of {subject} on {node} (see above), then run `hbctl group clear "
+    "report-action-service": "Fix the failure of {subject} on {node} (see above), then run `hbctl group cleanup "
     "{subject}`. Until then it cannot run on that node.",
-    "report-action-service-stuck": "Stop {subject} manually on {node} (see above), then run `hbctl group clear "
+    "report-action-service-stuck": "Stop {subject} manually on {node} (see above), then run `hbctl group cleanup "
     "{subject}` on that node. Until then no node can start it.",
     "report-action-link": "Check the cable, interfaces and switch for heartbeat link {subject}. It is needed if "
     "another link fails.",
@@ -61,7 +61,8 @@ MESSAGES: dict[str, str] = {
     "overloaded host.",
     "report-investigate-cut": "Find out what caused the network partition between {subject} and {node} at {at}.",
     "report-investigate-off": "Check the logs on {subject} around {at}: its event history could not be fetched.",
-    "report-investigate-service": "Find out why {subject} failed on {node}: `hbctl output` shows the script output.",
+    "report-investigate-service": "Find out why {subject} failed on {node}: `hbctl resource logs` shows the script "
+    "output.",
     # Impact
     "report-impact": "IMPACT",
     "report-downtime": "{group} was down for {duration}.",

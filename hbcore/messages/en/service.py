@@ -132,14 +132,15 @@ MESSAGES: dict[str, str] = {
     "resources. If either dies, the other restarts it, and running resources are adopted.",
     "man-signals": "SIGTERM, SIGINT: release all groups to other nodes, stop the respawn programs, and exit.\n\n"
     "SIGHUP: reload authkeys. Changes to ha.cf, haresources or hbcore.yaml are reported, and take effect at the next "
-    "start.\n\nSIGUSR2: hot restart, as with hbctl restart. A new hbcored loads the whole configuration and replaces "
-    "the running one without missing a heartbeat.",
-    "man-service": "hbctl install-service installs hbcored.service, a Type=notify unit. systemd is notified when both "
-    "processes are up (READY=1), when a reload begins and ends, and when hbcored begins to release its groups "
-    "(STOPPING=1). WATCHDOG=1 is sent only while both processes are alive. systemctl stop releases the groups, "
+    "start.\n\n"
+    "SIGUSR2: hot restart, as with hbctl system reload. A new hbcored loads the whole configuration and replaces the "
+    "running one without missing a heartbeat.",
+    "man-service": "hbctl system install service installs hbcored.service, a Type=notify unit. systemd is notified "
+    "when both processes are up (READY=1), when a reload begins and ends, and when hbcored begins to release its "
+    "groups (STOPPING=1). WATCHDOG=1 is sent only while both processes are alive. systemctl stop releases the groups, "
     "systemctl reload sends SIGHUP, and systemctl restart performs a hot restart, which keeps all resources running. "
-    "Managed services are not killed with hbcored (KillMode=process).\n\nDo not enable a service that the cluster "
-    "manages: only the cluster may start it.",
+    "Managed services are not killed with hbcored (KillMode=process).\n\n"
+    "Do not enable a service that the cluster manages: only the cluster may start it.",
     "man-files": "/etc/ha.d: configuration. /var/lib/hbcore: persistent state. /run/hbcore: control socket and script "
     "output. /var/log/ha-log: the log, if set in ha.cf; it is rotated by /etc/logrotate.d/hbcored and reopened "
     "automatically.",

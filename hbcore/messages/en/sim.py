@@ -1,4 +1,4 @@
-"""Messages of the simulator and of `hbctl drill`: injected faults and their outcomes."""
+"""Messages of the simulator and of `hbctl simulate drill`: injected faults and their outcomes."""
 
 from hbcore.messages.plural import Plural
 
@@ -79,7 +79,7 @@ DRILL = {
     "drill-would-not-start": "hbcored would not start on this node: {first} (`hbctl check {path}` lists all errors). "
     "Simulated anyway.",
     "drill-worker-killed": "a simulation process was killed, possibly out of memory: check the kernel log, and retry "
-    "on one CPU (`taskset -c 0 hbctl drill ...`)",
+    "on one CPU (`taskset -c 0 hbctl simulate drill ...`)",
     "drill-summary": Plural(
         "Completed {runs} run, {simulated} of simulated time ({speed}x real time). Faults injected: {faults}",
         "Completed {runs} runs, {simulated} of simulated time ({speed}x real time). Faults injected: {faults}",

@@ -129,7 +129,7 @@ def test_local_faults_are_reported_with_fixes(broken: Cluster) -> None:
         "service-enabled": "update-rc.d httpd disable",
         "service-running": "stop apache2",
         "manager-running": "systemctl disable --now keepalived",
-        "port-blocked": "hbctl firewall",
+        "port-blocked": "hbctl system firewall",
     }
     reported = {key for key in findings if key[1].startswith(("alarm-", "why-"))}
     assert reported, "hbcored's own alarms must be included"

@@ -1,4 +1,4 @@
-"""`hbctl lvs real-server`: with the virtual IP on lo, a host serves direct routing without announcing the address.
+"""`hbctl lb setup-backend`: with the virtual IP on lo, a host serves direct routing without announcing the address.
 
 This includes real servers that are also cluster nodes and sometimes own the address. Judged by the ARP and Neighbor
 Discovery replies that other hosts receive.
@@ -272,7 +272,7 @@ def test_foreign_real_server_that_answers_arp_is_reported_with_the_fix(both: tup
     code = "vip-conflict-director" if director else "vip-conflict"
     c.set_foreign_host(True)
     text = wait_event(c, "node1", code, after)["text"]
-    assert FOREIGN_MAC in text and (f"hbctl lvs real-server {ip}" in text) is director
+    assert FOREIGN_MAC in text and (f"hbctl lb setup-backend {ip}" in text) is director
     assert FOREIGN_MAC in until(lambda: alarms(c, "node1").get(code))
     c.set_foreign_host(False)
     until(lambda: code not in alarms(c, "node1"), 30)
@@ -284,10 +284,10 @@ def test_node_that_answers_arp_from_lo_is_reported_and_the_group_stays(both: tup
     real_server(c, "node2", ip, "--undo")
     after = last_event_id(c, "node1")
     sh(c, "node2", f"ip addr add {ip}/32 dev lo")
-    assert f"`hbctl lvs real-server {ip}` on it" in wait_event(c, "node1", "vip-conflict-director", after)["text"]
-    assert f"`hbctl lvs real-server {ip}`" in c.hbctl("node2", "check").out
+    assert f"`hbctl lb setup-backend {ip}` on it" in wait_event(c, "node1", "vip-conflict-director", after)["text"]
+    assert f"`hbctl lb setup-backend {ip}`" in c.hbctl("node2", "check").out
     real_server(c, "node2", ip)
-    assert f"`hbctl lvs real-server {ip}`" not in c.hbctl("node2", "check").out
+    assert f"`hbctl lb setup-backend {ip}`" not in c.hbctl("node2", "check").out
     until(lambda: "vip-conflict-director" not in alarms(c, "node1"), 30)
     assert "group-stopped" not in event_codes(c, "node1", after), (
         "moving the load balancer would not resolve the conflict"

@@ -1,4 +1,4 @@
-"""`hbctl metrics` and `hbctl health` on real nodes, and the Grafana dashboard's queries on a real Prometheus."""
+"""`hbctl monitor metrics` and `hbctl health` on nodes, and the Grafana dashboard's queries on a real Prometheus."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Troubleshooting a failed resource script with `hbctl output`, `hbctl cleanup` and `hbctl agents` on real daemons."""
+"""Troubleshooting a failed resource script with hbctl's `resource logs`, `resource cleanup` and `agent list`."""
 
 from __future__ import annotations
 

@@ -77,7 +77,7 @@ tests:
           - exp_labels: {cluster: shop, group: web, severity: critical}
             exp_annotations:
               summary: Group web is not running on any node
-              description: Run hbctl status for the cause, and hbctl output RESOURCE for the script output.
+              description: Run hbctl status for the cause, and hbctl resource logs RESOURCE for the script output.
       - eval_time: 3m
         alertname: HbtuiAlarm
         exp_alerts:

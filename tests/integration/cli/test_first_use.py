@@ -84,7 +84,10 @@ CONFIG_COMMANDS = (["check"], ["explain"], ["doctor", "--config"], ["firewall", 
 def test_missing_directory_suggests_hbctl_init(words: list[str], tmp_path: Path) -> None:
     result = hbctl(*words, str(tmp_path / "none"))
     assert result.returncode == 2
-    assert error_text(result) == f"hbctl: {tmp_path}/none does not exist. Run `hbctl init` to create a configuration.\n"
+    assert (
+        error_text(result)
+        == f"hbctl: {tmp_path}/none does not exist. Run `hbctl config init` to create a configuration.\n"
+    )
 
 
 @pytest.fixture
@@ -185,7 +188,7 @@ def test_fixes_for_config_problems_give_the_command_to_run() -> None:
     def problem(code: str) -> NodeFacts:
         return node_facts(problems=[ConfigProblemFact("/srv/ha.d/ha.cf", "error", code, "")])
 
-    assert "hbctl init /srv/ha.d --peer NAME" in fix_text(problem("file-missing"), "file-missing")
+    assert "hbctl config init /srv/ha.d --peer NAME" in fix_text(problem("file-missing"), "file-missing")
     assert "as root" in fix_text(problem("file-unreadable"), "file-unreadable")
     assert fix_text(problem("option-unknown"), "option-unknown") == "edit /srv/ha.d/ha.cf, then: hbctl check /srv/ha.d"
 

@@ -10,7 +10,7 @@ ends 22
     0.563  node1  non-exclusive0 started
    10.000  *      heartbeats from node1 on eth0 are dropped
    10.400  node2  node1 is unreachable (no heartbeat within deadtime)
-   12.132  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl firewall` prints the required rules)
+   12.132  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
    18.000  *      fault cleared: heartbeats from node1 on eth0 are dropped
    18.000  node2  node1 joined
    18.082  node1  node2 joined

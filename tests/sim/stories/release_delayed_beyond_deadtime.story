@@ -16,8 +16,8 @@ ends 60
     6.000  *      heartbeats are delayed by 783 ms
     6.400  node2  node1 is unreachable (no heartbeat within deadtime)
     6.401  node1  node2 is unreachable (no heartbeat within deadtime)
-    7.902  node2  node1 sends heartbeats but does not receive them: check the network and its firewall (`hbctl firewall` prints the required rules)
-    7.902  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl firewall` prints the required rules)
+    7.902  node2  node1 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
+    7.902  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
     8.000  *      eth0 on node2 cannot send
     8.202  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs. If this recurs, set `profile: vm` in hbcore.yaml for longer timeouts
     8.202  *      node1 stopped serving non-exclusive0

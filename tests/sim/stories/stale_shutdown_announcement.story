@@ -1,5 +1,5 @@
 # node1 cannot send. node2 takes over, shuts down cleanly, and restarts without hearing node1. Its shutdown announcement
-# must not allow node1 to start the group half a minute later. (Found by hbctl drill.)
+# must not allow node1 to start the group half a minute later. (Found by hbctl simulate drill.)
 # Guards: S2 heartbeats heal
 cluster non-exclusive
 links eth0
@@ -21,7 +21,7 @@ ends 70
    10.500  node2  non-exclusive0: failing over to node2 because node1 is unreachable
    10.503  *      node2 is serving non-exclusive0
    10.524  node2  non-exclusive0 started
-   12.126  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl firewall` prints the required rules)
+   12.126  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
    22.000  *      hbcored on node2 is shut down
    22.000  node2  hbcored is shutting down on node2: its groups stop, and move to another node where possible
    22.023  node2  non-exclusive0 stopped (hbcored shutting down)

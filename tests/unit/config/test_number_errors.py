@@ -25,7 +25,7 @@ def test_invalid_number_in_ldirectord_cf(line: str, expected: str) -> None:
 
 @pytest.mark.parametrize("port", ["80x", "70000", "70000x"])
 def test_invalid_port_has_all_message_arguments(port: str) -> None:
-    """`hbctl lvs add` formats this failure without adding arguments."""
+    """`hbctl lb add` formats this failure without adding arguments."""
     failure = parse_endpoint(f"10.0.0.1:{port}")
     assert isinstance(failure, ParseFailure)
     text = format_message(failure.code, **dict(failure.args))

@@ -26,7 +26,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Group {{ $labels.group }} is not running on any node"
-          description: "Run hbctl status for the cause, and hbctl output RESOURCE for the script output."
+          description: "Run hbctl status for the cause, and hbctl resource logs RESOURCE for the script output."
 
       - alert: HbtuiAlarm
         expr: max by (cluster, code, subject, severity) (hbcore_alarm)
@@ -66,7 +66,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.resource }} in group {{ $labels.group }} has failed"
-          description: "It may have recovered. See hbctl output RESOURCE, and clear this alert with hbctl cleanup RESOURCE."
+          description: "It may have recovered. See hbctl resource logs RESOURCE, and clear this alert with hbctl resource cleanup RESOURCE."
 
       - alert: HbtuiMovesOften
         expr: sum by (cluster, group) (max by (cluster, group, node) (changes(hbcore_group_active[1h]))) >= 6
@@ -89,4 +89,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Real server {{ $labels.server }} of {{ $labels.service }} is failing its health checks"
-          description: "It receives no new connections. Run hbctl lvs status for the last check result."
+          description: "It receives no new connections. Run hbctl lb status for the last check result."

@@ -48,7 +48,7 @@ zabbix_export:
               expression: 'nodata(/hbtui by Zabbix agent/hbtui.up,5m)=1'
               name: 'hbtui: {HOST.NAME} has no metrics'
               priority: WARNING
-              description: 'On the node: hbctl install-monitoring; systemctl enable --now hbtui-metrics.timer'
+              description: 'On the node: hbctl system install monitoring; systemctl enable --now hbtui-metrics.timer'
         - uuid: 5fa5681177f649189c1a2f3cb97f1c81
           name: 'hbtui: data timestamp'
           type: DEPENDENT
@@ -166,7 +166,7 @@ zabbix_export:
               name: 'hbtui: group {#GROUP} is not running on any node'
               opdata: '{ITEM.LASTVALUE1}'
               priority: HIGH
-              description: 'Run hbctl status for the cause, and hbctl output RESOURCE for the script output.'
+              description: 'Run hbctl status for the cause, and hbctl resource logs RESOURCE for the script output.'
           master_item:
             key: 'vfs.file.contents["{$HBTUI.FILE}"]'
           lld_macro_paths:

@@ -64,7 +64,7 @@ def test_local_vip_that_is_not_a_primary_address_is_accepted(tmp_path: Path, mac
 @pytest.mark.parametrize("label", ["", " label lo:0"])  # the label that ifconfig sets
 def test_real_server_that_answers_arp_for_the_vip_causes_a_warning(tmp_path: Path, label: str) -> None:
     (line,) = run_check(write_single_group(tmp_path, "httpd"), REAL_SERVER.replace("dev lo", f"dev lo{label}"))
-    assert line.startswith("warning: this node has 192.168.100.100 on lo") and "hbctl lvs real-server" in line
+    assert line.startswith("warning: this node has 192.168.100.100 on lo") and "hbctl lb setup-backend" in line
 
 
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")

@@ -1,4 +1,4 @@
-"""`hbctl import keepalived`: the published configurations in tests/data/keepalived, and keepalived's traps.
+"""`hbctl config import keepalived`: the published configurations in tests/data/keepalived, and keepalived's traps.
 
 Each JSON file there has the facts that keepalived 2.2.7 derives from the file next to it.
 """

@@ -1,4 +1,4 @@
-"""Test that `hbctl init` turns its options and the host's network into files that pass `hbctl check`.
+"""Test that `hbctl config init` turns its options and the host's network into files that pass `hbctl check`.
 
 Each command runs in its own namespaces, with interfaces, a route and a hostname.
 """

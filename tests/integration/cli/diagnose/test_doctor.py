@@ -227,7 +227,7 @@ def test_two_healthy_nodes_have_no_findings() -> None:
     ("changed", "code", "fix"),
     [
         ({"audited": True}, "audit-flood", "-a never,exclude -F msgtype=NETFILTER_CFG"),
-        ({"alarms": [alarm("restart-would-fail")]}, "alarm-restart-would-fail", "then: hbctl restart"),
+        ({"alarms": [alarm("restart-would-fail")]}, "alarm-restart-would-fail", "then: hbctl system reload"),
         ({"alarms": [alarm("join-refused")]}, "alarm-join-refused", "hostnamectl set-hostname NAME on one of them"),
         ({"daemon_running": False}, "daemon-stopped", "systemctl enable --now hbcored"),
         ({"enabled_at_boot": False}, "daemon-not-enabled", "systemctl enable hbcored"),
@@ -250,11 +250,11 @@ def test_two_healthy_nodes_have_no_findings() -> None:
         ),
         ({"managers": [ClusterManagerFact("heartbeat", False)]}, "manager-enabled", "systemctl disable heartbeat"),
         ({"occupied_ports": [OccupiedPort(694, "ha_old")]}, "port-in-use", "stop ha_old"),
-        ({"blocked_ports": [BlockedPort("eth0", 694, "inet filter input")]}, "port-blocked", "hbctl firewall"),
+        ({"blocked_ports": [BlockedPort("eth0", 694, "inet filter input")]}, "port-blocked", "hbctl system firewall"),
         (
             {"blocked_ports": [BlockedPort("eth0", 694, "inet filter input", "tcp")]},
             "tunnel-port-blocked",
-            "hbctl firewall",
+            "hbctl system firewall",
         ),
         (
             {"missing_mount_points": [MissingMountPoint("web", "/srv/www")]},

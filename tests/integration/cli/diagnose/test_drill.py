@@ -1,4 +1,4 @@
-"""Test `hbctl drill` by its output and exit code, and the simulation that it builds from a configuration."""
+"""Test `hbctl simulate drill` by its output and exit code, and the simulation that it builds from a configuration."""
 
 from __future__ import annotations
 
@@ -65,7 +65,9 @@ def test_config_error_names_its_location_and_the_fix(
 def test_missing_directory_is_a_usage_error(tmp_path: Path) -> None:
     result = drill(tmp_path / "none")
     assert result.returncode == 2
-    assert result.stderr == f"hbctl: {tmp_path}/none does not exist. Run `hbctl init` to create a configuration.\n"
+    assert (
+        result.stderr == f"hbctl: {tmp_path}/none does not exist. Run `hbctl config init` to create a configuration.\n"
+    )
 
 
 # -- fault selection ---------------------------------------------------------------------------------------------------

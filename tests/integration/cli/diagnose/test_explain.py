@@ -1,4 +1,4 @@
-"""Test that the text and JSON of `hbctl explain` are correct for each configuration and its timing.
+"""Test that the text and JSON of `hbctl simulate explain` are correct for each configuration and its timing.
 
 Expected times are calculated by hand (safety.md 1), independently of the lease code.
 """
@@ -43,7 +43,7 @@ def hbctl(*args: str) -> subprocess.CompletedProcess[str]:
 def explain(
     tmp_path: Path, required_faults: Set[str] = FAULTS, **changed: str
 ) -> tuple[dict[str, Any], dict[str, str]]:
-    """Run `hbctl explain --json` on a variant of the base configuration.
+    """Run `hbctl simulate explain --json` on a variant of the base configuration.
 
     Args:
         tmp_path: Where to write the configuration.

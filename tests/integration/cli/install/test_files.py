@@ -1,4 +1,4 @@
-"""Test `hbctl install-compat` by the files that it installs and removes under a temporary prefix."""
+"""Test `hbctl system install compat` by the files that it installs and removes under a temporary prefix."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Test that the rules printed by `hbctl firewall` let each link type's heartbeats through a default-drop firewall.
+"""Test that the rules of `hbctl system firewall` let each link type's heartbeats through a default-drop firewall.
 
 The rules are loaded with the real tools in network namespaces, and judged by the packets that arrive.
 """

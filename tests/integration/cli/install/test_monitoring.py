@@ -1,4 +1,4 @@
-"""Test the Prometheus, Grafana, Zabbix and systemd files that `hbctl install-monitoring` installs.
+"""Test the Prometheus, Grafana, Zabbix and systemd files that `hbctl system install monitoring` installs.
 
 They are checked against the exported metrics, and with systemd-analyze and promtool.
 """

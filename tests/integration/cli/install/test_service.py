@@ -1,4 +1,4 @@
-"""Test the files of `hbctl install-service`, checking the units with systemd-analyze and the man pages with groff."""
+"""Test the files of `hbctl system install service`: the units with systemd-analyze, the man pages with groff."""
 
 from __future__ import annotations
 
