@@ -65,8 +65,7 @@ def started_modules(path: Path) -> Iterator[str]:
 
 def mentioned_modules() -> set[str]:
     """Return the project's modules that follow `-m` in source code, scripts, unit files and documents."""
-    patterns = ["Makefile", ".ci/*", "*.md", "docs/**/*.md", "scripts/**/*", "hbcore/cli/files/*"]
-    patterns.append("hbcore/admin/install/templates/*")
+    patterns = ["Makefile", ".ci/*", "*.md", "docs/**/*.md", "scripts/**/*", "hbcore/admin/install/templates/*"]
     patterns += [f"{folder}/**/*.py" for folder in (*PACKAGES, "tests")]
     modules: set[str] = set()
     for pattern in patterns:
