@@ -262,7 +262,11 @@ class PacemakerBackend:
         )
 
     def _find_unmet_goals(self, action: Action) -> Iterator[Message]:
-        """Yield a message for each affected group that is not in the intended state or on the intended node."""
+        """Yield a message for each affected node or group that is not in the intended state or place."""
+        for node in self._status.nodes:
+            if action.verb == "online" and (node.name, node.state) == (action.node, "standby"):
+                has_failed = any(reason.code == "pcmk-node-on-fail" for reason in node.reasons)
+                yield make_message("pcmk-result-on-fail" if has_failed else "pcmk-still-standby", node=node.name)
         for group in self._status.groups:
             elsewhere = action.verb == "group-move" and action.node not in group.nodes
             if action.group == group.name and (elsewhere or (action.verb == "group-stop" and group.nodes)):

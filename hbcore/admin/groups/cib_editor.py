@@ -17,6 +17,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings
 from hbcore.api.requests.resource import AddResource
 from hbcore.api.schema import GroupConfigInfo
+from hbcore.config.parsers.haresources import ADDRESS_KINDS
 from hbcore.pacemaker import snapshot
 from hbcore.pacemaker.cib import constraint_edit, groups, primitives
 from hbcore.pacemaker.cib.groups import CibGroupSettings, CibMemberEdits
@@ -93,6 +94,22 @@ def add_group(draft: CibDraft, request: AddGroup) -> str:
     return name
 
 
+def edit_named_group(draft: CibDraft, request: EditGroup) -> str:
+    """Like `edit_group`, for the group that the request names. A rename that has already been made changes nothing."""
+    try:
+        group = find_extended_group(draft, request.group)
+    except ControlError:
+        name, before = request.settings.name or "", ElementTree.tostring(draft.cib)
+        if name not in groups.list_names(draft.cib):
+            raise
+        edit_group(draft, name, request)
+        if ElementTree.tostring(draft.cib) != before:
+            raise
+        draft.notes.append(settings.make_rename_note(request, "CIB"))
+        return name
+    return edit_group(draft, group, request)
+
+
 def edit_group(draft: CibDraft, name: str, request: EditGroup) -> str:
     """Edit a group and return its name after the change."""
     specs = groups.get_members(draft.cib, name)
@@ -130,6 +147,9 @@ def add_resource(draft: CibDraft, request: AddResource) -> str:
             if ElementTree.tostring(draft.cib) != before or (after or 0) > index:
                 raise ControlError("resource-exists", resource=existing, group=group)
             return group
+    instances = [name for name, spec in specs.items() if spec.agent == wanted.agent]
+    if instances and wanted.agent[2] not in ADDRESS_KINDS:
+        draft.notes.append(settings.make_instance_warning(instances[0], group, "CIB"))
     predecessor = groups.choose_predecessor(draft.cib, group, request.resource) if after is None else ids[after]
     edits = CibMemberEdits(added=[(predecessor, request.resource)])
     group = groups.edit(draft.cib, group, edits, CibGroupSettings(), read_advised_timeouts)

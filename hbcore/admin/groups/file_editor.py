@@ -133,7 +133,20 @@ class GroupFileEditor:
     def find_group(self, query: str) -> int:
         """Return the index of the group with this full name or address."""
         titles = self._map_titles()
-        return list(titles).index(name_matching.resolve_group(query, titles, allow_prefix=False))
+        try:
+            return list(titles).index(name_matching.resolve_group(query, titles, allow_prefix=False))
+        except ControlError:
+            # A group without an address is named after its first resource, with arguments only while another group
+            # starts with the same agent. Under its other name it must not pass for a group that is already deleted.
+            matches = [
+                name
+                for name, line in zip(self.list_display_names(), self.list_groups(), strict=True)
+                if (first := line.resources[0]).address is None
+                and (query == first.kind or f"{haresources.format_resource(first)}::".startswith(f"{query}::"))
+            ]
+            if matches:
+                raise ControlError("ambiguous-group", value=mask_secrets(query), matches=", ".join(matches)) from None
+            raise
 
     def find_resource(self, query: str, group: str | None) -> tuple[int, int]:
         """Return the indexes of a resource's group and of the resource. If `group` is None, all groups are searched."""

@@ -75,7 +75,12 @@ def find_resource(query: str, groups: Mapping[str, Sequence[Member]]) -> tuple[s
     if not owners:
         names = [member.name for members in groups.values() for member in members]
         raise name_matching.make_unknown_error("resource", mask_secrets(query), names)
-    return owners[0], find_member(query, groups[owners[0]])
+    members = groups[owners[0]]
+    # `named` is the whole text of one resource, but becomes the name of `named::x=1` once that one is alone.
+    instances = [member.name for member in members if member.texts[0].partition("::")[0] == query]
+    if len(instances) > 1 and query not in instances:
+        raise ControlError("ambiguous-resource", value=mask_secrets(query), matches=", ".join(instances))
+    return owners[0], find_member(query, members)
 
 
 def _list_matches(query: str, members: Sequence[Member]) -> list[int]:
@@ -138,6 +143,18 @@ def ignore_unknown(notes: list[ConfigFinding], location: str) -> Iterator[None]:
 def make_finding(severity: Literal["note", "warning"], code: str, **args: object) -> ConfigFinding:
     """Return a remark about hbcore.yaml for a preview."""
     return ConfigFinding(severity=severity, code=code, text=coded(code, **args), location="hbcore.yaml")
+
+
+def make_instance_warning(resource: str, group: str, location: str) -> ConfigFinding:
+    """Return the warning that a new resource has the same agent as the existing `resource`."""
+    text = coded("resource-second-instance", resource=resource, group=group)
+    return ConfigFinding(severity="warning", code="resource-second-instance", text=text, location=location)
+
+
+def make_rename_note(request: EditGroup, location: str) -> ConfigFinding:
+    """Return the note for a rename whose old name is unknown, and whose result is already in place."""
+    text = coded("group-already-renamed", old=request.group, group=request.settings.name)
+    return ConfigFinding(severity="note", code="group-already-renamed", text=text, location=location)
 
 
 def make_absence_note(error: ControlError, location: str) -> ConfigFinding:

@@ -6,7 +6,8 @@ from hbcore.admin.change.cib import CibDraft, plan_cib_change
 from hbcore.admin.dispatch import AdminContext, ChangePlan, plan_change, plan_pacemaker_change
 from hbcore.admin.groups import cib_editor
 from hbcore.admin.groups.file_editor import GroupFileEditor
-from hbcore.admin.groups.settings import ignore_unknown
+from hbcore.admin.groups.settings import ignore_unknown, make_rename_note
+from hbcore.api.errors import ControlError
 from hbcore.api.requests.group import AddGroup, DeleteGroup, EditGroup
 from hbcore.pacemaker.cib import groups
 
@@ -21,7 +22,18 @@ def plan_add(request: AddGroup, context: AdminContext) -> ChangePlan:
 @plan_change.register
 def plan_edit(request: EditGroup, context: AdminContext) -> ChangePlan:
     editor = GroupFileEditor(context)
-    editor.edit_group(editor.find_group(request.group), request)
+    try:
+        group = editor.find_group(request.group)
+    except ControlError as error:
+        names, before = editor.list_display_names(), editor.files
+        if error.code != "unknown-group" or request.settings.name not in names:
+            raise
+        editor.edit_group(names.index(request.settings.name), request)
+        if editor.files != before:  # not a repeated rename, so the group with the new name may be an unrelated one
+            raise
+        editor.notes.append(make_rename_note(request, "hbcore.yaml"))
+    else:
+        editor.edit_group(group, request)
     return editor.plan()
 
 
@@ -40,10 +52,7 @@ def plan_pacemaker_add(request: AddGroup, context: AdminContext) -> ChangePlan:
 
 @plan_pacemaker_change.register
 def plan_pacemaker_edit(request: EditGroup, context: AdminContext) -> ChangePlan:
-    def edit(draft: CibDraft) -> str:
-        return cib_editor.edit_group(draft, cib_editor.find_extended_group(draft, request.group), request)
-
-    return plan_cib_change(context, edit)
+    return plan_cib_change(context, lambda draft: cib_editor.edit_named_group(draft, request))
 
 
 @plan_pacemaker_change.register

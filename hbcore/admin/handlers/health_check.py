@@ -11,7 +11,7 @@ from collections.abc import Mapping
 
 from hbcore.admin.dispatch import AdminContext, ChangePlan, plan_change
 from hbcore.admin.groups.file_editor import GroupFileEditor
-from hbcore.admin.groups.settings import ignore_unknown, make_absence_note, parse_duration
+from hbcore.admin.groups.settings import ignore_unknown, make_absence_note, make_finding, parse_duration
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.health_check import CheckSettings, SetGroupCheck, SetResourceCheck
 from hbcore.config.edit import group_edit, yaml_edit
@@ -63,12 +63,20 @@ def plan_group_check(request: SetGroupCheck, context: AdminContext) -> ChangePla
         new = _update_definition(old, request.check)
         if old and new != old and name not in used:
             raise ControlError("check-name-used", name=name)
+        if new != old and (others := _list_other_users(editor, name, group)):
+            editor.notes.append(make_finding("warning", "check-shared", name=name, groups=", ".join(others)))
         editor.yaml = yaml_edit.add_item(yaml_edit.set_data(editor.yaml, ("checks", name), new), list_path, name)
     if not yaml_edit.has_key(editor.yaml, list_path):
         editor.yaml = yaml_edit.remove_key(editor.yaml, all_fail_path)
     elif request.all_fail:
         editor.yaml = yaml_edit.set_data(editor.yaml, all_fail_path, request.all_fail)
     return editor.plan()
+
+
+def _list_other_users(editor: GroupFileEditor, check: str, group: int) -> list[str]:
+    """Return the display names of the groups other than `group` that use a check."""
+    users, names = group_edit.map_check_users(editor.yaml).get(check, ()), editor.list_display_names()
+    return [names[n] for n, line in enumerate(editor.list_groups()) if n != group and line.name in users]
 
 
 def _select_check(request: SetGroupCheck, used: Mapping[str, CheckData]) -> str:

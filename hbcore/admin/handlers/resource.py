@@ -6,11 +6,13 @@ from hbcore.admin.change.cib import CibDraft, plan_cib_change
 from hbcore.admin.dispatch import AdminContext, ChangePlan, plan_change, plan_pacemaker_change
 from hbcore.admin.groups import cib_editor
 from hbcore.admin.groups.file_editor import GroupFileEditor
-from hbcore.admin.groups.settings import decode_params, find_member, ignore_unknown, parse_policy
+from hbcore.admin.groups.settings import decode_params, find_member, ignore_unknown, make_instance_warning, parse_policy
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.group import EditGroup
 from hbcore.api.requests.resource import AddResource, RemoveResource, SetResource
 from hbcore.config.edit import group_edit
+from hbcore.config.parsers.haresources import ADDRESS_KINDS
+from hbcore.config.syntax.address import looks_like_ipv6
 
 
 @plan_change.register
@@ -19,13 +21,19 @@ def plan_add(request: AddResource, context: AdminContext) -> ChangePlan:
     group = editor.find_group(request.group)
     members, before = editor.list_members(group), editor.files
     after = None if request.after is None else find_member(request.after, members)
-    for index, existing in enumerate(group_edit.list_resources(before, group)):
+    current = group_edit.list_resources(before, group)
+    for index, existing in enumerate(current):
         if editor.is_equivalent(existing, request.resource, params):
             editor.change_resources(group, replaced={index: existing}, policy=policy)
             if editor.files != before or (after or 0) > index:
                 raise ControlError("resource-exists", resource=members[index].name, group=request.group)
             return editor.plan()
-    editor.change_resources(group, added=[(after, editor.store_spec(request.resource, None, params))], policy=policy)
+    new = editor.store_spec(request.resource, None, params)
+    editor.change_resources(group, added=[(after, new)], policy=policy)
+    # Report the names from before the change: they are the ones to use instead of making it.
+    instances = [member.name for member, item in zip(members, current, strict=True) if item.agent == new.agent]
+    if instances and new.agent not in ADDRESS_KINDS and not looks_like_ipv6(new.word):
+        editor.notes.append(make_instance_warning(instances[0], request.group, "haresources"))
     return editor.plan()
 
 

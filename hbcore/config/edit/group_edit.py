@@ -185,18 +185,21 @@ def find_policy_path(files: GroupFiles, group: int, resource: int) -> tuple[str,
 def remove_unused_checks(old: GroupFiles, new: GroupFiles) -> GroupFiles:
     """Return `new` without the definitions of the checks that were in use in `old`, and are no longer."""
     yaml = new.yaml
-    for name in _list_used_checks(old.yaml) - _list_used_checks(new.yaml) if "checks" in old.yaml else ():
+    for name in map_check_users(old.yaml).keys() - map_check_users(new.yaml).keys() if "checks" in old.yaml else ():
         yaml = yaml_edit.remove_key(yaml, ("checks", name))
     return replace(new, yaml=yaml)
 
 
-def _list_used_checks(yaml: str) -> set[str]:
-    references = []
-    for group in (yaml_edit.get_data(yaml, ("groups",)) or {}).values():
+def map_check_users(yaml: str) -> dict[str, set[str]]:
+    """Return, for each check that is referred to by name, the groups that use it themselves or for a resource."""
+    users: dict[str, set[str]] = {}
+    for name, group in (yaml_edit.get_data(yaml, ("groups",)) or {}).items():
         checks = group.get("checks", [])
-        references += checks if isinstance(checks, list) else [checks]
-        references += [policy.get("check") for policy in group.get("resources", {}).values()]
-    return {name for name in references if isinstance(name, str)}
+        resource_checks = [policy.get("check") for policy in group.get("resources", {}).values()]
+        for reference in (*(checks if isinstance(checks, list) else [checks]), *resource_checks):
+            if isinstance(reference, str):
+                users.setdefault(reference, set()).add(name)
+    return users
 
 
 def _find_policy_path(yaml: str, group: GroupLine, resource: int) -> tuple[str, ...]:

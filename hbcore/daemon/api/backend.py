@@ -304,7 +304,15 @@ class DaemonBackend:
             refusal=None,
             level=level,
         )
-        steps = [Action(verb=step.verb.value, node=step.node or None, group=step.group or None) for step in undo]
+        steps = [
+            Action(
+                verb=step.verb.value,
+                node=step.node or None,
+                group=step.group or None,
+                duration_s=min(step.duration_s, schema.MAX_PIN_DURATION_S),  # the clock may have been set back
+            )
+            for step in undo
+        ]
         return add_commands(plan, action, steps, self._engine.state.config.display_names)
 
     def _make_message(self, code: str, args: Iterable[tuple[str, str]]) -> Message:

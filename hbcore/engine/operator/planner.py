@@ -468,10 +468,15 @@ def _plan_pinned_moves(
     return _build_pin_plan(state, command, steps, now_ns)
 
 
+def _compute_pin_expiry(state: EngineState, command: Command, now_ns: int) -> int:
+    """Return the Unix time at which the command's pins expire, or 0 if they do not."""
+    return state.unix_s(now_ns) + command.duration_s if command.duration_s else 0
+
+
 def _build_pin_plan(state: EngineState, command: Command, steps: list[PlanStep], now_ns: int) -> CommandPlan:
     """Return the plan that pins each group that `steps` move or keep to its destination, for the command's duration."""
     moves = [step for step in steps if step.kind in ("move", "keep")]
-    expires_s = state.unix_s(now_ns) + command.duration_s if command.duration_s else 0
+    expires_s = _compute_pin_expiry(state, command, now_ns)
     code = "plan-pinned-for" if expires_s else "plan-pinned"
     duration = (("duration_s", str(command.duration_s)),) if expires_s else ()
     pin_steps = [
@@ -486,20 +491,30 @@ def _build_pin_plan(state: EngineState, command: Command, steps: list[PlanStep],
         command,
         (*steps, *pin_steps),
         tuple(warnings),
-        undo=tuple(_build_move_undo(state, move) for move in moves),
+        undo=tuple(_build_move_undo(state, move, now_ns) for move in moves),
         overrides=tuple(("pin", move.subject, move.to, expires_s) for move in moves),
         expected=tuple((move.subject, move.to) for move in moves),
     )
 
 
-def _build_move_undo(state: EngineState, move: PlanStep) -> Command:
+def _build_move_undo(state: EngineState, move: PlanStep, now_ns: int) -> Command:
     """Return the command that takes a group back to where it was before `move`.
 
-    A group that was on its preferred node, on no node or already at its destination is only unpinned.
+    A group that was on its pinned node, or that stays in place, gets its earlier pin back. Otherwise, a group that was
+    on its preferred node, on no node or already at its destination is only unpinned.
     """
+    if (pinned_node := state.pinned_node(move.subject)) and move.node in (pinned_node, move.to):
+        return _build_pin_restore(state, move.subject, now_ns)
     if move.node in ("", move.to, state.preferred_node(state.groups[move.subject])):
         return Command(CommandVerb.UNPIN, group=move.subject)
     return Command(CommandVerb.MOVE, move.node, move.subject)
+
+
+def _build_pin_restore(state: EngineState, group: str, now_ns: int) -> Command:
+    """Return the command that sets a group's current pin again, for the time that it has left."""
+    pin = state.overrides.get(pins.PIN_OVERRIDE, group)
+    remaining_s = max(1, pin.expires_s - state.unix_s(now_ns)) if pin is not None and pin.expires_s else 0
+    return Command(CommandVerb.MOVE, state.pinned_node(group), group, duration_s=remaining_s)
 
 
 def _require_group(state: EngineState, command: Command) -> Group:
@@ -519,16 +534,15 @@ def _plan_group_move(state: EngineState, command: Command, now_ns: int) -> Comma
     return _plan_pinned_moves(state, command, [group], target, now_ns)
 
 
-def list_misplaced_groups(state: EngineState, command: Command) -> list[Group]:
-    """Return the groups of a move or takeover that do not belong on its node for the requested duration."""
+def list_misplaced_groups(state: EngineState, command: Command, now_ns: int) -> list[Group]:
+    """Return the groups of a move or takeover that do not belong on its node for the requested duration from now."""
     node = command.node or state.node_name
 
     def is_placed(group: Group) -> bool:
         pin = state.overrides.get(pins.PIN_OVERRIDE, group.name)
         if pin is None or not pin.value:
             return state.preferred_node(group) == node
-        # The expiry is computed when the move is planned, which may be a second before it is executed.
-        return pin.value == node and abs(max(0, pin.expires_s - pin.at_s) - command.duration_s) <= 1
+        return (pin.value, pin.expires_s) == (node, _compute_pin_expiry(state, command, now_ns))
 
     if command.verb is CommandVerb.MOVE:
         groups = [state.groups[command.group]]
@@ -545,8 +559,13 @@ def pin_in_place(state: EngineState, plan: CommandPlan, now_ns: int) -> CommandP
     """
     if plan.refused not in ("already-on-node", "nothing-to-take-over"):
         return plan
-    node, groups = plan.command.node or state.node_name, list_misplaced_groups(state, plan.command)
-    if not groups or not all(is_started_on(state, group, node, now_ns) for group in groups):
+    node, groups = plan.command.node or state.node_name, list_misplaced_groups(state, plan.command, now_ns)
+
+    def is_running_or_arriving(group: Group) -> bool:
+        is_arriving = state.is_move_pending(group) and state.pinned_node(group.name) == node
+        return is_started_on(state, group, node, now_ns) or (is_arriving and state.is_enabled(group.name))
+
+    if not groups or not all(map(is_running_or_arriving, groups)):
         return plan
     return _build_pin_plan(state, plan.command, [PlanStep("keep", group.name, node, node) for group in groups], now_ns)
 
@@ -564,7 +583,7 @@ def _plan_unpin(state: EngineState, command: Command, now_ns: int) -> CommandPla
         command,
         tuple(steps),
         level=1,
-        undo=(Command(CommandVerb.MOVE, pinned_node, group.name),),
+        undo=(_build_pin_restore(state, group.name, now_ns),),
         overrides=(("pin", group.name, "", 0),),
         expected=tuple((step.subject, step.to) for step in steps if step.kind == "move"),
     )

@@ -78,7 +78,7 @@ def _list_conditions(state: EngineState, plan: CommandPlan, now_ns: int) -> Iter
         case "nothing-to-take-over" | "already-on-node":
             is_move = command.verb is CommandVerb.MOVE
             groups = [state.groups[command.group]] if is_move else planner.select_takeover_groups(state, command)
-            if planner.list_misplaced_groups(state, command):
+            if planner.list_misplaced_groups(state, command, now_ns):
                 return
             if any(state.is_move_pending(group) and state.pinned_node(group.name) != node for group in groups):
                 return  # it is about to leave

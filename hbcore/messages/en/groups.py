@@ -25,6 +25,7 @@ MESSAGES: dict[str, str] = {
     "left)",
     "group-exists": "Group {group} already exists with different resources or settings. To change it, run `hbctl group "
     "edit {group}`.",
+    "group-already-renamed": "There is no group {old}, but {group} already has the requested name and settings.",
     "group-not-moved": "The configuration is loaded, but {group} is still running on {node}. {reason}",
     "nothing-to-remove": "Nothing to remove. {reason}",
     "option-choice": "{option} must be one of: {allowed}.",
@@ -60,6 +61,8 @@ MESSAGES: dict[str, str] = {
     "usage-resource-set": "specify a parameter as NAME=VALUE, or an option such as --monitor-interval",
     "resource-exists": "{group} already has resource {resource}, with other settings or in another position. Use "
     "`hbctl resource set {resource}`, or reorder it with `hbctl group edit`.",
+    "resource-second-instance": "{group} already has {resource}, and this adds another instance of the same agent. To "
+    "change the existing one instead, use `hbctl resource set {resource} --group {group}`.",
     "resource-no-params": "{resource} takes no parameters. To replace it, run `hbctl group edit GROUP --set OLD NEW`.",
     # Health checks
     "help-resource-check": "Set or remove a resource's health check. It runs where the resource runs. If it fails, the "
@@ -90,6 +93,8 @@ MESSAGES: dict[str, str] = {
     "check-no-target": "Specify what to check, with one of: {options}.",
     "check-ambiguous": "{group} has several checks: select one of {known} with --name.",
     "check-not-in-group": "The checks of {group} are: {known}.",
+    "check-shared": "Check {name} is shared, so this also changes it for {groups}. To change only this group, remove "
+    "the check from it and add one with another --name.",
     "check-name-used": "A different check is already named {name}. Choose another --name, or give only --name to use "
     "that check.",
     # Constraints

@@ -125,6 +125,10 @@ MESSAGES: dict[str, str] = {
     "manage {group}, or hbctl maintenance off",
     "pcmk-already-configured": "The cluster is already configured that way.",
     "pcmk-already-running": "{group} is already running on {node}.",
+    "pcmk-still-standby": "{node} is still in standby. If that was set until the next reboot, end it with "
+    "`crm_standby --node {node} --lifetime reboot --delete`.",
+    "pcmk-result-on-fail": "{node} is still in standby, because a resource with on-fail=standby failed on it. Run "
+    "`hbctl group cleanup GROUP`.",
     "pcmk-result-running": "{group} is running on {nodes}.",
     "pcmk-parameter": "{name} is not a Pacemaker fence device parameter.",
     "pcmk-result": "{group}: {state}. {reason}",

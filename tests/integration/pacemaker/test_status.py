@@ -18,8 +18,9 @@ from xml.etree.ElementTree import Element
 
 import pytest
 
-from hbcore.api.schema import ClusterStatus, GroupStatus
+from hbcore.api.schema import Action, ClusterStatus, GroupStatus
 from hbcore.pacemaker import history, tools
+from hbcore.pacemaker.backend import PacemakerBackend
 from hbcore.pacemaker.cib import groups
 from hbcore.pacemaker.snapshot import CRM_MON_ARGV, PacemakerSnapshot
 from hbcore.pacemaker.status import build_status
@@ -226,3 +227,14 @@ def test_status_matches_crm_mon_for_all_pacemaker_scheduler_tests(tmp_path: Path
         assert len([resource for resource in actual if resource.state in ("failed", "blocked")]) == len(failed), name
         count += 1
     assert count == 799
+
+
+def test_online_is_unmet_while_a_standby_lasts_until_reboot(tmp_path: Path) -> None:
+    standby = """<transient_attributes id="1"><instance_attributes id="status-1">
+      <nvpair id="status-1-standby" name="standby" value="on"/></instance_attributes></transient_attributes>"""
+    text = CIB.format(quorum=1, options="", resources="", constraints="", tickets="", history="")
+    path = tmp_path / "cib.xml"
+    path.write_text(text.replace("</lrm>", f"</lrm>{standby}"))
+    backend = PacemakerBackend(PacemakerSnapshot(crm_mon(path), parse_xml(path.read_text()), {}))
+    unmet = {node: [item.code for item in backend._find_unmet_goals(Action(verb="online", node=node))] for node in "ab"}
+    assert unmet == {"a": ["pcmk-still-standby"], "b": []}

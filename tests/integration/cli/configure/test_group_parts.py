@@ -103,6 +103,36 @@ def test_resources_of_one_agent_are_removed_by_the_names_that_they_had_together(
     assert read_files(place) == (BASE["haresources"], YAML)
 
 
+def list_findings(result: Any) -> dict[str, str]:
+    return {finding["code"]: finding["text"] for finding in result["findings"][""]}
+
+
+def test_second_instance_of_an_agent_is_announced_and_needs_its_full_name(place: Path) -> None:
+    assert "resource-second-instance" not in list_findings(hbctl(place, "resource add web named")[1])
+    assert "resource-second-instance" in list_findings(hbctl(place, "resource add web named x=1")[1])
+    assert hbctl(place, "resource remove named --group web")[1]["error"]["code"] == "ambiguous-resource"
+    change(place, "resource remove named::1 --group web")
+    assert load_group(place, 0).resources[-1].args == ("x=1",)
+
+
+def test_group_without_an_address_does_not_pass_for_deleted_under_its_other_name(place: Path) -> None:
+    (place / "haresources").write_text(BASE["haresources"] + "node1 named::a\nnode1 named::b\n")
+    assert hbctl(place, "group delete named")[1]["error"]["code"] == "ambiguous-group"
+    change(place, "group delete named::a")
+    assert hbctl(place, "group delete named::b")[1]["error"]["code"] == "ambiguous-group"
+
+
+def test_rename_can_be_repeated_but_changes_no_other_group(place: Path) -> None:
+    change(place, "group edit web --name shop --failback manual")
+    assert hbctl(place, "group edit web --name dns --failback manual")[1]["error"]["code"] == "unknown-group"
+
+
+def test_change_of_a_shared_check_names_the_other_groups(place: Path) -> None:
+    for line in ("group check web --name uplink --link lo", "group check dns --name uplink"):
+        assert "check-shared" not in list_findings(hbctl(place, line)[1])
+    assert "dns" in list_findings(hbctl(place, "group check web --name uplink --fall 7 --dry-run")[1])["check-shared"]
+
+
 def test_checks_are_set_changed_and_removed(place: Path) -> None:
     change(place, "resource check httpd --exec 'test -e /' --user root --fall 3")
     change(place, "resource check httpd --tcp 80 --interval 5s")

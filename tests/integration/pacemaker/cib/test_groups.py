@@ -17,6 +17,7 @@ import pytest
 from hbcore.admin.change.cib import CibDraft, _diff_groups, _mask_diffs
 from hbcore.admin.groups import cib_editor
 from hbcore.api.errors import ControlError
+from hbcore.api.requests.group import EditGroup, GroupSettings
 from hbcore.api.requests.resource import AddResource
 from hbcore.lab.pacemaker import CIB_TEMPLATE, SERVICE_ADDRESS
 from hbcore.pacemaker.cib import constraint_edit, groups, primitives
@@ -335,6 +336,21 @@ def test_adding_to_a_standalone_resource_can_be_repeated_but_not_in_another_posi
     with pytest.raises(ControlError) as refusal:
         cib_editor.add_resource(draft, AddResource(group="vip", resource="lsb:first", after=last))
     assert refusal.value.code == "resource-exists"
+
+
+def test_second_instance_of_an_agent_is_announced_unless_it_is_an_address(cib: Element) -> None:
+    draft = CibDraft(cib, [], [])
+    for resource in ("192.168.100.105/24", DUMMY, f"{DUMMY}::state=/run/x"):
+        cib_editor.add_resource(draft, AddResource(group="shop", resource=resource))
+    assert [note.code for note in draft.notes] == ["resource-second-instance"]
+
+
+def test_rename_can_be_repeated_but_changes_no_other_group(cib: Element) -> None:
+    draft, rename = CibDraft(cib, [], []), EditGroup(group="shop", settings=GroupSettings(name="store"))
+    assert [cib_editor.edit_named_group(draft, rename) for _ in range(2)] == ["store", "store"]
+    with pytest.raises(ControlError) as refusal:
+        cib_editor.edit_named_group(draft, EditGroup(group="shop", settings=GroupSettings(name="website", note="x")))
+    assert refusal.value.code == "unknown-group"
 
 
 def test_diff_hides_all_of_a_password_that_looks_like_two_parameters(cib: Element) -> None:

@@ -38,7 +38,7 @@ def find_unmet(sim: TwoNodeSim, number: int, repetition: Repetition | None) -> s
 def test_every_command_can_be_repeated_on_either_node() -> None:
     sim = two_groups()
     lines = "standby node1, online node1, takeover node2, unpin web, move web node2, clear web, stop web, start web"
-    commands = [*map(parse_command, lines.split(", ")), Command(CommandVerb.MOVE, B, "web", duration_s=600)]
+    commands = list(map(parse_command, lines.split(", ")))
     for scope in (("", ""), (B, ""), ("", "web")):
         commands += [Command(CommandVerb.MAINTENANCE_ON, *scope), Command(CommandVerb.MAINTENANCE_OFF, *scope)]
     for command in commands:
@@ -109,6 +109,29 @@ def test_repetition_succeeds_after_a_node_has_removed_the_pin() -> None:
     assert running_groups(sim) == ({"web"}, {"job"}), "the pin has expired"
     for line in ("unpin web", "clear web", "cleanup web", "move web node1", "takeover node1 local"):
         assert find_unmet(sim, 0, plan_on(sim, 0, parse_command(line))[1]) == set(), line
+
+
+@pytest.mark.parametrize("start_s", [0, 20], ids=["started", "starting"])
+def test_repeated_temporary_move_extends_the_pin_and_undo_restores_it(start_s: int) -> None:
+    sim, move = two_groups(), Command(CommandVerb.MOVE, B, "web", duration_s=600)
+    sim.nodes[1].start_ns = start_s * SECOND
+
+    def read_expiry() -> int:
+        engine = sim.world.machines[1].engine
+        assert engine is not None
+        pin = engine.state.overrides.get("pin", "web")
+        assert pin is not None and pin.value == B
+        return pin.expires_s
+
+    execute(sim, 0, move)
+    sim.run(5)
+    first, (undo,) = read_expiry(), plan_on(sim, 0, move)[0].undo
+    execute(sim, 0, move)
+    sim.run(1)
+    assert read_expiry() == pytest.approx(first + 5, abs=1)
+    execute(sim, 0, undo)
+    sim.run(1)
+    assert read_expiry() == pytest.approx(first + 1, abs=1)
 
 
 def test_takeover_makes_a_temporary_takeover_permanent() -> None:
