@@ -223,7 +223,7 @@ class Group:
         """
         self.ownership = Ownership(stored.epoch, stored.assigned)
         self.failback = FailbackLimiter(stored.failbacks, stored.manual_failback)
-        self.last_shared = stored.last_shared and self.without_removed_names(stored.last_shared, self.configured)
+        self.last_shared = stored.last_shared and self.adapt_definition(stored.last_shared, self.configured)
         if self.exclusive:
             self.election.vote, self.election.incarnation = stored.vote, stored.vote_incarnation
         self.lifecycle.failed_earlier = stored.failed_earlier or (stored.failed and not resumed)
@@ -231,7 +231,7 @@ class Group:
             self.hooks.restore(stored, self.configured.hooks, self.log, resumed=resumed)
         # Running resources must be monitored and stopped with the definition that started them.
         if (resumed or stored.frozen) and stored.active_definition is not None:
-            self.use_definition(self.without_removed_names(stored.active_definition, self.configured))
+            self.use_definition(self.adapt_definition(stored.active_definition, self.configured))
         for entry in self.lifecycle.resources:
             entry.unconfirmed = entry.resource.name in stored.unconfirmed_resources
         if stored.frozen:
@@ -242,17 +242,18 @@ class Group:
             self.located_resources = tuple(name for name in stored.located_resources if name in names)
 
     @staticmethod
-    def without_removed_names(stored: GroupDef, configured: GroupDef) -> GroupDef:
+    def adapt_definition(stored: GroupDef, configured: GroupDef) -> GroupDef:
         """Return a stored definition without the nodes and constraints that the configuration no longer has.
 
-        If the set of nodes has changed, the configured preference order replaces the stored one.
+        If the set of nodes has changed, the configured preference order replaces the stored one. The group's health
+        checks and `all_fail` are always the configured ones, because stopping a resource does not depend on them.
         """
         prefer = stored.prefer if set(stored.prefer) == set(configured.prefer) else configured.prefer
         constraints = {
             kind: tuple(name for name in getattr(stored, kind) if name in getattr(configured, kind))
             for kind in RELATIONS
         }
-        return replace(stored, prefer=prefer, **constraints)
+        return replace(stored, prefer=prefer, checks=configured.checks, all_fail=configured.all_fail, **constraints)
 
     # -- Events --------------------------------------------------------------------------------------------------------
 

@@ -15,7 +15,7 @@ from collections.abc import Iterator, Mapping
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
 from hbcore.engine.groups.checks import GroupChecks
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
@@ -51,7 +51,10 @@ class ProposedGroups(Struct, frozen=True):
 
 
 def forecast_local_moves(state: EngineState, proposed: ProposedGroups, now_ns: int) -> list[PlanStep]:
-    """Return the moves of the groups that run on this node, except those that depend on where other groups end up."""
+    """Return the moves of the groups that run on this node, except those that depend on where other groups end up.
+
+    A group that `all_fail: stop` would stop has a "stop" step, without a destination.
+    """
     future = _assume_loaded(state, proposed, now_ns)
     steps = []
     for name, group in future.groups.items():
@@ -62,6 +65,8 @@ def forecast_local_moves(state: EngineState, proposed: ProposedGroups, now_ns: i
             code = "plan-moves-to-preferred" if placement.code == "failback" else ""
             outage_ns = planner.estimate_outage_ns(group)
             steps.append(PlanStep("move", name, state.node_name, placement.node, outage_ns, code))
+        elif placement.node is None and placement.code == Blocker.CHECK_FAILED and not group.frozen:
+            steps.append(PlanStep("stop", name, state.node_name))
     return steps
 
 
@@ -94,7 +99,7 @@ def forecast_change(
     for name, node in predicted.items():
         if name in new_groups:
             steps.append(PlanStep("start", name, node) if node else PlanStep("blocked", name, code="cannot-start-yet"))
-        elif current.get(name) and name not in frozen:
+        elif current.get(name) and locations[name] and name not in frozen:
             if node != locations[name]:
                 outage_ns = planner.estimate_outage_ns(future.groups[name])
                 steps.append(PlanStep("move", name, current[name], node, outage_ns, "plan-moves-by-constraint"))
@@ -135,7 +140,7 @@ def _assume_definition(state: EngineState, definition: GroupDef, now_ns: int) ->
     # A running group that would lose a resource keeps its definition until it next starts (docs/decisions/0010).
     deferred = not group.is_current or reconfiguration.find_added_resources(definition, group.definition)
     if deferred and state.running_node(group.name, now_ns):
-        definition = group.without_removed_names(group.definition, definition)
+        definition = group.adapt_definition(group.definition, definition)
     checks = group.checks if definition.checks == group.definition.checks else GroupChecks()
     return dataclasses.replace(
         group, definition=definition, configured=definition, last_shared=definition, checks=checks

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from hbcore.engine import checkpoint
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change, forecast_local_moves
-from hbcore.model.config import GroupDef, Resource
+from hbcore.model.config import MS, AllFail, CheckDef, CheckKind, GroupDef, Resource
 from hbcore.sim.majority_scenario import build_cluster
 from tests.support.engine.majority import MajoritySim
 
@@ -90,3 +90,18 @@ def test_forecast_follows_standby_and_the_overrides_that_a_renamed_group_inherit
     assert sim.node(1).run_command("group-stop", "", "b") == ""
     sim.run(1)
     assert forecast(sim, renamed) == []
+
+
+@pytest.mark.parametrize("nodes", [2, 3])
+def test_forecast_shows_the_stop_of_a_group_whose_check_fails_everywhere(nodes: int) -> None:
+    config = build_cluster(nodes)
+    check = CheckDef("web", CheckKind.TCP, "127.0.0.1:80", 200 * MS, 200 * MS)
+    group = replace(make_group("a", config.resource_nodes), checks=(check,))
+
+    def fail_check(sim: MajoritySim) -> None:
+        for machine in sim.world.machines:
+            machine.failing_checks = {check.name}
+
+    sim = MajoritySim(replace(config, groups=(group,)), fail_check)
+    assert forecast(sim, ProposedGroups((group,), True)) == []
+    assert forecast(sim, ProposedGroups((replace(group, all_fail=AllFail.STOP),), True)) == [("stop", "a", "node1", "")]

@@ -319,3 +319,25 @@ def test_resource_check_that_fails_while_a_later_resource_starts_is_not_lost() -
     assert sim.checker.counts["resource-failed"] == 0
     sim.run(1)
     assert sim.checker.counts["resource-failed"] == 1
+
+
+@every_topology
+def test_stop_applies_when_it_is_configured_while_every_node_fails(topology: Topology) -> None:
+    """The owner reloads first, and must not restart the group under the `all_fail: keep` that its peers still have."""
+    sim = start(topology, 1, 2, 3)
+    assert sim.owners() == ["node1"]
+    for machine in sim.world.machines:
+        assert machine.hot_restart(configure(topology, all_fail=AllFail.STOP)) == ""
+        sim.run(1)
+    assert sim.owners() == []
+    assert owners_after(sim, 1, 3, seconds=1) == ["node2"]
+
+
+def test_new_check_applies_while_the_removal_of_a_resource_is_pending() -> None:
+    sim = start((2, 0), checks=())
+    resources = sim.node(1).config.groups[0].resources[:1]
+    for machine in sim.world.machines:
+        assert machine.hot_restart(configure((2, 0), resources=resources)) == ""
+        sim.run(1)
+    assert not engine_of(sim, 1).state.groups[GROUP].is_current
+    assert owners_after(sim, 1) == ["node2"]
