@@ -71,7 +71,7 @@ _compat_option = option("--compat", is_flag=True, hidden=True, help="help-compat
 @command
 @_optional_node
 @_optional_scope
-@_duration_option
+@option("--for", "duration_s", metavar="DURATION", callback=_parse_duration, help="help-standby-for")
 @_compat_option
 @action_options
 def standby(invocation: Invocation, node: str | None, scope: str | None, duration_s: int, compat: bool) -> int:

@@ -28,15 +28,16 @@ MESSAGES: dict[str, str] = {
     "help-config-set": "Change timing, failback or another setting. The change is validated, written and loaded on "
     "all nodes while the groups keep running. If the old and the new timing cannot be in use together, the nodes load "
     "an intermediate timing first.",
-    "example-config-set": "hbctl config set profile vm\n"
+    "example-config-set": "hbctl config set deadtime 2s\n"
+    "hbctl config set profile vm\n"
     "hbctl config set auto_failback off\n"
     "hbctl config set deadtime --unset",
     "help-config-set-key": "profile (standard, fast, vm or wan); the timers keepalive, warntime, deadtime, initdead, "
     "deadping, grace and stop_allowance; auto_failback (on or off); ping; guard (auto, required or off); watchdog; "
-    "logfile; debugfile; logfacility; udpport; or baud.",
-    "help-config-set-value": "The new value. Write a timer as 2s or 500ms. For ping, list the addresses of all ping "
-    "nodes.",
-    "help-config-set-unset": "Remove the setting, so that its default applies.",
+    "logfile; debugfile; logfacility; udpport; or baud",
+    "help-config-set-value": "the new value. Write a timer as 2s or 500ms. For ping, list the addresses of all ping "
+    "nodes",
+    "help-config-set-unset": "remove the setting, so that its default applies",
     "help-config-edit": "Edit a configuration file and apply it on all nodes. It opens in $VISUAL or $EDITOR on this "
     "machine, also with --host. If the result is invalid, you can edit it again. Edits that are not applied are kept "
     "in a temporary directory.",

@@ -42,6 +42,8 @@ MESSAGES: dict[str, str] = {
     "help-node-standby": "Move all groups off a node, and keep them off. The node stays in standby, even across "
     "reboots, until `hbctl online`. With a SCOPE, the node stays online and only those groups move.",
     "example-node-standby": "hbctl node standby node1",
+    "help-standby-for": "only with the SCOPE local, foreign or failback: let the move expire after this time, such as "
+    "2h. A standby of the whole node does not expire",
     "help-online": "Bring a node back from standby. Groups with automatic failback then return to it, which briefly "
     "interrupts them.",
     "example-online": "hbctl online node1",
