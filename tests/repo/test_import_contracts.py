@@ -137,7 +137,7 @@ def test_messages_package_imports_only_itself_and_the_stdlib() -> None:
 def test_low_level_packages_load_only_the_model(room: str) -> None:
     trace = probe(f"hbcore.{room}")
     packages = {name.split(".")[1] for name in trace.loaded if name.startswith("hbcore.")}
-    assert packages <= {room, "model", "redact"}
+    assert packages <= {room, "model", "paths", "redact"}
 
 
 def test_hbcore_loads_no_tui_or_ssh_library() -> None:

@@ -127,7 +127,7 @@ def _find_cluster_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
         yield HealthProblem("critical", "health-quorum", "", text)
     for node in status.nodes:
         if node.state != "online":
-            code = "health-standby" if node.state == "standby" else "health-node"
+            code = f"health-{node.state}" if node.state in ("standby", "maintenance") else "health-node"
             yield HealthProblem("warning", code, node.name, format_message(code, node=node.name, state=node.state))
     offline = {node.name for node in status.nodes if node.state == "offline"}
     for link in status.links:

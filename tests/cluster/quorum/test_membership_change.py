@@ -65,7 +65,7 @@ def test_node_is_removed_and_a_dead_node_is_replaced(c: Cluster) -> None:
         c.power_off("node2")
         until(lambda: "offline" in {node["state"] for node in c.status("node1")["nodes"]})
         replace = ("replace", "node2", "node4", "--no-copy", "--ucast", "eth0", "192.168.100.4")
-        assert "--confirm-off" in c.hbctl("node1", "node", *replace, "--yes").err
+        assert "fence confirm" in c.hbctl("node1", "node", *replace, "--yes").err
         assert c.hbctl("node1", "fence", "node2", "--confirm-off", "--yes").code == 0
         change_membership(c, "node1", *replace)
         copy_config(c, "node1", "node4")

@@ -206,8 +206,8 @@ HA_CF = [
     _append("ha.cf", "cow moo", "docs/reference/ha.cf.md", "a word of nobody"),
     _append("ha.cf", "debug 300", "255", "debug out of range"),
     # unsupported directives that would be dangerous to ignore
-    _append("ha.cf", "stonith baytech /etc/ha.d/conf/stonith.baytech", "fence agent", "stonith"),
-    _append("ha.cf", "stonith_host * baytech 10.0.0.3 mylogin mysecretpassword", "fence agent", "stonith_host"),
+    _append("ha.cf", "stonith baytech /etc/ha.d/conf/stonith.baytech", "hbctl fence add", "stonith"),
+    _append("ha.cf", "stonith_host * baytech 10.0.0.3 mylogin mysecretpassword", "hbctl fence add", "stonith_host"),
     _append("ha.cf", "watchdog watchdog", "absolute file path", "watchdog"),
     _append("ha.cf", "crm on", "Pacemaker", "crm"),
     _append("ha.cf", "pacemaker respawn", "Pacemaker", "pacemaker"),

@@ -366,7 +366,8 @@ def test_findings_are_sorted_by_severity_and_notes_are_not_problems() -> None:
 
 
 def test_every_finding_has_a_fully_formatted_message_and_fix() -> None:
-    source = (ROOT / "hbcore/admin/doctor/rules.py").read_text() + (ROOT / "hbcore/cli/diagnose/doctor.py").read_text()
+    paths = [*ROOT.glob("hbcore/admin/doctor/*.py"), *ROOT.glob("hbcore/admin/provision/*.py")]
+    source = "".join(path.read_text() for path in (*paths, ROOT / "hbcore/cli/diagnose/doctor.py"))
     known = [code for code in CATALOG if code.startswith(("dr-", "fix-"))]
     assert len(known) > 40
     for code in known:

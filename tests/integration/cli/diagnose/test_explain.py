@@ -130,7 +130,7 @@ def test_exclusive_group_without_fencing_waits_and_has_protection_gaps(tmp_path:
         in faults["when-power"]
     )
     assert "192.168.100.100: keeps running unmanaged" in faults["when-frozen"]
-    assert "--confirm-off" in faults["when-frozen"] and "hole" not in faults["when-power"]
+    assert "fence confirm" in faults["when-frozen"] and "hole" not in faults["when-power"]
     assert "192.168.100.101: the kernel blocks" in faults["when-frozen"]
     gaps = {f["code"]: [h["code"] for h in f["protection_gaps"]] for f in report["faults"]}
     assert gaps["when-frozen"] == ["gap-H4"]

@@ -86,10 +86,10 @@ def test_invalid_device_is_reported_with_its_line_number(line: str, code: str) -
     [
         ("stonith_host * external/ipmi node1 10.0.0.11 admin x", "fence_ipmilan"),
         ("stonith apcmastersnmp /etc/ha.d/apc.conf", "fence_apc_snmp"),
-        ("stonith_host * meatware node1", "--confirm-off"),
+        ("stonith_host * meatware node1", "hbctl fence confirm"),
         ("stonith_host * ssh node1 node2", "risks data loss"),
-        ("stonith_host * rps10 /dev/ttyS0", "configure a fence agent"),
-        ("stonith", "configure a fence agent"),
+        ("stonith_host * rps10 /dev/ttyS0", "hbctl fence add"),
+        ("stonith", "hbctl fence add"),
     ],
 )
 def test_stonith_directive_error_suggests_a_replacement(line: str, says: str) -> None:
