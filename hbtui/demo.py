@@ -22,6 +22,7 @@ from hbcore import python_argv
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import MessageRef, localize, with_ref
 from hbcore.messages.i18n import _
+from hbtui.demo_sockets import link_sockets
 from hbtui.views.footer import render_demo_keys
 from hbtui.views.rows import Cell
 from hbtui.views.sparkline import TextRun
@@ -131,6 +132,7 @@ class Demo:
         self._pending: dict[int, asyncio.Future[DemoLabMessage]] = {}
         self._stderr: deque[str] = deque(maxlen=20)
         self._closing = False
+        self._socket_links = contextlib.ExitStack()
         self.on_change: Callable[[], None] = lambda: None
         self.on_ready: Callable[[list[str]], None] = lambda sockets: None
 
@@ -171,6 +173,8 @@ class Demo:
                 if future is not None and not future.done():
                     future.set_result(message)
             case "ready":
+                with contextlib.suppress(OSError):  # only hbctl needs the links, and another demo may have them
+                    self._socket_links.enter_context(link_sockets(message.sockets))
                 self._tasks.append(asyncio.create_task(self._boot(list(message.sockets.values()))))
             case "lab":
                 self.lab_state = msgspec.json.decode(raw, type=DemoLabState)
@@ -234,6 +238,7 @@ class Demo:
                     process.kill()
         for task in self._tasks:
             task.cancel()
+        self._socket_links.close()
 
     # -- Fault injection -----------------------------------------------------------------------------------------------
 
