@@ -11,6 +11,9 @@ from ipaddress import ip_address
 
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import ClusterStatus
+from hbcore.messages.coded_text import coded
+
+MAX_LISTED_NAMES = 8
 
 
 def resolve_name(kind: str, given: str, known: Sequence[str], *, allow_prefix: bool = True) -> str:
@@ -53,13 +56,18 @@ def resolve_full_name(kind: str, given: str, known: Sequence[str]) -> str:
 
 
 def make_unknown_error(kind: str, given: str, known: Sequence[str]) -> ControlError:
-    """Return the error `unknown-KIND`, which suggests the closest known name."""
+    """Return the error `unknown-KIND`, which suggests the closest known name, or lists them if none is close."""
     import difflib
 
     labels = {name.partition(".")[0]: name for name in known}
     close_matches = difflib.get_close_matches(given, [*known, *labels], 1, 0.4)
-    nearest = labels.get(close_matches[0], close_matches[0]) if close_matches else ", ".join(known) or "-"
-    return ControlError(f"unknown-{kind}", value=given[:64], closest=nearest)
+    code, value = f"unknown-{kind}", given[:64]
+    if close_matches:
+        return ControlError(code, value=value, closest=labels.get(close_matches[0], close_matches[0]))
+    names = ", ".join(known[:MAX_LISTED_NAMES]) + (
+        f" (+{len(known) - MAX_LISTED_NAMES})" if len(known) > MAX_LISTED_NAMES else ""
+    )
+    return ControlError(code, coded(f"{code}-list" if known else f"{code}-none", value=value, names=names))
 
 
 def _is_address(name: str) -> bool:

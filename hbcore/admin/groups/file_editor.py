@@ -36,7 +36,15 @@ from hbcore.config.syntax import address
 from hbcore.host.storage.config_versions import LDIRECTORD_CF
 from hbcore.host.storage.secret_files import MAX_SECRET_BYTES, encode_secret, read_secret
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import DEFAULT_RESOURCE_POLICY, SECOND, ClusterConfig, Problem, Resource, Severity
+from hbcore.model.config import (
+    DEFAULT_RESOURCE_POLICY,
+    SECOND,
+    ClusterConfig,
+    Problem,
+    Resource,
+    Severity,
+    is_shared_secret,
+)
 from hbcore.redact import MASK, mask_secrets
 
 CONSTRAINT_KEYS = {"runs-with": "together", "never-with": "apart", "starts-after": "after"}  # in hbcore.yaml
@@ -76,7 +84,15 @@ class GroupFileEditor:
             after["haresources"] = _encode(files.haresources)
         if files.yaml != self._original.yaml:
             after["hbcore.yaml"] = _encode(files.yaml)
-        return plan_file_change(self._context, self._before, after).add_findings(self.notes)
+        plan = plan_file_change(self._context, self._before, after).add_findings(self.notes)
+        diffs = {name: list(map(self._mask_new_secret_paths, lines)) for name, lines in plan.preview.files.items()}
+        return ChangePlan(replace(plan.preview, files=diffs), plan.apply)
+
+    def _mask_new_secret_paths(self, line: str) -> str:
+        """Hide the random part of each new secret's path. Applying a change plans it again, with other paths."""
+        for path in filter(is_shared_secret, self._other_files):
+            line = line.replace(path, f"{path.rpartition('.')[0]}.<random>")
+        return line
 
     def store_secret(self, label: str, value: str, candidates: Sequence[str]) -> str:
         """Return the path of a file with this secret: the first of `candidates` that has it, or else a new one.
@@ -415,6 +431,8 @@ class GroupFileEditor:
 
     def add_constraint(self, constraint: ConstraintInfo) -> None:
         """Add a constraint between groups that are given by their display names."""
+        if constraint.group == constraint.other:
+            raise ControlError("constraint-self-reference", kind=constraint.kind, group=constraint.group)
         self.yaml = yaml_edit.add_item(self.yaml, self._get_constraint_path(constraint), constraint.other)
 
     def remove_constraint(self, constraint: ConstraintInfo) -> None:

@@ -87,10 +87,19 @@ def diff_config(request: DiffConfig, context: AdminContext) -> ConfigDiff:
 @answer_query.register
 def list_versions(request: ListVersions, context: AdminContext) -> ConfigHistory:
     current, history = _read_files(context), context.store.list_versions()
+    intermediate = {v.number - 1 for v in history if v.parent and (v.ha_cf or {}).get("continues")}
     return ConfigHistory(
         path=str(context.config_dir),
         versions=[
-            VersionSummary(number=v.number, at=v.at, by=v.by, command=v.command, reason=v.reason) for v in history
+            VersionSummary(
+                number=v.number,
+                at=v.at,
+                by=v.by,
+                command=v.command,
+                reason=v.reason,
+                intermediate=v.number in intermediate,
+            )
+            for v in history
         ],
         is_current=bool(history) and history[0].files == current,
     )

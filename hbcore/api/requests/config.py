@@ -59,13 +59,19 @@ class DiffConfig(QueryRequest[ConfigDiff], frozen=True, kw_only=True):
 
 
 class VersionSummary(ApiStruct, frozen=True, kw_only=True):
-    """One entry in a node's history. See `hbcore.api.schema.ConfigVersionInfo` for the fields other than its number."""
+    """One entry in a node's history. See `hbcore.api.schema.ConfigVersionInfo` for the other fields.
+
+    Attributes:
+        number: The position in this node's history.
+        intermediate: This is the first step of a timing change, which the next version completes.
+    """
 
     number: int
     at: float
     by: str
     command: str
     reason: str
+    intermediate: bool = False
 
 
 class ConfigHistory(ApiStruct, frozen=True, kw_only=True):

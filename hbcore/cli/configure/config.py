@@ -95,7 +95,9 @@ def history(invocation: Invocation) -> int:
                 str(version.number),
                 format_datetime(version.at),
                 version.by or "-",
-                version.command or external,
+                format_message("version-intermediate", command=version.command)
+                if version.intermediate
+                else version.command or external,
                 version.reason,
             )
             for version in result.versions

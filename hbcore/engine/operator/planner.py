@@ -715,8 +715,11 @@ def _plan_group_restart(state: EngineState, command: Command, now_ns: int) -> Co
         raise CommandRefusedError("no-two-way-heartbeat", node=owner)
     if owner != state.node_name and definition_differs(state.peers[owner], group):
         raise CommandRefusedError("restart-config-differs", group=group.name, node=owner)
-    args = (("resources", abbreviate_names(services)),)
-    step = PlanStep("move", group.name, owner, owner, estimate_outage_ns(group, services), "plan-restart", args)
+    code = "plan-restart"
+    args: MessageArgs = (("resources", abbreviate_names(services)),)
+    if command.resource not in ("", services[0]):
+        code, args = "plan-restart-after-address", (*args, ("address", command.resource))
+    step = PlanStep("move", group.name, owner, owner, estimate_outage_ns(group, services), code, args)
     value = restart.build_request(state, group, owner, services[0])
     request = (restart.RESTART_OVERRIDE, group.name, value, state.unix_s(now_ns) + restart.REQUEST_LIFETIME_S)
     return CommandPlan(command, (step,), overrides=(request,), expected=((group.name, owner),))

@@ -438,6 +438,8 @@ MESSAGES: dict[str, str] = {
     "plan-pinned-for": "pinned to {node} for {duration}, or until `hbctl group unpin {group}`",
     "move-expires": "after {duration}, {group} is stopped and moved back to {node}, unattended",
     "plan-restart": "restarts {resources}. Virtual IPs stay up. If a start fails, the group fails over",
+    "plan-restart-after-address": "{address} is a virtual IP and is not restarted. Restarts the services after it: "
+    "{resources}. If a start fails, the group fails over",
     "nothing-to-restart": "nothing to restart in {group}: no service is affected, and virtual IPs stay up",
     "restart-not-running": "{group} is not fully running: `hbctl status` shows why",
     "restart-config-differs": "configuration of {group} differs on {node}: run the command on that node",

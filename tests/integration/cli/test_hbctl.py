@@ -206,7 +206,7 @@ def test_output_and_agents_commands_print_text_and_json(served: ServerThread) ->
         (["standby", "node3"], 1, "Unknown node node3; closest match: node"),
         (["standby", "node"], 1, f"is ambiguous: it matches {NODE1}, {NODE2}"),
         (["cleanup", "htpd"], 1, "Unknown resource htpd; closest match: httpd"),
-        (["output", "httpd", "--group", "web"], 1, "Unknown group web; closest match: vip"),
+        (["output", "httpd", "--group", "web"], 1, "Unknown group web. The groups are: vip"),
         (["output", "httpd", "--operation", "strat"], 2, "start"),
         (["output", "httpd", "--operation", "stop"], 1, "No output is recorded for httpd"),
         (["agents", "--class", "ofc"], 2, "ocf"),

@@ -95,6 +95,13 @@ def test_node_name_resolves_by_exact_match_or_unique_prefix() -> None:
         resolve_name("node", "nod1", known)
 
 
+@pytest.mark.parametrize(("known", "ending"), [("", "no groups."), ("ab", ": a, b."), ("abcdefghi", "g, h (+1).")])
+def test_unknown_name_has_no_closest_match_if_none_is_close(known: str, ending: str) -> None:
+    with pytest.raises(ControlError) as error:
+        resolve_name("group", "zzz", list(known))
+    assert error.value.code == "unknown-group" and error.value.text.endswith(ending)
+
+
 def test_status_output_includes_optional_fields() -> None:
     full = msgspec.structs.replace(
         sample_status(),

@@ -112,6 +112,17 @@ def test_invalid_edit_is_opened_again_on_a_terminal(place: Path) -> None:
     assert not list(place.parent.glob("hbctl-edit-*"))
 
 
+def test_history_marks_the_intermediate_step_of_a_timing_change(place: Path) -> None:
+    store = VersionStore(place)
+    for deadtime, continues in ((3, False), (4, True)):
+        before = store.read_files()
+        after = {**before, "ha.cf": f"{BASE['ha.cf']}deadtime {deadtime}\n".encode()}
+        store.commit(before, after, id=str(deadtime), at=0, by="root", command="set", ha_cf={"continues": continues})
+    assert [version["intermediate"] for version in hbctl(place, "config", "history")] == [False, True, False]
+    rows = run_module("hbcore.cli.hbctl", ["config", "history", "--config", str(place)]).stdout.splitlines()[1:]
+    assert ["intermediate" in row for row in rows] == [False, True, False]
+
+
 def test_check_gives_a_verdict_or_the_errors_first(place: Path) -> None:
     valid = run_module("hbcore.cli.hbctl", ["check", str(place), "--node", "node2"])
     assert valid.returncode == 0 and valid.stdout.splitlines()[-1].startswith(f"{place}: ")

@@ -94,6 +94,7 @@ def test_password_is_stored_in_a_private_file_and_survives_other_edits(place: Pa
     assert added.returncode == 0, added
     (secret,) = place.glob("secrets/[!.]*")
     assert (secret.read_text(), secret.stat().st_mode & 0o777) == ("hunter2\n", 0o600)
+    assert "secrets/test_passwd.<random>" in added.stdout
     spec = read_group_definition(AdminContext(config_dir=place), "192.168.100.110").resources[1]
     assert spec == f"{SHOP[2]}::test_passwd=****::additional_parameters=-a -b"
     hbctl_ok(place, "group", "edit", "192.168.100.110", "--set", spec, spec.replace("-b", "-c"))

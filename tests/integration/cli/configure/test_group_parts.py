@@ -159,6 +159,7 @@ def test_constraints_are_added_listed_and_removed(place: Path) -> None:
     assert listed == {("web", "starts-after", "dns"), ("web", "never-with", "dns")}
     assert (load_group(place, 0).after, load_group(place, 1).apart) == ((DNS,), (WEB,))
     assert hbctl(place, "constraint add dns starts-after web")[0] == 1
+    assert "`runs-with` of web" in hbctl(place, f"constraint add web runs-with {WEB}")[1]["error"]["text"]
     change(place, "constraint remove dns never-with web")
     change(place, "constraint remove web starts-after dns")
     assert read_files(place)[1] == YAML

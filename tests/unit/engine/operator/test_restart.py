@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from hbcore.engine import controller
 from hbcore.engine.groups.blockers import SCRIPT_MISSING
 from hbcore.engine.operator.postconditions import PendingCommand
+from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND
 from hbcore.model.events import WallClockRead
 from hbcore.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior
@@ -93,6 +94,16 @@ def test_owner_that_may_not_start_resources_stops_nothing() -> None:
     engine.state.overrides.put("fencing", "node1", "node2", now_s=0, by="node2")
     command = request_restart(sim, 1)
     assert record_changes(sim, 0.5) == [] and command.failed_ns
+
+
+def test_plan_says_that_a_named_address_is_not_restarted() -> None:
+    sim = MajoritySim(database_config(2))
+    engine = sim.node(1).engine
+    assert engine is not None
+    for resource in engine.state.groups[GROUP].definition.resources:
+        command = Command(CommandVerb("group-restart"), group=GROUP, resource=resource.name)
+        (step,) = engine.plan(sim.node(1).now, command).steps
+        assert (step.code == "plan-restart-after-address") == (resource.agent == "address")
 
 
 def test_restart_needs_a_running_service() -> None:
