@@ -33,7 +33,7 @@ MAX_LDIRECTORD_CF_BYTES = 256 * 1024
 FORMAT = 1
 _VERSIONS_DIR = ".versions"
 _PENDING_FILE = "next"
-_GENERATED_SECRET = re.compile(rb"secrets/\w+\.[0-9a-f]{12}(?![\w.-])")  # see hbcore.config.edit.resource_spec
+_GENERATED_SECRET = re.compile(rb"secrets/[\w.-]+\.[0-9a-f]{12}(?![\w.-])")  # see hbcore.config.edit.resource_spec
 
 FileContents = Mapping[str, bytes | None]  # by file name; None if the file does not exist
 

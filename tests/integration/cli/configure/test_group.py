@@ -126,8 +126,9 @@ def test_plain_password_is_masked_and_reported_in_every_preview(place: Path) -> 
     assert "hunter2" not in "".join(read_files(place).values())
 
 
-def test_generated_secret_is_deleted_with_the_last_version_that_names_it(place: Path) -> None:
-    versions, names = VersionStore(place), ("secrets/password.0123456789ab", "secrets/manual")
+@pytest.mark.parametrize("label", ["password", "alert-ops"])
+def test_generated_secret_is_deleted_with_the_last_version_that_names_it(place: Path, label: str) -> None:
+    versions, names = VersionStore(place), (f"secrets/{label}.0123456789ab", "secrets/manual")
     for name in names:
         write_secret(place / name, b"hunter2\n")
     for number in range(MAX_VERSIONS + 1):
