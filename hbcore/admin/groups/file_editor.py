@@ -434,6 +434,9 @@ class GroupFileEditor:
         if constraint.group == constraint.other:
             raise ControlError("constraint-self-reference", kind=constraint.kind, group=constraint.group)
         self.yaml = yaml_edit.add_item(self.yaml, self._get_constraint_path(constraint), constraint.other)
+        if constraint.kind == "never-with":
+            args = {"group": constraint.group, "other": constraint.other}
+            self.notes.append(settings.make_finding("warning", "constraint-not-strict", **args))
 
     def remove_constraint(self, constraint: ConstraintInfo) -> None:
         """Remove a constraint that is in `list_constraints`."""

@@ -52,7 +52,7 @@ def logs(
         if invocation.json:
             print_json(outputs)
         elif not outputs:
-            raise ControlError("output-none", resource=name, node=status.node)
+            raise ControlError("output-none", resource=name)
         else:
             print_lines([line for output in outputs for line in format_output(output, output.node or status.node)])
         return EXIT_OK if outputs else EXIT_FAILURE

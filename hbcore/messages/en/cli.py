@@ -256,8 +256,8 @@ MESSAGES: dict[str, str] = {
     "version-none": "hbctl has not changed the configuration in {path} yet.",
     # Events, script output and agents
     "events-unavailable": "Events from {node} are unavailable. {reason}",
-    "output-none": "No output is recorded for {resource} on {node} since hbcored started. Try another node with "
-    "--host.",
+    "output-none": "No output is recorded for {resource}. Each node keeps output only until hbcored is reloaded, which "
+    "includes every configuration change.",
     "output-header": "{at}  {operation} of {resource} on {node}: {outcome} after {duration}",
     "output-header-exit": "{at}  {operation} of {resource} on {node}: {outcome} (exit code {exit}) after {duration}",
     "agent-header": "{name}   {kind}   {path}",

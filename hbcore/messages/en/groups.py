@@ -93,6 +93,7 @@ MESSAGES: dict[str, str] = {
     "check-no-target": "Specify what to check, with one of: {options}.",
     "check-ambiguous": "{group} has several checks: select one of {known} with --name.",
     "check-not-in-group": "The checks of {group} are: {known}.",
+    "constraint-not-strict": "If no other node is available, {group} and {other} still run on the same node.",
     "check-shared": "Check {name} is shared, so this also changes it for {groups}. To change only this group, remove "
     "the check from it and add one with another --name.",
     "check-name-used": "A different check is already named {name}. Choose another --name, or give only --name to use "

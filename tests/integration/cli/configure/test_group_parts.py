@@ -153,6 +153,8 @@ def test_checks_are_set_changed_and_removed(place: Path) -> None:
 
 def test_constraints_are_added_listed_and_removed(place: Path) -> None:
     change(place, f"constraint add web starts-after {DNS}")
+    findings = hbctl(place, "constraint add web never-with dns --dry-run")[1]["findings"][""]
+    assert "constraint-not-strict" in [finding["code"] for finding in findings]
     change(place, "constraint add web never-with dns")
     assert hbctl(place, "constraint add dns never-with web")[1]["changed"] is False
     listed = {(item["group"], item["kind"], item["other"]) for item in hbctl(place, "constraint list")[1]}
