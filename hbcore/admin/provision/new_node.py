@@ -138,6 +138,6 @@ def _verify(
     if not host.survey.has_systemd and not host.survey.daemon_running:
         return ProvisionOutcome(False, messages, [make_message("node-start", node=host.node), *missing])
     on_progress(make_message("node-waiting", node=host.node))
-    status = plan.await_status(member, lambda status: plan.list_absent(status, [host.node]), timeout_s)
-    missing += plan.list_node_problems(status, [host.node])
+    plan.await_status(member, lambda status: plan.list_absent(status, [host.node]), timeout_s)
+    missing += plan.collect_node_problems(member, [host.node])
     return ProvisionOutcome(True, [*messages, make_message("node-joined", node=host.node)], missing)

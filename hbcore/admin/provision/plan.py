@@ -22,6 +22,7 @@ from hbcore.host.storage.config_versions import FileContents
 from hbcore.messages.coded_text import coded, join_sentences
 from hbcore.model.config import Severity
 
+CONTACT_TIMEOUT_S = 10.0
 POLL_INTERVAL_S = 0.25
 WAIT_TIMEOUT_S = 120.0
 
@@ -175,8 +176,17 @@ def list_absent(status: ClusterStatus, nodes: Sequence[str]) -> list[str]:
     return [coded("setup-node-absent", node=node) for node in nodes if node not in present]
 
 
-def list_node_problems(status: ClusterStatus, nodes: Sequence[str]) -> Iterator[Message]:
-    """Yield the alarms of `nodes`."""
+def collect_node_problems(host: Host, nodes: Sequence[str]) -> list[Message]:
+    """Return the alarms of `nodes`. One that has just joined `host` gets a moment to reach the other nodes too."""
+    deadline = time.monotonic() + CONTACT_TIMEOUT_S
+    while True:
+        problems = list(_list_alarms(read_status(host), nodes))
+        if time.monotonic() > deadline or all(problem.code != "peer-alarm-contact" for problem in problems):
+            return problems
+        time.sleep(POLL_INTERVAL_S)
+
+
+def _list_alarms(status: ClusterStatus, nodes: Sequence[str]) -> Iterator[Message]:
     for node in (node for node in status.nodes if node.name in nodes):
         for problem in status.alarms if node.name == status.node else node.alarms:
             yield Message(code=problem.code, text=coded("setup-on-node", node=node.name, text=problem.coded))

@@ -299,7 +299,7 @@ def _verify(
         for group in status.groups
         if group.target_state != "started"
     ]
-    problems = plan.list_node_problems(status, config.nodes)
+    problems = plan.collect_node_problems(first, config.nodes)
     return ProvisionOutcome(True, messages, [*stopped, *_list_gaps(config), *problems])
 
 
