@@ -15,6 +15,7 @@ from hbcore.engine.membership import quorum
 from hbcore.model.config import MS, SECOND, AllFail, GroupDef
 
 if TYPE_CHECKING:
+    from hbcore.engine.engine import Engine
     from hbcore.sim.cluster.machine import SimMachine
     from hbcore.sim.cluster.world import SimWorld
 
@@ -27,20 +28,26 @@ def passes_checks(machine: SimMachine, group: GroupDef) -> bool:
 
 
 class UnhealthyOwnerWatch:
-    """A check that no group stays on an unhealthy node if a healthy one is eligible, or with `all_fail: stop`."""
+    """A check that no group stays on an unhealthy node if a healthy one is eligible, or with `all_fail: stop`.
+
+    A new engine has no check results, so the time limit starts again when either node restarts or reloads
+    (docs/decisions/0033).
+    """
 
     def __init__(self, world: SimWorld, report: Callable[[str, str, str], None]) -> None:
         self._world, self._report = world, report
-        self._since_ns: dict[tuple[str, str, str], int] = {}  # by group, owner and the better choice
+        # By group, the better choice, and the engines of the owner and of that choice.
+        self._since_ns: dict[tuple[str, str, Engine | None, Engine | None], int] = {}
         world.schedule(SAMPLE_INTERVAL_NS, self._sample)
 
     def _sample(self) -> None:
         world, previous = self._world, self._since_ns
         self._since_ns = {}
+        engines = {machine.name: machine.engine for machine in world.machines}
         for machine in filter(_is_checking, world.machines):
             for group in machine.engine.state.groups.values() if machine.engine is not None else ():
                 for choice in _list_better_choices(machine, group):
-                    key = (group.name, machine.name, choice)
+                    key = (group.name, choice, machine.engine, engines.get(choice))
                     self._since_ns[key] = previous.get(key, world.now)
                     if 0 < world.now - self._since_ns[key] - _limit_ns(group.definition) <= SAMPLE_INTERVAL_NS:
                         self._report("L4", group.name, f"it runs on unhealthy {machine.name} instead of {choice}")
