@@ -66,6 +66,7 @@ class ResourceExclusionChecker(MajorityChecker):
     """
 
     in_maintenance: tuple[str, ...] = ()  # the groups whose maintenance has taken effect and has not been turned off
+    rolled_back: frozenset[str] = frozenset()  # the nodes that have not frozen a group since their disk was restored
 
     def check_single_owner(self, machine: SimMachine, group: str) -> None:
         hosts = [other.name for other in self.world.machines if DATABASE in other.kernel.services]
@@ -76,14 +77,26 @@ class ResourceExclusionChecker(MajorityChecker):
         UnhealthyOwnerWatch(self.world, self._record_violation)
 
     def on_step(self, machine: SimMachine, engine: Engine, effects: list[Effect]) -> None:
-        """Also check M1: no node starts or stops the database while its administrator has it in maintenance."""
+        """Also check M1: no node starts or stops the database while its administrator has it in maintenance.
+
+        A node whose disk was restored cannot know of the maintenance until it hears a peer. Until then it may stop the
+        database, but not start it (safety.md 13).
+        """
         super().on_step(machine, engine, effects)
+        state = engine.state
+        if machine.name in self.rolled_back and any(group.frozen for group in state.groups.values()):
+            self.rolled_back -= {machine.name}
         for effect in effects:
             if (
                 type(effect) is RunOperation
                 and effect.operation != "status"
                 and effect.resource.name == DATABASE[1]
                 and effect.group in self.in_maintenance
+                and not (
+                    effect.operation == "stop"
+                    and machine.name in self.rolled_back
+                    and not state.is_held_for_maintenance(state.groups[effect.group], machine.now)
+                )
             ):
                 self._record_violation("M1", effect.group, f"{machine.name}: {effect.operation} in maintenance")
 
@@ -217,6 +230,7 @@ def _rollback(scenario: LifecycleScenario, rng: RandomStream) -> None:
     def restore() -> None:
         machine.power_off()
         machine.kernel.stored = snapshot
+        scenario.checker.rolled_back |= {machine.name}
         machine.boot()
 
     scenario.world.schedule(rng.duration_ns(1_000, 8_000), restore)

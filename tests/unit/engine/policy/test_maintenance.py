@@ -14,6 +14,7 @@ from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, AllFail, CheckDef, CheckKind
 from hbcore.model.effects import StoredState
 from hbcore.model.events import OperationOutcome
+from hbcore.sim import lifecycle_scenario
 from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.majority_scenario import build_cluster, with_constraint, with_fence_devices, with_ping_node
 from tests.support.engine.majority import DB, PROXY, MajoritySim, database_config, nodes_running, run_exclusively
@@ -201,6 +202,13 @@ def test_node_that_forgot_the_maintenance_does_not_take_over(nodes: int, witness
     sim.node(2).boot()
     sim.run(14)
     assert sim.owners() == ["node1"]
+
+
+def test_node_with_a_restored_disk_stops_a_found_instance_before_it_hears_a_peer() -> None:
+    """In this run, the database is started by hand on node3 just after it boots from a disk without the maintenance."""
+    result = lifecycle_scenario.run_seed(944)
+    assert [result.counts.get(key) for key in ("fault rollback", "maintenance in effect", "yielded")] == [1, 1, 1]
+    assert not result.violations
 
 
 def test_watchdog_is_disarmed_during_maintenance_and_armed_afterwards() -> None:
