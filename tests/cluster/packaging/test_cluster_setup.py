@@ -28,6 +28,7 @@ pytestmark = [
 ]
 SETUP = ("cluster", "setup", "node1", "node2", "--address", VIP, "--service", "apache2")
 OTHER_SETUP = ("cluster", "setup", "node1", "node2", "--address", f"{NET}.101")
+ADD_SUDO_USER = "useradd -m -p '*' alice && echo 'alice ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/alice"
 UNIT_STATES = "systemctl is-enabled hbcored apache2; systemctl is-active hbcored"
 BLOCK_HEARTBEATS = (
     "nft 'add table t; add chain t c {type filter hook output priority 0;}; add rule t c udp dport 694 drop'"
@@ -111,7 +112,7 @@ def test_setup_serves_a_page_and_then_changes_nothing(admin: Workstation) -> Non
 def test_cluster_that_a_sudo_user_sets_up_survives_a_reboot_of_both_nodes(admin: Workstation) -> None:
     servers = [admin.add_server(), admin.add_server()]
     for server in servers:
-        server.run("useradd -m -p '*' alice && echo 'alice ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/alice")
+        server.run(ADD_SUDO_USER)
     setup = [word.replace("node", "alice@node") for word in SETUP]
     admin.run(*setup, "--yes", code=4)
     started = time.monotonic()
@@ -201,19 +202,21 @@ def test_stopped_cluster_that_is_overwritten_starts_its_group(admin: Workstation
 
 
 @pytest.mark.slow
+@pytest.mark.needs("sudo")
 def test_added_node_is_started_with_its_secrets_and_its_missing_fence_device_is_flagged(admin: Workstation) -> None:
     node1, node2, node3 = admin.add_server(), admin.add_server(), admin.add_server("ens3")
     admin.run(*SETUP, "--yes")
     devices = "".join(f"  node{n}: {{agent: fence_test, password_file: secrets/pdu}}\n" for n in (1, 2))
     for server in (node1, node2, node3):
         server.run("printf '#!/bin/sh\\n' >/usr/sbin/fence_test; chmod +x /usr/sbin/fence_test")
+        server.run(ADD_SUDO_USER)
     node1.run("cd /etc/ha.d; umask 077; mkdir secrets; echo hunter2 >secrets/pdu; sed -i s,/24/eth0,/24, haresources")
     yaml = f"schema: 1\nprofile: vm\ngroups: {{{VIP}: {{exclusive: true}}}}\nfencing:\n{devices}"
     node1.path("/etc/ha.d/hbcore.yaml").write_text(yaml)
     admin.run("config", "copy", "--host", "node1", "--yes")
     for server in (node1, node2):
         server.run("hbctl system reload")
-    add = ("node", "add", "node3", "--host", "node1", "--yes")
+    add = ("node", "add", "node3", "--host", "alice@node1", "--sudo", "--yes")
     report = admin.run_json(*add)
     assert report["joined"] and [message["code"] for message in report["missing"]] == ["node-not-fenced"]
     assert node3.run(UNIT_STATES, check=False).split() == ["enabled", "disabled", "active"]
@@ -223,7 +226,7 @@ def test_added_node_is_started_with_its_secrets_and_its_missing_fence_device_is_
     assert "unfenced" in {gap["code"] for gap in node1.status()["protection"]["gaps"]}
     assert "node3 has no fence device" in admin.run(*add)
     node3.shut_down()
-    remove = ("node", "remove", "node3", "--host", "node1")
+    remove = ("node", "remove", "node3", "--host", "alice@node1", "--sudo")
     assert [admin.run_json(*remove)["changed"] for _ in range(2)] == [True, False]
     assert admin.network.fetch_page() == "node1"
 
