@@ -248,13 +248,14 @@ def _restore_memory(scenario: LifecycleScenario, rng: RandomStream) -> None:
         return
     world = scenario.world
     owned = {other: _owned_groups(other) for other in world.machines}
+    had_database = DATABASE in machine.kernel.services  # in maintenance, it runs and stops without an owner
 
     def is_heard(other: SimMachine) -> bool:
         return other.awake and other.pulse is not None and world.network.has_heartbeat_path(other.index, machine.index)
 
     def restore() -> None:
         changed = [other for other in world.machines if _owned_groups(other) != owned[other]]
-        if owned[machine] and machine in changed:
+        if (owned[machine] and machine in changed) or (had_database and DATABASE not in machine.kernel.services):
             return
         if all(is_heard(other) for other in changed if other is not machine and _may_own(other)):
             world.checker.count("restored with memory")
