@@ -21,7 +21,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.config import (
     ApplyFiles,
     CheckConfig,
-    CheckResult,
+    ConfigCheckReport,
     ConfigDiff,
     ConfigFiles,
     ConfigHistory,
@@ -106,9 +106,9 @@ def list_versions(request: ListVersions, context: AdminContext) -> ConfigHistory
 
 
 @answer_query.register
-def check_config(request: CheckConfig, context: AdminContext) -> CheckResult:
+def check_config(request: CheckConfig, context: AdminContext) -> ConfigCheckReport:
     path = Path(request.path) if request.path else context.config_dir
-    return CheckResult(path=str(path), findings=list(map(problem_to_api, check_path(path, request.node))))
+    return ConfigCheckReport(path=str(path), findings=list(map(problem_to_api, check_path(path, request.node))))
 
 
 def _read_files(context: AdminContext) -> FileContents:

@@ -92,14 +92,14 @@ class ListVersions(QueryRequest[ConfigHistory], frozen=True, kw_only=True):
     """Return the history of the configuration."""
 
 
-class CheckResult(ApiStruct, frozen=True, kw_only=True):
+class ConfigCheckReport(ApiStruct, frozen=True, kw_only=True):
     """The directory or file that was checked, and its problems: errors first, then warnings, then notes."""
 
     path: str
     findings: list[ConfigFinding]
 
 
-class CheckConfig(QueryRequest[CheckResult], frozen=True, kw_only=True):
+class CheckConfig(QueryRequest[ConfigCheckReport], frozen=True, kw_only=True):
     """Validate a configuration on the host that handles the request.
 
     Attributes:
