@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from hbcore.admin import name_matching
 from hbcore.admin.change.file_change import plan_file_change
+from hbcore.admin.change.ha_cf_change import decode_file, encode_text
 from hbcore.admin.dispatch import AdminContext, ChangePlan
 from hbcore.admin.groups import settings
 from hbcore.admin.groups.settings import Member, Policy
@@ -70,7 +71,7 @@ class GroupFileEditor:
     def __init__(self, context: AdminContext) -> None:
         self._context = context
         self._before = context.read_files()
-        self._original = GroupFiles(_decode(self._before["haresources"]), _decode(self._before["hbcore.yaml"]))
+        self._original = GroupFiles(decode_file(self._before, "haresources"), decode_file(self._before, "hbcore.yaml"))
         self._other_files: dict[str, bytes] = {}
         self.files = self._original
         self.notes: list[ConfigFinding] = []
@@ -81,9 +82,9 @@ class GroupFileEditor:
         files = group_edit.remove_unused_checks(self._original, self.files)
         after = {**self._before, **self._other_files}
         if files.haresources != self._original.haresources:
-            after["haresources"] = _encode(files.haresources)
+            after["haresources"] = encode_text(files.haresources)
         if files.yaml != self._original.yaml:
-            after["hbcore.yaml"] = _encode(files.yaml)
+            after["hbcore.yaml"] = encode_text(files.yaml)
         plan = plan_file_change(self._context, self._before, after).add_findings(self.notes)
         diffs = {name: list(map(self._mask_new_secret_paths, lines)) for name, lines in plan.preview.files.items()}
         return ChangePlan(replace(plan.preview, files=diffs), plan.apply)
@@ -137,7 +138,7 @@ class GroupFileEditor:
     def config(self) -> ClusterConfig:
         """As much of the draft as can be parsed."""
         return parse_draft(
-            {**self._before, "haresources": _encode(self.files.haresources), "hbcore.yaml": _encode(self.yaml)}
+            {**self._before, "haresources": encode_text(self.files.haresources), "hbcore.yaml": encode_text(self.yaml)}
         )
 
     def list_groups(self) -> Sequence[GroupLine]:
@@ -186,7 +187,7 @@ class GroupFileEditor:
             {
                 "preferred_node": lines[group].node,
                 "resources": [resource_spec.format_spec(item) for item in group_edit.list_resources(self.files, group)],
-                "note": _encode(note).decode("utf-8", "replace"),
+                "note": encode_text(note).decode("utf-8", "replace"),
                 "exclusive": options.exclusive if options else None,
                 "title": options.title if options else "",
             },
@@ -294,10 +295,10 @@ class GroupFileEditor:
         if not addresses or not any(spec.partition("::")[0] == LDIRECTORD for spec in specs):
             raise ControlError("group-servers")
         try:
-            text = ldirectord_edit.add_service(_decode(self._before[LDIRECTORD_CF]), addresses[0], servers)
+            text = ldirectord_edit.add_service(decode_file(self._before, LDIRECTORD_CF), addresses[0], servers)
         except ldirectord_edit.LvsEditError as error:
             raise ControlError(error.code, path=LDIRECTORD_CF, **error.message_args) from None
-        self._other_files[LDIRECTORD_CF] = _encode(text)
+        self._other_files[LDIRECTORD_CF] = encode_text(text)
 
     # -- Resources -----------------------------------------------------------------------------------------------------
 
@@ -530,11 +531,3 @@ def _choose_predecessor(word: str, group: GroupLine) -> int:
 
 def _flatten(note: str | None) -> str:
     return " ".join((note or "").split())
-
-
-def _decode(data: bytes | None) -> str:
-    return (data or b"").decode("utf-8", "surrogateescape")
-
-
-def _encode(text: str) -> bytes:
-    return text.encode("utf-8", "surrogateescape")

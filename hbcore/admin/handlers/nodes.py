@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from hbcore.admin import local_daemon
 from hbcore.admin.change import changeset
 from hbcore.admin.change.file_change import build_preview
+from hbcore.admin.change.ha_cf_change import decode_file
 from hbcore.admin.change.rollout import Rollout
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback, answer_query, plan_change
 from hbcore.admin.doctor.collect import resolve_hostname
@@ -163,12 +164,12 @@ def _build_edit(request: NodeRequest, before: FileContents) -> NodeEdit:
     if isinstance(request, ReplaceNode) and not drop:
         raise ControlError("node-not-member", node=request.old, nodes=", ".join(nodes))
     preferring_groups = [
-        group.name for group in haresources.parse(_decode_file(before, "haresources"))[0] if group.node == drop
+        group.name for group in haresources.parse(decode_file(before, "haresources"))[0] if group.node == drop
     ]
     if preferring_groups and not add:
         raise ControlError("node-remove-preferred", node=drop, group=preferring_groups[0])
     ucast = () if isinstance(request, RemoveNode) else tuple(" ".join(pair) for pair in request.ucast)
-    targets = {link.target for link in ha_cf.parse(_decode_file(before, "ha.cf"))[0].links if link.is_unicast}
+    targets = {link.target for link in ha_cf.parse(decode_file(before, "ha.cf"))[0].links if link.is_unicast}
     if add and targets and not ucast:
         raise ControlError("node-ucast", node=add)
     stale_targets: set[str] = set()
@@ -196,15 +197,11 @@ def _parse_node_name(text: str) -> str:
     return name
 
 
-def _decode_file(texts: FileContents, name: str) -> str:
-    return (texts[name] or b"").decode("utf-8", "surrogateescape")
-
-
 def _apply_edit(before: FileContents, edit: NodeEdit, *, witness: bool) -> FileContents:
-    yaml = node_edit.edit_yaml(_decode_file(before, "hbcore.yaml"), edit, witness=witness)
+    yaml = node_edit.edit_yaml(decode_file(before, "hbcore.yaml"), edit, witness=witness)
     edited = {
-        "ha.cf": node_edit.edit_ha_cf(_decode_file(before, "ha.cf"), edit),
-        "haresources": node_edit.edit_haresources(_decode_file(before, "haresources"), edit),
+        "ha.cf": node_edit.edit_ha_cf(decode_file(before, "ha.cf"), edit),
+        "haresources": node_edit.edit_haresources(decode_file(before, "haresources"), edit),
         "hbcore.yaml": node_edit.set_majority(yaml, enabled=False),
     }
     encoded = {name: text.encode("utf-8", "surrogateescape") for name, text in edited.items() if text}
@@ -228,7 +225,7 @@ def _plan_steps(before: FileContents, after: FileContents, edit: NodeEdit, rever
 
 
 def _enable_majority(texts: FileContents) -> FileContents:
-    yaml = node_edit.set_majority(_decode_file(texts, "hbcore.yaml"), enabled=True)
+    yaml = node_edit.set_majority(decode_file(texts, "hbcore.yaml"), enabled=True)
     return {**texts, "hbcore.yaml": yaml.encode("utf-8", "surrogateescape")}
 
 
@@ -289,7 +286,7 @@ def _execute_steps(context: AdminContext, change: _NodeListChange, on_progress: 
 def _roll_back(context: AdminContext, majority_texts: FileContents, edit: NodeEdit) -> None:
     """Return to two-node mode after a failed attempt to add a third node."""
     _sleep_deadtime(context.config_dir)  # so that a lost node is declared down
-    yaml = node_edit.set_majority(_decode_file(majority_texts, "hbcore.yaml"), enabled=False)
+    yaml = node_edit.set_majority(decode_file(majority_texts, "hbcore.yaml"), enabled=False)
     before = {**majority_texts, "hbcore.yaml": yaml.encode("utf-8", "surrogateescape")}
     targets = tuple(link.split()[-1] for link in edit.ucast)
     revert = NodeEdit("", edit.add, (), targets)
