@@ -75,7 +75,7 @@ def require_preview(channel: AdminChannel, request: ChangeRequest) -> DraftResul
     """Return the preview of a change. Raise ControlError with its refusal or its first error, if it has one."""
     preview = channel.preview(request)
     if preview.refusal is not None:
-        raise ControlError(preview.refusal.code, preview.refusal.coded)
+        raise ControlError.from_message(preview.refusal)
     for findings in preview.findings.values():
         for finding in findings:
             if finding.severity == "error":
@@ -89,5 +89,5 @@ def require_applied(
     """Apply a change and return its result. Raise ControlError if it is refused or does not take effect."""
     result = channel.apply(request, base, on_progress)
     if result.refusal is not None:
-        raise ControlError(result.refusal.code, result.refusal.coded)
+        raise ControlError.from_message(result.refusal)
     return result

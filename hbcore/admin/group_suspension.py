@@ -146,7 +146,7 @@ def _send(actions: Sequence[Action], *, preview: bool = False, deadline: float =
 
     def check(plan: ActionPlan) -> None:
         if plan.refusal is not None:
-            raise ControlError(plan.refusal.code, plan.refusal.coded)
+            raise ControlError.from_message(plan.refusal)
 
     async def send_all(client: ApiClient) -> None:
         for action in actions:

@@ -51,7 +51,7 @@ def plan_stop(nodes: ClusterNodes, request: StopDaemon) -> ChangePlan:
                 on_progress(make_message("stop-all-node", node=name))
                 result = nodes.channels[name].apply(request, "", on_progress)
                 if result.refusal is not None:
-                    raise ControlError(result.refusal.code, result.refusal.coded)
+                    raise ControlError.from_message(result.refusal)
         except ControlError as error:
             return ApplyResult(changed=True, refusal=make_message("stop-all-incomplete", error=error))
         skipped = [make_message("nodes-skipped", node=name, error=error) for name, error in nodes.errors.items()]
@@ -105,7 +105,7 @@ def plan_start(nodes: ClusterNodes, request: StartDaemon) -> ChangePlan:
     if any(not nodes.descriptions[name].is_running for name in previews) or any(map(list_suspended, statuses)):
         steps.append(make_message("start-all-step-groups"))
     if not steps and (refusal := _describe_errors(errors)):
-        raise ControlError(refusal.code, refusal.coded)
+        raise ControlError.from_message(refusal)
     absent = [name for name in errors if _is_absent(name, statuses)]
     steps += [make_message("start-all-step-absent", node=name, error=errors[name]) for name in absent]
 
@@ -157,7 +157,7 @@ def _resume_groups(nodes: ClusterNodes, names: Collection[str], on_progress: Pro
         if status is not None and list_suspended(status):
             result = nodes.channels[name].apply(ResumeGroups(), "", on_progress)
             if result.refusal is not None and not result.changed:
-                raise ControlError(result.refusal.code, result.refusal.coded)
+                raise ControlError.from_message(result.refusal)
             return result
     return ApplyResult()
 

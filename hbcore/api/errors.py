@@ -33,6 +33,11 @@ class ControlError(Exception):
         self.text = str(self.coded)
 
     @classmethod
+    def from_message(cls, message: Message) -> ControlError:
+        """Build a `ControlError` from a refusal. This is the inverse of `message`."""
+        return cls(message.code, message.coded)
+
+    @classmethod
     def from_rpc(cls, error: RpcError) -> ControlError:
         """Build a `ControlError` from a server's JSON-RPC error object, removing unsafe characters from its text."""
         error = decode(msgspec.json.encode(error), RpcError)
@@ -62,5 +67,5 @@ def check_helper_reply(reply: bytes) -> msgspec.Raw:
     """
     if reply.startswith(b'{"error":'):
         message = msgspec.json.decode(reply, type=dict[str, Message])["error"]
-        raise ControlError(message.code, message.coded)
+        raise ControlError.from_message(message)
     return msgspec.Raw(reply)

@@ -69,7 +69,7 @@ def review_plan(invocation: Invocation, plan: ChangePlan) -> int:
 
 def _raise_refusal(refusal: Message | None) -> None:
     if refusal is not None:
-        raise ControlError(refusal.code, refusal.coded)
+        raise ControlError.from_message(refusal)
 
 
 def _print_outcome(invocation: Invocation, preview: DraftResult, result: ApplyResult) -> None:

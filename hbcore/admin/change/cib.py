@@ -147,7 +147,7 @@ async def _commit_change(edit: CibEdit, digest: str) -> str:
         if refusal is None:
             return change.group
         if refusal.code != "state-changed":
-            raise ControlError(refusal.code, refusal.coded)
+            raise ControlError.from_message(refusal)
     raise ControlError("state-changed")
 
 
@@ -384,7 +384,7 @@ async def _patch_cib(modify: Callable[[Element], None]) -> None:
         if refusal is None:
             return
         if refusal.code != "state-changed":
-            raise ControlError(refusal.code, refusal.coded)
+            raise ControlError.from_message(refusal)
     raise ControlError("state-changed")
 
 

@@ -92,7 +92,7 @@ def _apply_in_two_steps(
     result = _apply(first_step, context, on_progress)
     try:
         if result.refusal is not None:
-            raise ControlError(result.refusal.code, result.refusal.coded)
+            raise ControlError.from_message(result.refusal)
         on_progress(make_message("review-timing-second"))
         change = HaCfChange(edits=[build_sync_edit(decode_file(after), TIMERS)], continues=True)
         last_step = changeset.prepare(context.config_dir, context.store, first_step.after, after, ha_cf=change)

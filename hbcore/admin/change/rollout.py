@@ -154,13 +154,13 @@ class Rollout:
         outcome = local_daemon.call(lambda client: client.execute_action(action))
         if (refusal := outcome.plan.refusal) is not None:
             if refusal.code not in ("nothing-to-inherit", "group-still-exists", "unknown-verb"):
-                raise ControlError(refusal.code, refusal.coded)
+                raise ControlError.from_message(refusal)
             return
         result = local_daemon.call(
             lambda client: client.wait_settled(outcome.command_id, REQUEST_TIMEOUT_S), timeout_s=2 * REQUEST_TIMEOUT_S
         )
         if not result.ok:
-            raise ControlError(result.messages[0].code, result.messages[0].coded)
+            raise ControlError.from_message(result.messages[0])
 
     def forecast(self, proposed: ProposedGroups) -> list[PlannedEffect]:
         """Return the stops, moves and starts that loading these groups would cause, as the daemons predict them.
@@ -320,7 +320,7 @@ class Rollout:
         action = Action(verb=verb, group=group, reason=reason)
         refusal = local_daemon.call(lambda client: client.execute_action(action)).plan.refusal
         if refusal is not None:
-            raise ControlError(refusal.code, refusal.coded)
+            raise ControlError.from_message(refusal)
 
     def validate_on_peers(
         self, files: Mapping[str, FileContents], node_change: NodeEdit | None = None, ha_cf: HaCfChange | None = None
@@ -397,7 +397,7 @@ class Rollout:
         """
         refusal = self._call_peer(node, lambda client: client.install_config(version, base_digest, ha_cf_base)).refusal
         if refusal is not None:
-            raise ControlError(refusal.code, refusal.coded)
+            raise ControlError.from_message(refusal)
 
     def reload(
         self, digests: Mapping[str, str], *, simultaneous: bool = False, local_digests: Mapping[str, str] | None = None

@@ -49,7 +49,7 @@ class ProvisionStep(Struct, frozen=True):
         with attribute_errors(self.node):
             result = self.channel.apply(self.request, self.base, on_progress, reason=reason)
             if result.refusal is not None:
-                raise ControlError(result.refusal.code, result.refusal.coded)
+                raise ControlError.from_message(result.refusal)
         return result.messages
 
 
@@ -105,7 +105,7 @@ def preview(node: str, channel: AdminChannel, request: ChangeRequest) -> DraftRe
     with attribute_errors(node):
         draft = channel.preview(request)
         if draft.refusal is not None:
-            raise ControlError(draft.refusal.code, draft.refusal.coded)
+            raise ControlError.from_message(draft.refusal)
     return draft
 
 

@@ -57,7 +57,7 @@ def _copy_to(
     with invocation.open_channel(host) as channel:
         preview = channel.preview(request)
         if preview.refusal is not None:
-            raise ControlError(preview.refusal.code, preview.refusal.coded)
+            raise ControlError.from_message(preview.refusal)
         report |= {"files": preview.files, "steps": preview.steps}
         if preview.has_errors:
             raise ControlError("propagate-rejected", error=format_findings(preview, ("error",))[0])
@@ -76,4 +76,4 @@ def _copy_to(
     if not invocation.json:
         print_lines(f"{host}: {message.text}" for message in result.messages)
     if result.refusal is not None:
-        raise ControlError(result.refusal.code, result.refusal.coded)
+        raise ControlError.from_message(result.refusal)

@@ -32,7 +32,7 @@ def ack(invocation: Invocation, about: str, reason: str) -> int:
                 await client.plan_action(action) if invocation.dry_run else (await client.execute_action(action)).plan
             )
             if plan.refusal is not None:
-                raise ControlError(plan.refusal.code, plan.refusal.coded)
+                raise ControlError.from_message(plan.refusal)
         return selected
 
     alarms = invocation.call_api(acknowledge)
