@@ -23,7 +23,6 @@ from hbcore.messages import format_message
 from hbcore.messages.coded_text import MessageRef, localize, with_ref
 from hbcore.messages.i18n import _
 from hbtui.demo_sockets import link_sockets
-from hbtui.views.footer import render_demo_keys
 from hbtui.views.rows import Cell
 from hbtui.views.sparkline import TextRun
 
@@ -370,5 +369,5 @@ class Demo:
             runs += [(f"  {_('TWO OWNERS by ARP')}", "alarm")]
         elif width >= 110 and stats.owners and self.notice is None:
             runs += [("  ARP ", "muted"), (" ".join(stats.owners), "text")]
-        keys = render_demo_keys(self.keymap, self.key_labels(width < 100), width) if self.booted else ((" ", "text"),)
+        keys = () if self.booted else ((" ", "text"),)
         return [tuple(runs), keys]

@@ -22,7 +22,6 @@ from pathlib import Path
 from msgspec import Struct, field
 
 from hbcore.messages import format_message
-from hbtui.keymap import BY_ID
 
 GLYPH_MODES = ("auto", "unicode", "ascii")
 DIRECTIVES = ("theme", "glyphs", "key", "cluster")
@@ -62,12 +61,15 @@ def default_path() -> Path:
     return Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config") / "hbtui/hbtui.conf"
 
 
-def load(path: Path) -> TuiSettings:
-    """Parse the settings file. A missing or unreadable file gives the defaults."""
+def load(path: Path, action_ids: Sequence[str] | None = None) -> TuiSettings:
+    """Parse the settings file. A missing or unreadable file gives the defaults.
+
+    If `action_ids` is given, remapping any other action is an error.
+    """
     settings = TuiSettings()
     for number, line in enumerate(_read_lines(path), 1):
         tokens = _split_line(line)
-        if tokens and (error := _apply_directive(settings, tokens)):
+        if tokens and (error := _apply_directive(settings, tokens, action_ids)):
             settings.errors.append(f"{path}:{number}: {error}")
     return settings
 
@@ -86,21 +88,21 @@ def _split_line(line: str) -> list[str]:
         return line.split()
 
 
-def _apply_directive(settings: TuiSettings, tokens: list[str]) -> str:
+def _apply_directive(settings: TuiSettings, tokens: list[str], action_ids: Sequence[str] | None) -> str:
     """Apply one line to `settings` and return an error message, or "" if the line is valid."""
     match tokens:
         case ["theme", name]:
             settings.theme = name
         case ["glyphs", name] if name in GLYPH_MODES:
             settings.glyphs = name
-        case ["key", name, *keys] if name in BY_ID and keys:
+        case ["key", name, *keys] if keys and (action_ids is None or name in action_ids):
             settings.keys[name] = ",".join(keys)
         case ["cluster", name, *targets] if targets:
             settings.clusters[name] = targets
         case ["glyphs", *_]:
             return format_message("tui-settings-one-of", value="glyphs", known=", ".join(GLYPH_MODES))
-        case ["key", name, *_] if name not in BY_ID:
-            return format_message("tui-settings-unknown", value=name, closest=_find_closest_match(name, list(BY_ID)))
+        case ["key", name, *_] if action_ids is not None and name not in action_ids:
+            return format_message("tui-settings-unknown", value=name, closest=_find_closest_match(name, action_ids))
         case [directive, *_] if directive in DIRECTIVES:
             return format_message("tui-settings-no-value", value=directive)
         case _:

@@ -1,9 +1,12 @@
-"""Full screens of the TUI, one module per screen.
+"""The screens of the TUI.
 
-`dashboard` is the main screen. The app (`hbtui.app`) opens the others on top of it. Most of them extend a page class
-from `base`, which provides the header, the footer and polling; `group_form` is a modal form.
+`dashboard` is the frame: the header, the tab bar, the current view and the footer. A view is either one of the
+permanent `tabs`, or one of the `pages`, which covers the current tab until the user presses Esc. Modal `dialogs` open
+on top of the frame.
 
-Screens read cluster state from the `AppModel`, render it with `hbtui.views` and display it in `hbtui.widgets`. A key
-that changes the cluster normally opens a confirmation dialog from `dialogs`, which sends the request through the model.
-Screens do not import the app; those that call it declare the methods they need in a `Protocol`.
+Everything that a key, the footer, the action menu or the command palette can do is a `base.UiAction`. Those of one view
+are declared in its class, and the others in `actions`. An action that changes the cluster only calls `BaseApp.confirm`,
+which previews the change before it sends anything.
+
+Views read cluster state from the `AppModel`, render it with `hbtui.views` and display it in `hbtui.widgets`.
 """

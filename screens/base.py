@@ -1,88 +1,211 @@
-"""Base classes for the full-screen pages other than the dashboard.
-
-A page consists of a header, one or more panes and a footer. The header always shows the age of the data, and the footer
-shows the page's own key bindings under the current keymap.
-
-A subclass declares its keys in `BINDINGS` and provides its content with `build_lines` (`TextPage`), or with
-`build_columns` and `build_rows` (`TablePage`), plus `build_detail` (`TableDetailPage`). To show data that is not part
-of the cluster status, it implements `fetch` and sets `POLL_INTERVAL_S`.
-"""
+"""The contracts between the app and the screens: actions, views, and the services of the app."""
 
 from __future__ import annotations
 
 import asyncio
-import time
-from typing import ClassVar
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, ClassVar, Literal, TypeVar
 
-from textual import work
-from textual.app import ComposeResult
-from textual.screen import Screen
-from textual.widgets import Input
+from msgspec import Struct
+from textual import getters, work
+from textual.containers import Vertical
 
 from hbcore.api.client.public import ApiClient, ControlError
+from hbcore.api.requests.base import ChangeRequest
+from hbcore.api.schema import Action
 from hbcore.messages import format_message
 from hbtui.state.model import AppModel
-from hbtui.terminal.typeahead import discard_typeahead
-from hbtui.views import detail, header
-from hbtui.views.footer import render_footer
-from hbtui.views.rows import Cell, Column, Row, ViewContext
-from hbtui.widgets.bar import Bar
+from hbtui.terminal.typeahead import TypeaheadApp
 from hbtui.widgets.line_view import LineView
-from hbtui.widgets.live_table import LiveTable
-from hbtui.widgets.text_pane import TextPane
+
+if TYPE_CHECKING:
+    from hbtui.demo import Demo
+    from hbtui.settings import TuiSettings
+
+ViewT = TypeVar("ViewT", bound="View")
+HelpSection = Literal["nodes", "groups", "cluster", "configuration", "navigation", "history", "session", "demo"]
 
 
-class BasePage(Screen[None]):
-    """A full-screen page with a header, a footer and optional polling.
+class UiAction(Struct, frozen=True):
+    """Something that the user can do. Keys, the footer, the action menu, the help and the palette all derive from it.
+
+    Several actions may have the same key. The first one that is offered runs, and those of views come first.
+
+    These keys are not used as defaults, because tmux, screen, vim or an input method intercepts them: Ctrl+A, B, D, J,
+    K, H, L, S and Space, Alt+letter, F10 and F11.
 
     Attributes:
-        SHOWS_SELECTION: The page shows the model's selection, so the dashboard's keys that act on it work here too.
-        POLL_INTERVAL_S: The delay between the end of one `fetch` and the start of the next; 0 disables polling.
-        MUTATING_ACTIONS: The page's actions that change the cluster. They are disabled unless the model allows changes.
+        id: The stable ID by which the settings file remaps its keys.
+        keys: The default keys, as comma-separated Textual key names; "" for none.
+        label: The short label for the footer and the action menu.
+        run: Performs the action.
+        help: The description in the help and the palette.
+        section: The heading under which the help lists it.
+        kinds: The kinds of selected row to which it applies, such as "node"; empty if it needs no selection.
+        mutates: Whether it changes the cluster. It is then disabled for a viewer, in history and while disconnected.
+        requires: The backend capability (see `StatusSource.supports`) without which it is not offered; "" for none.
+        footer: Its position in the footer; 0 omits it there.
+        when: Returns whether it is offered now, for example to show either "Standby" or "Online".
+        blocker: Returns the reason why it is disabled now, or None if it is enabled.
     """
 
-    SHOWS_SELECTION: ClassVar[bool] = False
+    id: str
+    keys: str
+    label: str
+    run: Callable[[BaseApp], object]
+    help: str
+    section: HelpSection
+    kinds: tuple[str, ...] = ()
+    mutates: bool = False
+    requires: str = ""
+    footer: int = 0
+    when: Callable[[BaseApp], bool] | None = None
+    blocker: Callable[[BaseApp], str | None] | None = None
+
+    def is_offered(self, app: BaseApp) -> bool:
+        """True if the action applies to the backend and the current selection, even if it is disabled."""
+        model = app.model
+        return (
+            model.source.supports(self.requires)
+            and (not self.kinds or model.selection.partition(":")[0] in self.kinds)
+            and (self.when is None or self.when(app))
+        )
+
+    def find_blocker(self, app: BaseApp) -> str | None:
+        """Return the reason why an offered action is disabled now, or None if it is enabled."""
+        if self.mutates and (code := app.model.read_only_reason()) is not None:
+            return format_message(code)
+        return self.blocker(app) if self.blocker is not None else None
+
+
+class BaseApp(TypeaheadApp):
+    """The services that the app provides to actions, views and dialogs. `hbtui.app.HbApp` implements them.
+
+    Attributes:
+        model: The cluster's state and the selection.
+        demo: The running demo, if any.
+        all_actions: Every action, including those of views that are not open.
+    """
+
+    model: AppModel
+    demo: Demo | None
+    all_actions: Sequence[UiAction]
+
+    @property
+    def view(self) -> View:
+        """The tab or page that the dashboard shows."""
+        raise NotImplementedError
+
+    def get_view(self, view_type: type[ViewT]) -> ViewT:
+        """Return the current view, for use by one of its own actions."""
+        assert isinstance(self.view, view_type), "a view's actions are offered only while it is shown"
+        return self.view
+
+    def list_offered_actions(self) -> list[UiAction]:
+        """Return the actions that apply to the current view and selection, in order of precedence."""
+        raise NotImplementedError
+
+    def perform(self, action: UiAction) -> None:
+        """Run an action, or notify the user why it is disabled."""
+        raise NotImplementedError
+
+    def confirm(
+        self,
+        command: Action | ChangeRequest,
+        title: str = "",
+        *,
+        confirm_name: str = "",
+        target: str | None = None,
+        on_close: Callable[[bool], object] | None = None,
+    ) -> None:
+        """Preview a command or a configuration change, and apply it if the user confirms it.
+
+        Args:
+            command: What to apply.
+            title: The dialog's title. An `Action` has a default one.
+            confirm_name: A name that the user must type first. The plan of an `Action` may require one by itself.
+            target: The connection to send it through; by default, the one that is displayed.
+            on_close: Called when the dialog closes, with True if the command was sent.
+        """
+        raise NotImplementedError
+
+    def show_tab(self, view_id: str) -> None:
+        """Close all dialogs and pages, and show the tab with this `View.ID`."""
+        raise NotImplementedError
+
+    def open_page(self, page: View) -> None:
+        """Close all dialogs, and cover the current tab with a page."""
+        raise NotImplementedError
+
+    def close_page(self) -> None:
+        """Return from the page to the current tab."""
+        raise NotImplementedError
+
+    def show_object(self, key: str) -> None:
+        """Show the overview, and select the row with this key."""
+        raise NotImplementedError
+
+    def repaint(self) -> None:
+        """Update the screen from the model."""
+        raise NotImplementedError
+
+    def switch_cluster(self, targets: Sequence[str]) -> None:
+        """Connect to another cluster in the background, canceling any switch that is still in progress."""
+        raise NotImplementedError
+
+    def launch_demo(self) -> None:
+        """Start the demo and connect to it."""
+        raise NotImplementedError
+
+    def reload_settings(self) -> TuiSettings:
+        """Read and apply the user's settings file."""
+        raise NotImplementedError
+
+
+class View(Vertical):
+    """The content of a tab or page. Only the visible view is painted and polls.
+
+    A view paints itself from the model in `update_content`. To show data that is not part of the cluster status, it
+    implements `fetch` and sets `POLL_INTERVAL_S`.
+
+    Attributes:
+        ID: The name of a tab, for `BaseApp.show_tab`.
+        REQUIRES: The backend capability without which the tab is hidden.
+        ACTIONS: The actions that are offered only while this view is shown.
+        POLL_INTERVAL_S: The delay between the end of one `fetch` and the start of the next; 0 disables polling.
+    """
+
+    ID: ClassVar[str] = ""
+    REQUIRES: ClassVar[str] = ""
+    ACTIONS: ClassVar[tuple[UiAction, ...]] = ()
     POLL_INTERVAL_S: ClassVar[float] = 0.0
-    MUTATING_ACTIONS: ClassVar[tuple[str, ...]] = ()
+
+    app = getters.app(BaseApp)
 
     def __init__(self, model: AppModel) -> None:
         super().__init__()
         self.model = model
         self.error = ""  # the error of the last fetch, or ""
-        self.widgets_ready = False
 
-    def compose(self) -> ComposeResult:
-        self.top_bar, self.footer = Bar(id="top"), Bar(id="footer")
-        yield self.top_bar
-        yield from self.compose_body()
-        yield self.footer
-
-    def compose_body(self) -> ComposeResult:
+    def get_label(self) -> str:
+        """Return the translated label of a tab. It is called before the tab is mounted, too."""
         raise NotImplementedError
 
     @property
-    def main_pane(self) -> LineView:
-        """The pane that has the initial focus."""
-        return self.query(LineView).first()
+    def selection(self) -> str:
+        """The key ("kind:name") of the row to which actions apply, or ""."""
+        return ""
 
-    def on_mount(self) -> None:
-        self.set_class(self.model.glyphs.ascii, "-ascii")
-        self.widgets_ready = True
-        self.main_pane.focus()
-        self.call_after_refresh(self.paint)
-        self.set_interval(0.25, self.tick)
+    def activate(self) -> None:
+        """Take the focus and start polling. Called whenever the view becomes visible."""
+        self.query(LineView).first().focus()
         if self.POLL_INTERVAL_S:
             self.start_polling()
 
-    def on_resize(self) -> None:
-        self.call_after_refresh(self.paint)
+    def deactivate(self) -> None:
+        self.workers.cancel_group(self, "poll")
 
-    def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
-        return self.model.can_act if action in self.MUTATING_ACTIONS else True
-
-    # -- Polling -------------------------------------------------------------------------------------------------------
-
-    @work(exclusive=True, group="page", exit_on_error=False)
+    @work(exclusive=True, group="poll", exit_on_error=False)
     async def start_polling(self) -> None:
         """Call `fetch` and repaint in a loop. Calling this again restarts the loop with an immediate fetch."""
         while True:
@@ -91,184 +214,29 @@ class BasePage(Screen[None]):
                 self.error = ""
             except ControlError as error:
                 self.error = str(error)
-            self.paint()
+            self.app.repaint()
             await asyncio.sleep(self.POLL_INTERVAL_S)
 
     async def fetch(self, client: ApiClient) -> None:
-        """Load the page's data that is not part of the status. A `ControlError` is stored in `error`."""
+        """Load the view's data that is not part of the status. A `ControlError` is stored in `error`."""
 
-    # -- Painting ------------------------------------------------------------------------------------------------------
-
-    def tick(self) -> None:
-        """Update the header, and mark the panes as stale if the data is out of date."""
-        model = self.model
-        sources = list(model.store.sources.values())
-        line = header.render_top_line(
-            sources, model.source, model.clock(), time.time(), model.glyphs, self.size.width, model.split_brain_alarms()
-        )
-        self.top_bar.show([line])
-        for pane in self.query(LineView):
-            pane.set_stale(model.status is not None and model.stale)
+    def on_resize(self) -> None:
+        self.call_after_refresh(self.paint)
 
     def paint(self) -> None:
-        if self.widgets_ready:
-            self.tick()
+        """Update the content, and mark it as stale if the status is out of date."""
+        if self.is_mounted and self.display:
             self.update_content()
-            self.footer.show([self.render_keys()])
-
-    def render_keys(self) -> Cell:
-        """Return the key hints for the footer."""
-        return render_footer(self, self.model.keymap, self.size.width, screen_only=not self.SHOWS_SELECTION)
+            for pane in self.query(LineView):
+                pane.set_stale(self.model.status is not None and self.model.stale)
 
     def update_content(self) -> None:
         raise NotImplementedError
 
     def go_back(self) -> bool:
-        """Go back one level, by default by closing the page. Return False if there is no level to go back to."""
-        self.dismiss()
-        return True
+        """Handle Esc within the view, such as by clearing a filter. Return False if there is nothing to do."""
+        return False
 
     def clipboard_text(self) -> str:
-        """Return the text that the copy key (`y`) puts on the clipboard."""
+        """Return the text that the copy key puts on the clipboard."""
         raise NotImplementedError
-
-
-class TextPage(BasePage):
-    """A page with a single text pane."""
-
-    def __init__(self, model: AppModel, title: str) -> None:
-        super().__init__(model)
-        self.pane_title = title
-
-    def compose_body(self) -> ComposeResult:
-        self.text_pane = TextPane(self.pane_title, self.model.glyphs, id="page")
-        yield self.text_pane
-
-    def update_content(self) -> None:
-        self.text_pane.show(self.build_lines(self.model.build_view(self.text_pane.text_width)))
-
-    def build_lines(self, view: ViewContext) -> detail.Lines:
-        raise NotImplementedError
-
-    def clipboard_text(self) -> str:
-        return self.pane_title
-
-
-class TablePage(BasePage):
-    """A page with a single table.
-
-    `empty_code` is the code of the message shown when there are no rows. The header row is hidden if no column has a
-    title.
-    """
-
-    COLUMNS: tuple[Column, ...] = ()
-
-    def __init__(self, model: AppModel, title: str, empty_code: str) -> None:
-        super().__init__(model)
-        self.pane_title = title
-        self.empty_code = empty_code
-
-    def compose_body(self) -> ComposeResult:
-        self.table = LiveTable(self.pane_title, self.model.glyphs, id="page")
-        yield self.table
-
-    def update_content(self) -> None:
-        view = self.model.build_view(self.table.text_width)
-        columns = self.build_columns(view)
-        self.table.empty_text = self.error or format_message(self.empty_code)
-        self.table.set_header_visible(any(column.title for column in columns))
-        self.table.show(columns, self.build_rows(view))
-
-    def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
-        enabled = super().check_action(action, parameters)
-        return None if enabled and action in self.MUTATING_ACTIONS and not self.table.cursor_key else enabled
-
-    def build_columns(self, view: ViewContext) -> tuple[Column, ...]:
-        return self.COLUMNS
-
-    def build_rows(self, view: ViewContext) -> list[Row]:
-        raise NotImplementedError
-
-    def on_live_table_highlighted(self, message: LiveTable.Highlighted) -> None:
-        """Refresh the bindings and the footer, which may depend on the selected row."""
-        self.refresh_bindings()
-        self.paint()
-
-    def clipboard_text(self) -> str:
-        index = self.table.cursor_index
-        return self.table.rows[index].text if index >= 0 else self.pane_title
-
-
-class TableDetailPage(TablePage):
-    """A page with a table and, below it, a pane with details of the selected row."""
-
-    def __init__(self, model: AppModel, title: str, empty_code: str, detail_title: str) -> None:
-        super().__init__(model, title, empty_code)
-        self.detail_title = detail_title
-
-    def compose_body(self) -> ComposeResult:
-        yield from super().compose_body()
-        self.detail_pane = TextPane(self.detail_title, self.model.glyphs, id="below")
-        yield self.detail_pane
-
-    def update_content(self) -> None:
-        super().update_content()
-        self.detail_pane.show(self.build_detail(self.model.build_view(self.detail_pane.text_width)))
-
-    def build_detail(self, view: ViewContext) -> detail.Lines:
-        raise NotImplementedError
-
-
-class InputPage(BasePage):
-    """A mixin that adds a one-line input field to a page. List it before the page's other base class.
-
-    `PLACEHOLDER_CODE` is the code of the message shown in the empty field.
-    """
-
-    PLACEHOLDER_CODE: ClassVar[str]
-    MAX_INPUT_LENGTH: ClassVar[int] = 100
-
-    def compose_body(self) -> ComposeResult:
-        yield from super().compose_body()
-        self.input = Input(
-            id="filter", placeholder=format_message(self.PLACEHOLDER_CODE), max_length=self.MAX_INPUT_LENGTH
-        )
-        self.input.display = False
-        yield self.input
-
-    def open_input(self) -> None:
-        self.input.value, self.input.display = "", True
-        self.input.focus()
-
-    def close_input(self) -> None:
-        self.input.display = False
-        discard_typeahead(self)
-        self.main_pane.focus()
-
-    def go_back(self) -> bool:
-        if self.input.display:
-            self.close_input()
-            return True
-        return super().go_back()
-
-
-class DetailPage(TextPage):
-    """A page with the details and events of one object, identified by its row key (KIND:NAME).
-
-    Enter on a dashboard row opens it when there is no room for the detail pane.
-    """
-
-    SHOWS_SELECTION = True
-
-    def __init__(self, model: AppModel, key: str) -> None:
-        super().__init__(model, key.replace(":", " ", 1))
-        self.key = key
-
-    def build_lines(self, view: ViewContext) -> detail.Lines:
-        status = self.model.status
-        if status is None:
-            return []
-        return detail.render_page(self.model.add_peer_checks(status), self.model.events, self.key, view)
-
-    def clipboard_text(self) -> str:
-        return self.key.partition(":")[2]

@@ -40,6 +40,12 @@ from hbcore.messages.en import (
     sim,
     split_brain,
     tui,
+    tui_actions,
+    tui_config,
+    tui_demo,
+    tui_forms,
+    tui_setup,
+    tui_wizard,
 )
 from hbcore.messages.i18n import translate_template
 
@@ -66,6 +72,12 @@ _CATALOG_MODULES = (
     setup,
     sim,
     tui,
+    tui_actions,
+    tui_config,
+    tui_demo,
+    tui_forms,
+    tui_setup,
+    tui_wizard,
     alerts,
     fence_commands,
     monitoring,

@@ -5,62 +5,38 @@ Entries use the same app actions and permission checks as the key bindings.
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import Any, Protocol, cast
+from typing import Any, cast
 
 from textual.command import DiscoveryHit, Hit, Hits, Provider
 from textual.content import Content
 
 from hbcore.api.schema import Action, ClusterStatus
-from hbcore.messages import format_message
 from hbcore.messages.i18n import _
-from hbcore.messages.time_format import format_datetime, parse_timestamp
-from hbtui.keymap import KEYS, format_keys
-from hbtui.state.model import AppModel
-
-
-class PaletteHost(Protocol):
-    """The part of the app that the palette uses."""
-
-    model: AppModel
-
-    def open_plan(self, action: Action) -> None: ...
-
-    def show_object(self, key: str) -> None: ...
-
-    def open_what_if(self, node: str) -> None: ...
-    def show_history(self, at: float) -> None: ...
-
-    def is_action_enabled(self, action: str) -> bool: ...
-
-    async def run_action(self, action: Any) -> bool: ...
-
+from hbtui.keymap import format_keys
+from screens.base import BaseApp
 
 PaletteEntry = tuple[str, str, Callable[[], Any]]
 
 
-def iter_commands(app: PaletteHost) -> Iterator[PaletteEntry]:
+def iter_commands(app: BaseApp) -> Iterator[PaletteEntry]:
     """Yield the name, help text and callback of each palette entry."""
     model = app.model
     status = model.status
-    for key in KEYS:
-        if app.is_action_enabled(key.action):
-            # Match both the translated and the English label.
-            label = " ".join(dict.fromkeys((_(key.label).lower(), key.label.lower())))
-            name = f"{label}  ({', '.join(format_keys(key, model.keymap))})"
-            yield name, _(key.help), partial(app.run_action, f"app.{key.action}")
+    for item in app.list_offered_actions():
+        # Match both the translated and the English label.
+        label = " ".join(dict.fromkeys((_(item.label).lower(), item.label.lower())))
+        name = f"{label}  ({', '.join(format_keys(item.id, item.keys, model.keymap))})"
+        yield name, _(item.help), partial(app.perform, item)
     if status is None:
         return
     if model.read_only_reason() is None:
         for name, action in _iter_actions(status):
             if model.source.supports(action.verb):
-                yield name, _("shows the plan first"), partial(app.open_plan, action)
+                yield name, _("shows the plan first"), partial(app.confirm, action)
     for node in status.nodes:
         yield f"{_('node')} {node.name}", _("go to"), partial(app.show_object, f"node:{node.name}")
-        if model.source.supports("if-off"):
-            yield f"what if {node.name} fails", _("preview only"), partial(app.open_what_if, node.name)
     for group in status.groups:
         yield f"{_('group')} {group.display_name}", _("go to"), partial(app.show_object, f"group:{group.name}")
 
@@ -91,24 +67,14 @@ class PaletteProvider(Provider):
     """The Textual command provider for the palette. If the query is a time, it also offers to show the history then."""
 
     @property
-    def _host(self) -> PaletteHost:
-        return cast(PaletteHost, self.app)
+    def _host(self) -> BaseApp:
+        return cast(BaseApp, self.app)
 
     async def discover(self) -> Hits:
         for name, text, run in list(iter_commands(self._host))[:30]:
             yield DiscoveryHit(Content(name), run, text=name, help=text)
 
     async def search(self, query: str) -> Hits:
-        at = parse_timestamp(query, time.time())
-        if at is not None and self._host.is_action_enabled("history"):
-            name = format_message("tui-history-go-to", at=format_datetime(at))
-            yield Hit(
-                1.0,
-                Content(name),
-                partial(self._host.show_history, at),
-                text=name,
-                help=format_message("tui-history-help"),
-            )
         matcher = self.matcher(query)
         for name, text, run in iter_commands(self._host):
             score = matcher.match(name)

@@ -22,7 +22,7 @@ from hbcore.api.schema import Action, ActionPlan, ClusterStatus, PlannedEffect, 
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
-from hbtui.keymap import BY_ID, format_keys
+from hbtui.keymap import format_keys
 from hbtui.state.command_log import CommandLogEntry
 from hbtui.state.model import AppModel
 from hbtui.terminal.clipboard import copy_to_clipboard
@@ -69,7 +69,7 @@ class PlanDialog(ModalScreen[bool]):
         Binding("o", "scope", "Scope", id="plan.scope"),
         Binding("r", "reason", "Reason", id="plan.reason"),
         Binding("c", "copy", "Copy command", id="plan.copy"),
-        Binding(BY_ID["ui.undo"].keys, "undo", "Undo", id="ui.undo"),  # a modal screen hides the app's bindings
+        Binding("u", "undo", "Undo", id="ui.undo"),  # a modal screen hides the app's bindings
         Binding("left", "app.focus_previous", show=False, id="plan.left"),
         Binding("right", "app.focus_next", show=False, id="plan.right"),
     ]
@@ -288,7 +288,7 @@ class PlanDialog(ModalScreen[bool]):
             code, tone = "tui-plan-done", "ok"
         summary: Cell = ((format_message(code, elapsed=elapsed), tone),)
         if self.undoable:
-            key = format_keys(BY_ID["ui.undo"], self.model.keymap)[0]
+            key = format_keys("ui.undo", "u", self.model.keymap)[0]
             summary = (*summary, (f"  {format_message('tui-undo-key', key=key)}", "muted"))
         return [summary, *(((f"  {message.text}", tone),) for message in result.messages)]
 

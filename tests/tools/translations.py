@@ -35,7 +35,7 @@ LABELS = {  # function -> positions of its user-visible arguments
     "_": (0,),
     "Column": (0,),
     "StateStyle": (2,),
-    "KeyBinding": (2, 4),
+    "UiAction": (2, 4),
     "WizardResourceKind": (1,),
     "FormField": (1, 2),
     "GroupTemplate": (1, 2),

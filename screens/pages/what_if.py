@@ -16,10 +16,10 @@ from hbtui.views.glyphs import NODE_STYLES, get_state_style
 from hbtui.views.rows import Cell, Column, Row, ViewContext, cell
 from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.live_table import LiveTable
-from screens.base import TableDetailPage
+from screens.view_types import TableDetailView
 
 
-class WhatIfPage(TableDetailPage):
+class WhatIfPage(TableDetailView):
     POLL_INTERVAL_S = 3.0  # keeps the forecast current as the cluster changes
     BINDINGS = [Binding("space", "mark", "Also fail", id="whatif.mark")]
     COLUMNS = (Column("FAILED NODE", 0), Column("STATE", 8), Column("RUNS NOW", 40))

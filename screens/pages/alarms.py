@@ -16,14 +16,12 @@ from hbcore.messages import format_message
 from hbtui.state.model import AppModel
 from hbtui.terminal.clipboard import copy_to_clipboard
 from hbtui.views import alarm_list, detail
-from hbtui.views.rows import Cell, ViewContext
-from screens.base import InputPage, TextPage
-from screens.dialogs.plan import PlanDialog
+from hbtui.views.rows import ViewContext
+from screens.view_types import InputView, TextView
 
 
-class AlarmsPage(InputPage, TextPage):
+class AlarmsPage(InputView, TextView):
     PLACEHOLDER_CODE, MAX_INPUT_LENGTH = "tui-ack-comment", 200
-    MUTATING_ACTIONS = ("acknowledge",)
     BINDINGS = [
         *(Binding(str(number), f"choose({number})", "Choose", id=f"alarms.choice{number}") for number in range(1, 6)),
         Binding("a", "acknowledge", "Acknowledge", id="alarms.acknowledge"),
@@ -50,19 +48,6 @@ class AlarmsPage(InputPage, TextPage):
             stale=not model.source.is_fresh(now),
         )
 
-    def render_keys(self) -> Cell:
-        option_count = len(
-            alarm_list.list_options(
-                self.model.node_views.by_node(self.model.store), self.model.node_views.contradictions
-            )
-        )
-        keys = [(f"1-{option_count}", format_message("tui-key-choose"))] if option_count else []
-        can_acknowledge = not self.model.read_only_reason() and self.model.source.supports("acknowledge")
-        if can_acknowledge and any(entry.acknowledgment is None for entry in self.model.list_alarms()):
-            keys.append(("a", format_message("tui-key-acknowledge")))
-        hints = [*keys, ("Esc", format_message("tui-key-back"))]
-        return tuple(run for key, text in hints for run in ((f" {key}", "key"), (f" {text} ", "muted")))
-
     # -- Recovery options ----------------------------------------------------------------------------------------------
 
     def action_choose(self, number: int) -> None:
@@ -79,15 +64,8 @@ class AlarmsPage(InputPage, TextPage):
         if option.action is None or target is None or self.model.read_only_reason():
             copy_to_clipboard(self.app, option.command)
             return
-        node = option.action.node or ""
-        if option.action.confirm_off and self.model.is_responding(node):
-            self.notify(
-                format_message("tui-node-still-up", node=self.model.short_name(node)), severity="warning", markup=False
-            )
-            return
-        dialog = PlanDialog(self.model, option.action)
-        dialog.target = target  # use the surviving node, because the other one would not fence itself
-        self.app.push_screen(dialog)
+        # Use the surviving node, because the other one would not fence itself.
+        self.app.confirm(option.action, target=target)
 
     # -- Acknowledgment ------------------------------------------------------------------------------------------------
 

@@ -12,12 +12,10 @@ from hbtui.state.model import AppModel
 from hbtui.views import overrides
 from hbtui.views.rows import Column, Row, ViewContext
 from hbtui.widgets.live_table import LiveTable
-from screens.base import TablePage
-from screens.dialogs.plan import PlanDialog
+from screens.view_types import TableView
 
 
-class OverridesPage(TablePage):
-    MUTATING_ACTIONS = ("clear",)
+class OverridesPage(TableView):
     BINDINGS = [  # not Delete, which deletes a group on other screens
         Binding("c", "clear", "Clear", id="override.clear")
     ]
@@ -39,4 +37,4 @@ class OverridesPage(TablePage):
         entries = overrides.list_overrides(self.model.status) if self.model.status else []
         selected = next((entry for entry in entries if entry.key == self.table.cursor_key), None)
         if selected is not None:
-            self.app.push_screen(PlanDialog(self.model, selected.clear_action))
+            self.app.confirm(selected.clear_action)

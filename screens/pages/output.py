@@ -9,11 +9,10 @@ from hbcore.messages import format_message
 from hbtui.state.model import AppModel
 from hbtui.views import detail
 from hbtui.views.rows import ViewContext
-from screens.base import TextPage
+from screens.view_types import TextView
 
 
-class OutputPage(TextPage):
-    SHOWS_SELECTION = True
+class OutputPage(TextView):
     POLL_INTERVAL_S = 2.0
 
     def __init__(self, model: AppModel, group: str, resources: Sequence[str]) -> None:

@@ -5,9 +5,7 @@ A change is saved and takes effect immediately. A key that is already bound to a
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from pathlib import Path
-from typing import Protocol, cast
 
 from textual import events
 from textual.app import ComposeResult
@@ -19,28 +17,16 @@ from textual.screen import ModalScreen
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui import settings
-from hbtui.keymap import BY_ID, KEYS, format_keys
-from hbtui.settings import GLYPH_MODES, TuiSettings
+from hbtui.keymap import format_keys
+from hbtui.settings import GLYPH_MODES
 from hbtui.state.model import AppModel
 from hbtui.views.rows import Column, Row, ViewContext, cell, paragraph_rows
 from hbtui.widgets.bar import Bar
 from hbtui.widgets.live_table import LiveTable
-from screens.base import TablePage
 from screens.dialogs.picker import PickerDialog
+from screens.view_types import TableView
 
 KEY_IDS_MIN_WIDTH = 100  # the width in cells from which the key IDs used in the settings file are shown
-
-
-class SettingsPageHost(Protocol):
-    """The part of the app that `SettingsPage` uses."""
-
-    @property
-    def available_themes(self) -> Mapping[str, object]: ...
-
-    @property
-    def theme(self) -> str: ...
-
-    def apply_settings(self, user_settings: TuiSettings) -> None: ...
 
 
 class KeyCaptureDialog(ModalScreen[str]):
@@ -65,7 +51,7 @@ class KeyCaptureDialog(ModalScreen[str]):
         self.dismiss("" if event.key == "escape" else event.key)
 
 
-class SettingsPage(TablePage):
+class SettingsPage(TableView):
     BINDINGS = [Binding("delete", "reset", "Reset", id="settings.reset")]
     COLUMNS = (Column("", 14), Column("", 0))
 
@@ -75,7 +61,7 @@ class SettingsPage(TablePage):
 
     def build_rows(self, view: ViewContext) -> list[Row]:
         user_settings = settings.load(self.path)
-        theme = cast(SettingsPageHost, self.app).theme
+        theme = self.app.theme
         rows = [
             *paragraph_rows("file", format_message("tui-settings-file", path=self.path), view),
             *(row for error in user_settings.errors for row in paragraph_rows(error, error, view, "warn")),
@@ -84,8 +70,8 @@ class SettingsPage(TablePage):
             *paragraph_rows("keys", format_message("tui-settings-keys"), view),
         ]
         wide = view.width >= KEY_IDS_MIN_WIDTH
-        for key in KEYS:
-            names = " ".join(format_keys(key, self.model.keymap))
+        for key in self.app.all_actions:
+            names = " ".join(format_keys(key.id, key.keys, self.model.keymap))
             tone = "key" if key.id in self.model.keymap else "text"
             description = ((_(key.help), "text"), (f"   {key.id}" * wide, "muted"))
             rows.append(Row(f"key:{key.id}", (cell(names, tone), description)))
@@ -102,12 +88,10 @@ class SettingsPage(TablePage):
                 index = GLYPH_MODES.index(settings.load(self.path).glyphs)
                 self.save_setting(["glyphs"], [GLYPH_MODES[(index + 1) % len(GLYPH_MODES)]])
             case "key":
-                self.app.push_screen(
-                    KeyCaptureDialog(_(BY_ID[name].label)), lambda pressed: self.rebind_key(name, pressed or "")
-                )
+                self.app.push_screen(KeyCaptureDialog(name), lambda pressed: self.rebind_key(name, pressed or ""))
 
     def open_theme_picker(self) -> None:
-        rows = [Row(name, (cell(name),)) for name in sorted(cast(SettingsPageHost, self.app).available_themes)]
+        rows = [Row(name, (cell(name),)) for name in sorted(self.app.available_themes)]
         picker = PickerDialog(format_message("tui-settings-theme"), (Column("", 0),), rows, self.model.glyphs, ())
         self.app.push_screen(picker, lambda theme: self.save_setting(["theme"], [theme]) if theme else None)
 
@@ -115,7 +99,7 @@ class SettingsPage(TablePage):
         """Bind `pressed` to the action `key_id`, unless another action or table navigation uses it."""
         used = {
             key: _(binding.label)
-            for binding in KEYS
+            for binding in self.app.all_actions
             if binding.id != key_id
             for key in self.model.keymap.get(binding.id, binding.keys).split(",")
         }
@@ -137,7 +121,7 @@ class SettingsPage(TablePage):
             settings.save(self.path, prefix, values)
         except OSError as error:
             self.notify(format_message("tui-settings-unsaved", reason=error), severity="warning", markup=False)
-        cast(SettingsPageHost, self.app).apply_settings(settings.load(self.path))
+        self.app.reload_settings()
         self.paint()
 
     def clipboard_text(self) -> str:

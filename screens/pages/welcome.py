@@ -6,7 +6,6 @@ Each option is listed with its command. The page closes by itself as soon as a c
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Protocol, cast
 
 from textual.widgets import Input
 
@@ -16,20 +15,12 @@ from hbtui.state.model import AppModel
 from hbtui.terminal.clipboard import copy_to_clipboard
 from hbtui.views.rows import Column, Row, ViewContext, cell, paragraph_rows
 from hbtui.widgets.live_table import LiveTable
-from screens.base import InputPage, TablePage
+from screens.view_types import InputView, TableView
 
 INIT_COMMAND = "hbctl cluster setup"
 
 
-class WelcomePageHost(Protocol):
-    """The part of the app that `WelcomePage` uses."""
-
-    def switch_cluster(self, targets: Sequence[str]) -> None: ...
-
-    def launch_demo(self) -> None: ...
-
-
-class WelcomePage(InputPage, TablePage):
+class WelcomePage(InputView, TableView):
     """The welcome page. `hosts` are the host names known to SSH, which it offers as targets."""
 
     PLACEHOLDER_CODE = "tui-welcome-host"
@@ -59,12 +50,12 @@ class WelcomePage(InputPage, TablePage):
         ]
 
     def update_content(self) -> None:
-        if self.model.status is not None and self.is_current:
-            self.dismiss()
+        if self.model.status is not None and self.app.view is self:
+            self.app.close_page()
         super().update_content()
 
     def on_live_table_opened(self, message: LiveTable.Opened) -> None:
-        app = cast(WelcomePageHost, self.app)
+        app = self.app
         kind, _, host = message.key.partition(":")
         match kind:
             case "host":
@@ -79,7 +70,7 @@ class WelcomePage(InputPage, TablePage):
     def on_input_submitted(self, event: Input.Submitted) -> None:
         self.close_input()
         if event.value.strip():
-            cast(WelcomePageHost, self.app).switch_cluster(event.value.split())
+            self.app.switch_cluster(event.value.split())
 
     def clipboard_text(self) -> str:
         index = self.table.cursor_index

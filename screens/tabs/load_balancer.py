@@ -15,12 +15,12 @@ from hbcore.api.client.public import ApiClient
 from hbcore.api.requests.load_balancer import AddServer, DrainServer, RemoveServer, RestoreServer
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
 from hbcore.messages import format_message
+from hbcore.messages.i18n import _
 from hbtui.data.latency_history import SampleSeries
 from hbtui.state.model import AppModel
 from hbtui.views import real_servers
 from hbtui.views.rows import Column, Row, ViewContext
-from screens.base import InputPage, TablePage
-from screens.dialogs.review_change import ReviewDialog
+from screens.view_types import InputView, TableView
 
 _REQUESTS: dict[str, type[AddServer | DrainServer | RemoveServer | RestoreServer]] = {
     "add": AddServer,
@@ -30,10 +30,11 @@ _REQUESTS: dict[str, type[AddServer | DrainServer | RemoveServer | RestoreServer
 }
 
 
-class RealServersPage(InputPage, TablePage):
+class LoadBalancerTab(InputView, TableView):
+    ID = "load-balancer"
+    REQUIRES = "directors"
     PLACEHOLDER_CODE = "tui-lvs-new"
     POLL_INTERVAL_S = 2.0
-    MUTATING_ACTIONS = ("drain", "add", "remove")
     BINDINGS = [
         Binding("d", "drain", "Drain/restore", id="server.drain"),
         Binding("a", "add", "Add", id="server.add"),
@@ -45,6 +46,9 @@ class RealServersPage(InputPage, TablePage):
         self.directors: list[LvsDirector] = []
         self.connection_series: dict[str, SampleSeries] = {}
         self.service_to_extend: LvsService | None = None  # a refresh may move the cursor while the user is typing
+
+    def get_label(self) -> str:
+        return _("Balancer")
 
     async def fetch(self, client: ApiClient) -> None:
         directors = await client.get_directors()
@@ -96,7 +100,7 @@ class RealServersPage(InputPage, TablePage):
         """Open the review dialog for `hbctl lb VERB SERVER`."""
         title = format_message(f"tui-lvs-{verb}", server=server, service=service.endpoint)
         request = _REQUESTS[verb](server=server, service=service.name or service.endpoint)
-        self.app.push_screen(ReviewDialog(self.model, title, request, confirm_name))
+        self.app.confirm(request, title, confirm_name=confirm_name)
 
     def action_drain(self) -> None:
         if self.selected_server is not None:

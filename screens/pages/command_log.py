@@ -8,10 +8,10 @@ from hbcore.messages.time_format import format_time
 from hbtui.state import command_log
 from hbtui.state.model import AppModel
 from hbtui.views.rows import Column, Row, ViewContext, cell, note_rows
-from screens.base import TablePage
+from screens.view_types import TableView
 
 
-class CommandLogPage(TablePage):
+class CommandLogPage(TableView):
     POLL_INTERVAL_S = 1.0
     COLUMNS = (Column("TIME", 8), Column("COMMAND", 0))
 

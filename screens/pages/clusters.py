@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Protocol, cast
 
 from textual.binding import Binding
 from textual.widgets import Input
@@ -23,16 +22,10 @@ from hbtui.state.model import AppModel
 from hbtui.views import clusters
 from hbtui.views.rows import Column, Row, ViewContext
 from hbtui.widgets.live_table import LiveTable
-from screens.base import InputPage, TablePage
+from screens.view_types import InputView, TableView
 
 
-class ClustersPageHost(Protocol):
-    """The part of the app that `ClustersPage` uses."""
-
-    def switch_cluster(self, targets: Sequence[str]) -> None: ...
-
-
-class ClustersPage(InputPage, TablePage):
+class ClustersPage(InputView, TableView):
     PLACEHOLDER_CODE, MAX_INPUT_LENGTH = "tui-clusters-add", 300
     BINDINGS = [
         Binding("a", "add", "Add", id="clusters.add"),
@@ -98,9 +91,9 @@ class ClustersPage(InputPage, TablePage):
 
     def on_live_table_opened(self, message: LiveTable.Opened) -> None:
         if self.selected_cluster and self.clusters[self.selected_cluster] != self.current_targets:
-            cast(ClustersPageHost, self.app).switch_cluster(self.clusters[self.selected_cluster])
+            self.app.switch_cluster(self.clusters[self.selected_cluster])
         else:
-            self.dismiss()
+            self.app.close_page()
 
     def action_add(self) -> None:
         self.open_input()

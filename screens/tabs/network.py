@@ -3,16 +3,22 @@
 from __future__ import annotations
 
 from hbcore.messages import format_message
+from hbcore.messages.i18n import _
 from hbtui.state.model import AppModel
 from hbtui.views import link_matrix
 from hbtui.views.detail import Lines
 from hbtui.views.rows import Column, Row, ViewContext
-from screens.base import TableDetailPage
+from screens.view_types import TableDetailView
 
 
-class LinksPage(TableDetailPage):
+class NetworkTab(TableDetailView):
+    ID = "network"
+
     def __init__(self, model: AppModel) -> None:
         super().__init__(model, format_message("tui-links"), "tui-links-none", "")
+
+    def get_label(self) -> str:
+        return _("Network")
 
     def build_columns(self, view: ViewContext) -> tuple[Column, ...]:
         return link_matrix.build_columns(self.model.statuses_by_node(), view.width)

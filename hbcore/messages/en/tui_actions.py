@@ -1,0 +1,3 @@
+"""Messages of the TUI's actions, help and confirmation dialog."""
+
+MESSAGES: dict[str, str] = {}

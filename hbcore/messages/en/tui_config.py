@@ -1,0 +1,3 @@
+"""Messages of the TUI's configuration tab and its forms."""
+
+MESSAGES: dict[str, str] = {}

@@ -1,0 +1,3 @@
+"""Messages of the TUI's demo mode."""
+
+MESSAGES: dict[str, str] = {}

@@ -1,0 +1,3 @@
+"""Messages of the TUI's resource group wizard."""
+
+MESSAGES: dict[str, str] = {}

@@ -1,0 +1,1 @@
+"""The actions that belong to no single view. Each module exports them as `ACTIONS`."""

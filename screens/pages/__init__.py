@@ -1,0 +1,1 @@
+"""The views that temporarily cover the current tab, one module per page."""

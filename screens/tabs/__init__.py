@@ -1,0 +1,1 @@
+"""The permanent tabs of the dashboard, one module per tab."""

@@ -1,0 +1,140 @@
+"""Base classes for the common kinds of view.
+
+A subclass provides its content with `build_lines` (`TextView`), or with `build_columns` and `build_rows` (`TableView`),
+plus `build_detail` (`TableDetailView`).
+"""
+
+from __future__ import annotations
+
+from typing import ClassVar
+
+from textual.app import ComposeResult
+from textual.widgets import Input
+
+from hbcore.messages import format_message
+from hbtui.state.model import AppModel
+from hbtui.terminal.typeahead import discard_typeahead
+from hbtui.views import detail
+from hbtui.views.rows import Column, Row, ViewContext
+from hbtui.widgets.line_view import LineView
+from hbtui.widgets.live_table import LiveTable
+from hbtui.widgets.text_pane import TextPane
+from screens.base import View
+
+
+class TextView(View):
+    """A view with a single text pane."""
+
+    def __init__(self, model: AppModel, title: str) -> None:
+        super().__init__(model)
+        self.pane_title = title
+
+    def compose(self) -> ComposeResult:
+        self.text_pane = TextPane(self.pane_title, self.model.glyphs, id="page")
+        yield self.text_pane
+
+    def update_content(self) -> None:
+        self.text_pane.show(self.build_lines(self.model.build_view(self.text_pane.text_width)))
+
+    def build_lines(self, view: ViewContext) -> detail.Lines:
+        raise NotImplementedError
+
+    def clipboard_text(self) -> str:
+        return self.pane_title
+
+
+class TableView(View):
+    """A view with a single table.
+
+    `empty_code` is the code of the message shown when there are no rows. The header row is hidden if no column has a
+    title.
+    """
+
+    COLUMNS: tuple[Column, ...] = ()
+
+    def __init__(self, model: AppModel, title: str, empty_code: str) -> None:
+        super().__init__(model)
+        self.pane_title = title
+        self.empty_code = empty_code
+
+    def compose(self) -> ComposeResult:
+        self.table = LiveTable(self.pane_title, self.model.glyphs, id="page")
+        yield self.table
+
+    def update_content(self) -> None:
+        view = self.model.build_view(self.table.text_width)
+        columns = self.build_columns(view)
+        self.table.empty_text = self.error or format_message(self.empty_code)
+        self.table.set_header_visible(any(column.title for column in columns))
+        self.table.show(columns, self.build_rows(view))
+
+    @property
+    def selection(self) -> str:
+        return self.table.cursor_key if self.is_mounted else ""
+
+    def build_columns(self, view: ViewContext) -> tuple[Column, ...]:
+        return self.COLUMNS
+
+    def build_rows(self, view: ViewContext) -> list[Row]:
+        raise NotImplementedError
+
+    def on_live_table_highlighted(self, message: LiveTable.Highlighted) -> None:
+        """Repaint, because the content may depend on the selected row."""
+        self.paint()
+
+    def clipboard_text(self) -> str:
+        index = self.table.cursor_index
+        return self.table.rows[index].text if index >= 0 else self.pane_title
+
+
+class TableDetailView(TableView):
+    """A view with a table and, below it, a pane with details of the selected row."""
+
+    def __init__(self, model: AppModel, title: str, empty_code: str, detail_title: str) -> None:
+        super().__init__(model, title, empty_code)
+        self.detail_title = detail_title
+
+    def compose(self) -> ComposeResult:
+        yield from super().compose()
+        self.detail_pane = TextPane(self.detail_title, self.model.glyphs, id="below")
+        yield self.detail_pane
+
+    def update_content(self) -> None:
+        super().update_content()
+        self.detail_pane.show(self.build_detail(self.model.build_view(self.detail_pane.text_width)))
+
+    def build_detail(self, view: ViewContext) -> detail.Lines:
+        raise NotImplementedError
+
+
+class InputView(View):
+    """A mixin that adds a one-line input field to a view. List it before the view's other base class.
+
+    `PLACEHOLDER_CODE` is the code of the message shown in the empty field.
+    """
+
+    PLACEHOLDER_CODE: ClassVar[str]
+    MAX_INPUT_LENGTH: ClassVar[int] = 100
+
+    def compose(self) -> ComposeResult:
+        yield from super().compose()
+        self.input = Input(
+            id="filter", placeholder=format_message(self.PLACEHOLDER_CODE), max_length=self.MAX_INPUT_LENGTH
+        )
+        self.input.display = False
+        yield self.input
+
+    def open_input(self) -> None:
+        self.input.value, self.input.display = "", True
+        self.input.focus()
+
+    def close_input(self) -> None:
+        self.input.display = False
+        discard_typeahead(self)
+        self.query(LineView).first().focus()
+
+    def go_back(self) -> bool:
+        if self.input.display:
+            self.close_input()
+            return True
+        return super().go_back()
