@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import signal
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from textual.app import App, SystemCommand
@@ -25,6 +25,7 @@ from hbtui import keymap, settings, theme
 from hbtui.demo import LAB_COMMAND, PACEMAKER_LAB_COMMAND, Demo
 from hbtui.settings import TuiSettings
 from hbtui.state.feed import StatusFeed
+from hbtui.state.history_cursor import HistoryCursor, HistoryPoint
 from hbtui.state.model import AppModel
 from hbtui.terminal import job_control
 from hbtui.views.glyphs import Glyphs
@@ -104,6 +105,11 @@ class HbApp(BaseApp):
         self.no_color = no_color
         self.feed = StatusFeed(self.model, self.schedule_repaint, self.prompt_host_key, role)
         self.feed.set_targets(targets)
+        self._history = HistoryCursor(
+            lambda at, node: self.model.get_client(self.model.source.target).get_history(at, node),
+            self.model.history_peers,
+        )
+        self._history_lock = asyncio.Lock()
         self._repaint_pending = False
         self._painted_at = 0.0
         for custom_theme in theme.THEMES:
@@ -292,12 +298,53 @@ class HbApp(BaseApp):
         self.run_worker(self.connect_to_cluster(targets), group="turn", exclusive=True, exit_on_error=False)
 
     async def connect_to_cluster(self, targets: Sequence[str]) -> None:
+        self.leave_history()
         try:
             await self.feed.switch_cluster(targets)
         except ControlError as error:
             self.notify(str(error), severity="warning", markup=False)
             return
         self.show_tab(OverviewTab.ID)
+        self.repaint()
+
+    # -- History -------------------------------------------------------------------------------------------------------
+
+    def show_history(self, at: float) -> None:
+        self.show_tab(OverviewTab.ID)
+        self.run_worker(self._move_in_history(lambda __: self._history.seek(at)), group="history", exit_on_error=False)
+
+    def step_history(self, direction: int, *, problems_only: bool = False) -> None:
+        def step(at: float) -> Awaitable[HistoryPoint | None]:
+            return self._history.step(at, direction, problems_only=problems_only)
+
+        if not isinstance(self.view, OverviewTab | EventsTab | AlarmsPage):
+            self.show_tab(OverviewTab.ID)  # the other views have data that is not recorded
+        self.run_worker(self._move_in_history(step, forward=direction > 0), group="history", exit_on_error=False)
+
+    async def _move_in_history(
+        self, seek: Callable[[float], Awaitable[HistoryPoint | None]], *, forward: bool = False
+    ) -> None:
+        """Show the point that `seek` returns for the displayed Unix time. Rapid key presses each take one step."""
+        async with self._history_lock:
+            model = self.model
+            if model.status is None:
+                return
+            if model.history_point is None:
+                self._history.reset()
+            try:
+                point = await seek(model.status.at)
+            except ControlError as error:
+                self.notify(str(error), severity="warning", markup=False)
+                return
+            if point is None and not forward:
+                self.notify(format_message("tui-history-empty"), markup=False)
+            else:
+                model.history_point = point
+                self.repaint()
+
+    def leave_history(self) -> None:
+        self.workers.cancel_group(self, "history")
+        self.model.history_point = None
         self.repaint()
 
     # -- Navigation ----------------------------------------------------------------------------------------------------

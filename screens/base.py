@@ -145,6 +145,22 @@ class BaseApp(TypeaheadApp):
         """Show the overview, and select the row with this key."""
         raise NotImplementedError
 
+    def show_history(self, at: float) -> None:
+        """Show the overview with the cluster as it was at Unix time `at`."""
+        raise NotImplementedError
+
+    def step_history(self, direction: int, *, problems_only: bool = False) -> None:
+        """Show the cluster as it was at the previous (`direction` -1) or next (1) recorded event.
+
+        With `problems_only`, events other than warnings and errors are skipped. Stepping forward from the last event
+        returns to the present.
+        """
+        raise NotImplementedError
+
+    def leave_history(self) -> None:
+        """Return to the present."""
+        raise NotImplementedError
+
     def repaint(self) -> None:
         """Update the screen from the model."""
         raise NotImplementedError

@@ -2,6 +2,24 @@
 
 from __future__ import annotations
 
-from screens.base import UiAction
+from screens.base import BaseApp, UiAction
 
-ACTIONS: tuple[UiAction, ...] = ()
+
+def is_in_history(app: BaseApp) -> bool:
+    return app.model.history_point is not None
+
+
+ACTIONS = (
+    UiAction("history.previous", "left_square_bracket", "Previous event", lambda app: app.step_history(-1),
+             "History: previous event", "history", requires="history"),
+    UiAction("history.next", "right_square_bracket", "Next event", lambda app: app.step_history(1),
+             "History: next event", "history", when=is_in_history),
+    UiAction("history.previous_problem", "left_curly_bracket", "Previous problem",
+             lambda app: app.step_history(-1, problems_only=True),
+             "History: previous warning or error", "history", requires="history"),
+    UiAction("history.next_problem", "right_curly_bracket", "Next problem",
+             lambda app: app.step_history(1, problems_only=True),
+             "History: next warning or error", "history", when=is_in_history),
+    UiAction("history.live", "L", "Live", lambda app: app.leave_history(),
+             "Leave the history view", "history", footer=1, when=is_in_history),
+)  # fmt: skip

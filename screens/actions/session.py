@@ -29,8 +29,11 @@ def build_tab_actions(tabs: Sequence[View]) -> Iterator[UiAction]:
 
 
 def go_back(app: BaseApp) -> None:
-    if not app.view.go_back():
+    view = app.view
+    if not view.go_back():
         app.close_page()
+        if app.view is view:
+            app.leave_history()
 
 
 ACTIONS = (
