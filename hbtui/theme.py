@@ -13,7 +13,7 @@ DARK = Theme(
     dark=True,
     primary="#5fa8d3",
     secondary="#a48fd8",
-    accent="#62b6cb",
+    accent="#5fa8d3",
     success="#74c69d",
     warning="#f4b860",
     error="#f07167",
@@ -21,14 +21,14 @@ DARK = Theme(
     background="#10151b",
     surface="#151b23",
     panel="#1d2631",
-    variables={"border": "#5fa8d3", "border-blurred": "#33404f", "footer-key-foreground": "#f4b860"},
+    variables={"border": "#5fa8d3", "border-blurred": "#33404f", "footer-key-foreground": "#5fa8d3"},
 )
 LIGHT = Theme(
     name="hbtui-light",
     dark=False,
     primary="#1b6ca8",
     secondary="#6a4fb3",
-    accent="#127a8a",
+    accent="#1b6ca8",
     success="#23743f",
     warning="#8f5a00",
     error="#b3261e",
@@ -49,15 +49,17 @@ STYLES = {
     "warn": "$warning",
     "busy": "bold $accent",
     "calm": "$secondary",
-    "muted": "$foreground 55%",
+    "muted": "$foreground 62%",
     "title": "bold $primary",
-    "key": "bold $warning",
+    "key": "bold $primary",
     "alarm": "bold reverse $error",
     "badge": "bold reverse $primary",
+    "ok-badge": "bold reverse $success",
+    "warn-badge": "bold reverse $warning",
+    "muted-badge": "bold reverse $foreground",
 }
 ANSI_STYLES = {**STYLES, "muted": "dim", "title": "bold", "key": "bold"}
-CURSOR_STYLE = "on $primary 25%"
-ANSI_CURSOR_STYLE = "reverse"
+CURSOR_BACKGROUND = "on $primary 22%"
 
 
 def select_theme(no_color: bool, preferred: str = "") -> str:
@@ -71,3 +73,14 @@ def get_style(tone: str, ansi: bool) -> str:
     `ansi` is True if the theme uses the terminal's own colors.
     """
     return (ANSI_STYLES if ansi else STYLES).get(tone, "")
+
+
+def get_cursor_style(tone: str, ansi: bool) -> str:
+    """Return the Textual style for a tone on the selected row.
+
+    Muted text gets the normal color there, because a 256-color terminal approximates the highlight with a color that is
+    too close to it. Reverse video with the terminal's own colors would give each tone a different background.
+    """
+    if ansi:
+        return "bold reverse" if "bold" in get_style(tone, ansi) else "reverse"
+    return f"{'' if tone == 'muted' else get_style(tone, ansi)} {CURSOR_BACKGROUND}"

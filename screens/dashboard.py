@@ -34,6 +34,8 @@ class Dashboard(Screen[None]):
         page: The page that covers it, if any.
     """
 
+    DEFAULT_CSS = "Dashboard #top { background: $panel; height: 1; }"
+
     app = getters.app(BaseApp)
 
     def __init__(self, model: AppModel, tabs: Sequence[View]) -> None:

@@ -90,13 +90,15 @@ class TableView(View):
 class TableDetailView(TableView):
     """A view with a table and, below it, a pane with details of the selected row."""
 
+    DEFAULT_CSS = "TableDetailView > #page { height: auto; max-height: 50%; }"
+
     def __init__(self, model: AppModel, title: str, empty_code: str, detail_title: str) -> None:
         super().__init__(model, title, empty_code)
         self.detail_title = detail_title
 
     def compose(self) -> ComposeResult:
         yield from super().compose()
-        self.detail_pane = TextPane(self.detail_title, self.model.glyphs, id="below")
+        self.detail_pane = TextPane(self.detail_title, self.model.glyphs, id="below").add_class("-ruled")
         yield self.detail_pane
 
     def update_content(self) -> None:

@@ -41,6 +41,9 @@ class Glyphs(Struct, frozen=True):
     lost: str = "×"
     ramp: str = "▁▂▃▄▅▆▇█"
     hatch: str = "╱"
+    ellipsis: str = "…"
+    branch: str = "├"
+    last_branch: str = "└"
     ascii: bool = False
 
     def __getitem__(self, name: str) -> str:
@@ -61,14 +64,17 @@ ASCII = Glyphs(
     fence="F",
     moved=">",
     ping="~",
-    expanded="v",
-    collapsed=">",
+    expanded="-",
+    collapsed="+",
     dot=".",
     bar="|",
     banner="##",
     lost="x",
     ramp=".:-=+*#%",
     hatch="/",
+    ellipsis="~",
+    branch="|",
+    last_branch="`",
     ascii=True,
 )
 

@@ -26,8 +26,22 @@ class PlainScrollBar(ScrollBarRender):
 class LineView(ScrollView, can_focus=True):
     """A scrollable pane that paints text runs line by line and caches the style of each tone.
 
-    Text is never parsed as markup, and a truncated line ends in "~". While `stale` is set, all text is gray and the
-    empty area is hatched.
+    A pane has no border. It has a thin rule above it if it has a title or the class "-ruled". Text is never parsed as
+    markup, and a truncated line ends in an ellipsis. While `stale` is set, all text is gray and the empty area is
+    hatched.
+    """
+
+    SCOPED_CSS = False  # the class "-ascii" is on the screen
+    DEFAULT_CSS = """
+    LineView {
+        height: 1fr; overflow-x: hidden; background: transparent;
+        border-title-color: $foreground; border-title-style: bold;
+        scrollbar-size-vertical: 1; scrollbar-color: $border-blurred; scrollbar-background: transparent;
+        scrollbar-background-hover: transparent; scrollbar-background-active: transparent;
+    }
+    LineView:focus { border-title-color: $primary; }
+    LineView.-titled, LineView.-ruled { border-top: solid $border-blurred; }
+    .-ascii LineView.-titled, .-ascii LineView.-ruled { border-top: ascii $border-blurred; }
     """
 
     def __init__(self, title: str, glyphs: Glyphs = UNICODE, *, id: str | None = None) -> None:
@@ -49,6 +63,7 @@ class LineView(ScrollView, can_focus=True):
         if text != self._title:
             self._title = text
             self.border_title = Content(text)
+            self.set_class(bool(text), "-titled")
 
     def on_mount(self) -> None:
         if self.glyphs.ascii:
@@ -72,9 +87,7 @@ class LineView(ScrollView, can_focus=True):
         resolved = self._tone_styles.get((tone, cursor))
         if resolved is None:
             ansi = self.app.current_theme.ansi
-            definition = theme.get_style(tone, ansi)
-            if cursor:
-                definition = f"{definition} {theme.ANSI_CURSOR_STYLE if ansi else theme.CURSOR_STYLE}"
+            definition = theme.get_cursor_style(tone, ansi) if cursor else theme.get_style(tone, ansi)
             style = self.visual_style + Style.parse(definition.strip()) if definition else self.visual_style
             resolved = self._tone_styles[(tone, cursor)] = style.rich_style
         return resolved
@@ -88,7 +101,7 @@ class LineView(ScrollView, can_focus=True):
         for text, tone in runs:
             size = cell_len(text)
             if size > remaining:
-                text, size = set_cell_size(text, max(0, remaining - 1)) + "~", remaining
+                text, size = set_cell_size(text, max(0, remaining - 1)) + self.glyphs.ellipsis, remaining
             segments.append(Segment(text, self.resolve_style("muted" if self.stale else tone, cursor)))
             remaining -= size
             if remaining <= 0:

@@ -16,6 +16,7 @@ from hbtui.widgets.line_view import LineView
 class TextPane(LineView):
     """A pane that wraps long lines instead of truncating them, and repaints only the lines that changed."""
 
+    DEFAULT_CSS = "TextPane { padding: 0 0 0 1; }"
     BINDINGS = [
         Binding("up,k", "scroll_up", "Up", show=False, id="text.up"),
         Binding("down,j", "scroll_down", "Down", show=False, id="text.down"),
