@@ -269,6 +269,7 @@ class ResourceStatus(TextStruct, frozen=True, kw_only=True):
         detail: A short description, such as "192.168.100.100/24 eth0:0" or the path of the script. May be empty.
         since: Unix time of the last state change; null if unknown.
         reasons: Explanations of `state`. Only Pacemaker explains individual resources.
+        disabled: With hbcored, it is stopped because it, or a resource before it, is disabled in the configuration.
     """
 
     TEXT_FIELD: ClassVar[str] = "detail"
@@ -282,6 +283,7 @@ class ResourceStatus(TextStruct, frozen=True, kw_only=True):
     detail_ref: MessageRef | UnsetType = UNSET
     since: float | None = None
     reasons: list[Message] = []
+    disabled: bool = False
 
 
 class CheckStatus(TextStruct, frozen=True, kw_only=True):

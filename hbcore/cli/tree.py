@@ -78,6 +78,8 @@ COMMANDS = {
     "resource add": "configure.resource:add",
     "resource set": "configure.resource:set_resource",
     "resource remove": "configure.resource:remove",
+    "resource disable": "configure.resource:disable",
+    "resource enable": "configure.resource:enable",
     "resource check": "configure.checks:resource_check",
     "resource restart": "operate.actions:restart_resource",
     "resource cleanup": "operate.actions:cleanup_resource",

@@ -199,10 +199,11 @@ def _build_group(
     if options is not None and options.exclusive is not None:
         exclusive, reason, source = options.exclusive, "weight-tagged", f"{file_names[2]}:{options.exclusive_line}"
     resources = group.resources if options is None else _apply_policies(group, options, report)
+    enabled_count = len(resources) if options is None else _count_enabled(resources, options, report)
     return GroupDef(
         group.name,
         prefer,
-        resources,
+        resources[:enabled_count],
         exclusive,
         reason,
         source,
@@ -214,7 +215,18 @@ def _build_group(
         failback_delay_ns=options.failback_delay_ns if options else 0,
         checks=options.checks if options else (),
         all_fail=options.all_fail if options else AllFail.KEEP,
+        disabled=resources[enabled_count:],
     )
+
+
+def _count_enabled(resources: Sequence[Resource], options: GroupOptions, report: ProblemReport) -> int:
+    """Return how many resources precede the first disabled one. Each resource depends on those before it."""
+    lines = {entry.resource: entry.line for entry in options.policies if entry.disabled}
+    count = next((index for index, resource in enumerate(resources) if resource.name in lines), len(resources))
+    if count == 0:
+        name = resources[0].name
+        report.error(lines[name], "disabled-first", resource=name, group=options.title or options.group)
+    return count or len(resources)
 
 
 def _apply_policies(group: GroupLine, options: GroupOptions, report: ProblemReport) -> tuple[Resource, ...]:

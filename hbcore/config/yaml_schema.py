@@ -79,7 +79,6 @@ def build_schema() -> Schema:
 
 def _build_group() -> Schema:
     events = dict.fromkeys(hooks.EVENT_KEYS, _one_or_list(_ref("hook"), hooks.MAX_HOOKS_PER_EVENT))
-    words = sorted(spelling for word in TRUE_WORDS | FALSE_WORDS for spelling in {word, word.title(), word.upper()})
     return _record(
         hbcore_yaml.GROUP_KEYS,
         name=_text(hbcore_yaml.TITLE_PATTERN),
@@ -87,7 +86,7 @@ def _build_group() -> Schema:
         takeover=_choice_or_delay(hbcore_yaml.TAKEOVER_CHOICES),
         failback=_choice_or_delay(hbcore_yaml.FAILBACK_CHOICES),
         **dict.fromkeys(RELATIONS, _one_or_list(_SCALAR)),
-        exclusive={"anyOf": [{"type": "boolean"}, {"enum": [0, 1, *words]}]},
+        exclusive=_boolean(),
         guard=_choice(hbcore_yaml.GUARD_CHOICES),
         checks={"anyOf": [_NULL, *_one_or_list(_SCALAR)["anyOf"]]},
         all_fail=_choice(hbcore_yaml.ALL_FAIL_CHOICES),
@@ -106,7 +105,13 @@ def _build_resource() -> Schema:
         on_fail=_choice(hbcore_yaml.ON_FAIL_CHOICES),
         check={"anyOf": [_NULL, _SCALAR, _ref("check")]},
         params=_mapping(_SCALAR, params.PARAMETER_NAME),
+        disabled=_boolean(),
     )
+
+
+def _boolean() -> Schema:
+    words = sorted(spelling for word in TRUE_WORDS | FALSE_WORDS for spelling in {word, word.title(), word.upper()})
+    return {"anyOf": [{"type": "boolean"}, {"enum": [0, 1, *words]}]}
 
 
 def _build_check() -> Schema:

@@ -339,6 +339,7 @@ class GroupDef(Struct, frozen=True):
         together: Groups that it must run with (see `hbcore.engine.policy.constraints`).
         apart: Groups whose node it avoids.
         after: Groups that must be running before it starts.
+        disabled: The first disabled resource and all that follow it. They are not in `resources`, so they never run.
     """
 
     name: str
@@ -359,6 +360,7 @@ class GroupDef(Struct, frozen=True):
     all_fail: AllFail = AllFail.KEEP
     failback_delay_ns: int = 0  # how long the preferred node must have been eligible before an automatic failback
     hooks: tuple[Hook, ...] = ()  # those of one event run in this order
+    disabled: tuple[Resource, ...] = ()
 
     @property
     def display_name(self) -> str:
@@ -378,13 +380,14 @@ class GroupDef(Struct, frozen=True):
     @property
     def secret_files(self) -> tuple[str, ...]:
         """The paths of the files from which its resources' parameters are read."""
-        return tuple(path for resource in self.resources for _, path in resource.secrets)
+        return tuple(path for resource in (*self.resources, *self.disabled) for _, path in resource.secrets)
 
     @property
     def arguments(self) -> list[str]:
         """The arguments of its resources and the words of its checks and hooks, any of which may contain a password."""
         commands = [*(check.target for check in self.all_checks), *(hook.command for hook in self.hooks)]
-        return [*(arg for resource in self.resources for arg in resource.args), *" ".join(commands).split()]
+        args = (arg for resource in (*self.resources, *self.disabled) for arg in resource.args)
+        return [*args, *" ".join(commands).split()]
 
     @property
     def related_groups(self) -> tuple[str, ...]:
@@ -434,6 +437,7 @@ class GroupDef(Struct, frozen=True):
                         "stop-if-all-fail": self.all_fail is AllFail.STOP,
                         "failback-delay-ns": self.failback_delay_ns,
                         "hooks": [(hook.event.value, hook.command, hook.timeout_ns, hook.user) for hook in self.hooks],
+                        "disabled": [_resource_settings(resource) for resource in self.disabled],
                     }
                 ),
             }

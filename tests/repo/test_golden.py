@@ -31,7 +31,7 @@ NOT_IN_DIGEST = {
     *("fencing.secrets", "fencing.timeout_ns", "fencing.reboot"),
     # only record where a setting came from
     *("applied_defaults", "groups.location", "groups.exclusive_reason", "groups.exclusive_source", "fencing.location"),
-    *("groups.checks.location", "groups.resources.check.location"),
+    *("groups.checks.location", "groups.resources.check.location", "groups.disabled.check.location"),
 }
 
 

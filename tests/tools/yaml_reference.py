@@ -296,6 +296,7 @@ def _render_policy_table(policy: ResourcePolicy) -> str:
             "A [health check](#checks) that runs while the resource is started. A failure counts as a failed `status`",
         ),
         "params": ("mapping", NO_DEFAULT, "[Parameters](#params) for the agent, in addition to those in haresources"),
+        "disabled": ("`true`, `false`", "`false`", "Run the group without this resource and those that follow it"),
     }
     return _render_table(KEY_COLUMNS, hbcore_yaml.POLICY_KEYS, rows)
 

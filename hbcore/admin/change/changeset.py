@@ -95,6 +95,23 @@ class Changeset(Struct, frozen=True):
         return sorted(set(known) - set(_parse_groups(self.after)))
 
     @property
+    def restarted_groups(self) -> dict[str, list[str]]:
+        """The enabled groups in which the change disables resources, each with those resources.
+
+        A running group keeps the resources that it started with, so these groups are stopped for the change.
+        """
+        if self.rollout is None or not self.changed_files:
+            return {}
+        restarted = {}
+        for group in parse_draft(self.after).groups:
+            current = self.rollout.groups.get(group.name)
+            if current is not None and current.target_state == "started":
+                active = {resource.name for resource in current.resources if not resource.disabled}
+                if names := [resource.name for resource in group.disabled if resource.name in active]:
+                    restarted[group.name] = names
+        return restarted
+
+    @property
     def renamed_groups(self) -> dict[str, str]:
         """A mapping from each group name that the change introduces to its old name, or to "" for a new group.
 
@@ -113,10 +130,13 @@ class Changeset(Struct, frozen=True):
     def deferred_groups(self) -> list[str]:
         """The groups with a changed or removed resource. The change takes effect at their next start or move."""
         after = _parse_groups(self.after) if self.rollout is not None else {}
+        restarted = self.restarted_groups
         return [
             group
             for group, before in _parse_groups(self.before).items()
-            if group in after and not set(_compute_signature(before)) <= set(_compute_signature(after[group]))
+            if group in after
+            and group not in restarted
+            and not set(_compute_signature(before)) <= set(_compute_signature(after[group]))
         ]
 
     @property
@@ -159,7 +179,7 @@ class Changeset(Struct, frozen=True):
         return diffs
 
     def write(self, command: str, reason: str = "", author: str = "") -> int:
-        """Stop the removed groups, and write the new files on every node that is up.
+        """Stop the removed and restarted groups, and write the new files on every node that is up.
 
         The nodes are written in the order of their names, so the first node accepts only one of two concurrent changes.
 
@@ -193,7 +213,7 @@ class Changeset(Struct, frozen=True):
         self.require_quorum()  # it may have been lost while the operator was reading the draft
         for name, old_name in self.renamed_groups.items():
             rollout.inherit_overrides(name, old_name, reason)
-        stopped = rollout.stop_groups(self.removed_groups, reason)
+        stopped = rollout.stop_groups([*self.removed_groups, *self.restarted_groups], reason)
         number = 0
         updated_nodes: list[str] = []
         for node in sorted((rollout.local_node, *rollout.peers)):
@@ -292,7 +312,7 @@ class Changeset(Struct, frozen=True):
         for name, old_name in self.renamed_groups.items():
             if not old_name:
                 self.rollout.await_started(name, report_progress)
-        for name, leaving in self._list_disturbed_groups().items():
+        for name, leaving in (dict.fromkeys(self.restarted_groups, "") | self._list_disturbed_groups()).items():
             self.rollout.await_started(name, report_progress, leaving)
 
     def _list_disturbed_groups(self) -> dict[str, str]:

@@ -70,16 +70,20 @@ def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:
     groups = draft.rollout.groups if draft.rollout else {}
     stale_nodes = draft.transition.stale_nodes if draft.transition and not draft.changed_files else []
     ha_cf_bases = [result.ha_cf_base for result in draft.validations.values()] if draft.ha_cf else []
+    restarts = [
+        make_message("review-restarts-without", group=groups[name].display_name, resources=", ".join(resources))
+        for name, resources in draft.restarted_groups.items()
+    ]
     return DraftResult(
         command=context.command,
         files=draft.diff_files(),
         findings={node: result.findings for node, result in draft.validations.items()},
-        stops=draft.removed_groups if draft.rollout else [],
+        stops=[*draft.removed_groups, *draft.restarted_groups] if draft.rollout else [],
         deferred=draft.deferred_groups,
         down=draft.down_nodes,
         effects=list(draft.effects),
         display_names={name: group.display_name for name, group in groups.items()},
-        steps=[make_message("review-reload", node=node) for node in stale_nodes],
+        steps=[*restarts, *(make_message("review-reload", node=node) for node in stale_nodes)],
         base=compute_shared_digest(draft.edited or draft.before) + "".join(ha_cf_bases),
     )
 
@@ -115,7 +119,10 @@ def _apply(draft: Changeset, context: AdminContext, on_progress: ProgressCallbac
     refusal = None
     try:
         on_progress(make_message("review-loading"))
-        draft.reload()
+        try:
+            draft.reload()
+        finally:
+            rollout.start_groups(draft.restarted_groups, context.reason)
         messages.append(make_message("review-loaded", nodes=", ".join((*rollout.peers, rollout.local_node))))
         if context.wait:
             draft.verify(lambda text: on_progress(Message(code="waiting", text=text)))

@@ -296,7 +296,7 @@ class Rollout:
             time.sleep(POLL_INTERVAL_S)
 
     def start_groups(self, groups: Iterable[str], reason: str) -> None:
-        """Request the start of the groups that `stop_groups` stopped, after the change has been abandoned.
+        """Request the start of the groups that `stop_groups` stopped.
 
         This does not wait for them to start.
 

@@ -9,8 +9,8 @@ from hbcore.admin.groups.file_editor import GroupFileEditor
 from hbcore.admin.groups.settings import decode_params, find_member, ignore_unknown, make_instance_warning, parse_policy
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.group import EditGroup
-from hbcore.api.requests.resource import AddResource, RemoveResource, SetResource
-from hbcore.config.edit import group_edit
+from hbcore.api.requests.resource import AddResource, DisableResource, EnableResource, RemoveResource, SetResource
+from hbcore.config.edit import group_edit, yaml_edit
 from hbcore.config.parsers.haresources import ADDRESS_KINDS
 from hbcore.config.syntax.address import looks_like_ipv6
 
@@ -54,6 +54,27 @@ def plan_remove(request: RemoveResource, context: AdminContext) -> ChangePlan:
     with ignore_unknown(editor.notes, "haresources"):
         group, index = editor.find_resource(request.resource, request.group)
         editor.change_resources(group, dropped=[index])
+    return editor.plan()
+
+
+@plan_change.register
+def plan_disable(request: DisableResource, context: AdminContext) -> ChangePlan:
+    editor = GroupFileEditor(context)
+    group, index = editor.find_resource(request.resource, request.group)
+    if editor.list_groups()[group].resources[index].address is not None:
+        raise ControlError("disable-address", resource=request.resource)
+    path = group_edit.find_policy_path(editor.files, group, index)
+    editor.yaml = yaml_edit.set_data(editor.yaml, (*path, "disabled"), "true")
+    return editor.plan()
+
+
+@plan_change.register
+def plan_enable(request: EnableResource, context: AdminContext) -> ChangePlan:
+    editor = GroupFileEditor(context)
+    group, last = editor.find_resource(request.resource, request.group)
+    for index in range(last + 1):
+        path = group_edit.find_policy_path(editor.files, group, index)
+        editor.yaml = yaml_edit.remove_key(editor.yaml, (*path, "disabled"))
     return editor.plan()
 
 

@@ -120,7 +120,7 @@ def describe_group_problem(code: str, group: GroupStatus) -> str:
 
 
 def _find_cluster_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
-    """Yield the problems of quorum, nodes, heartbeat links and ping nodes."""
+    """Yield the problems of quorum, nodes, heartbeat links and ping nodes, and the disabled resources."""
     quorum = status.quorum
     if not quorum.quorate:
         text = format_message("health-quorum", votes=quorum.votes, expected=quorum.expected)
@@ -137,6 +137,10 @@ def _find_cluster_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
     for ping in status.pings:
         if ping.state == "down":
             yield HealthProblem("warning", "health-ping", ping.name, format_message("health-ping", ping=ping.name))
+    for group in status.groups:
+        if group.target_state == "started" and (first := next((r for r in group.resources if r.disabled), None)):
+            text = format_message("health-resource-disabled", resource=first.name, group=group.display_name)
+            yield HealthProblem("warning", "health-resource-disabled", group.name, text)
 
 
 def _find_failover_problems(status: ClusterStatus) -> Iterator[HealthProblem]:

@@ -102,5 +102,28 @@ class RemoveResource(ChangeRequest, frozen=True, kw_only=True):
     group: str | None = None
 
 
+class DisableResource(ChangeRequest, frozen=True, kw_only=True):
+    """Run a group without one of its resources and those that follow it. A running group is restarted (hbcored only).
+
+    The fields are those of `RemoveResource`.
+    """
+
+    COMMAND = "resource disable"
+    ARGUMENTS = ("resource",)
+
+    resource: str
+    group: str | None = None
+
+
+class EnableResource(ChangeRequest, frozen=True, kw_only=True):
+    """Revert `DisableResource` for a resource, and for those before it, on which it depends."""
+
+    COMMAND = "resource enable"
+    ARGUMENTS = ("resource",)
+
+    resource: str
+    group: str | None = None
+
+
 def _format_params(params: Mapping[str, bytes]) -> Iterator[str]:
     return (mask_parameter(name, value.decode("utf-8", "replace")) for name, value in params.items())

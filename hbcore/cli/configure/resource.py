@@ -1,4 +1,4 @@
-"""`hbctl resource add | set | remove`."""
+"""`hbctl resource add | set | remove | disable | enable`."""
 
 from __future__ import annotations
 
@@ -6,7 +6,14 @@ from collections.abc import Sequence
 
 import click
 
-from hbcore.api.requests.resource import AddResource, PolicySettings, RemoveResource, SetResource
+from hbcore.api.requests.resource import (
+    AddResource,
+    DisableResource,
+    EnableResource,
+    PolicySettings,
+    RemoveResource,
+    SetResource,
+)
 from hbcore.cli.changes import run_change
 from hbcore.cli.command import Invocation, argument, combine_decorators, command, edit_options, option
 from hbcore.cli.passwords import fill_passwords, parse_params
@@ -64,3 +71,19 @@ def set_resource(
 @edit_options
 def remove(invocation: Invocation, resource: str, group: str | None) -> int:
     return run_change(invocation, RemoveResource(resource=resource, group=group))
+
+
+@command
+@argument("resource", help="help-resource-full-name")
+@option("--group", metavar="GROUP", help="help-resource-of-group")
+@edit_options
+def disable(invocation: Invocation, resource: str, group: str | None) -> int:
+    return run_change(invocation, DisableResource(resource=resource, group=group))
+
+
+@command
+@argument("resource", help="help-resource-full-name")
+@option("--group", metavar="GROUP", help="help-resource-of-group")
+@edit_options
+def enable(invocation: Invocation, resource: str, group: str | None) -> int:
+    return run_change(invocation, EnableResource(resource=resource, group=group))

@@ -90,7 +90,7 @@ GROUP_KEYS = (
     "resources",
 )
 POLICY_TIME_KEYS = ("monitor", "start", "stop", "status", "failure_timeout")
-POLICY_KEYS = (*POLICY_TIME_KEYS, "restarts", "on_fail", "check", "params")
+POLICY_KEYS = (*POLICY_TIME_KEYS, "restarts", "on_fail", "check", "params", "disabled")
 RESERVED_KEYS = ("two_node", "no_quorum", "arbiter", "links", "nodes", "ping", "cluster")
 GUARD_CHOICES = tuple(g.value for g in GuardMode)
 FAILBACK_CHOICES = ("auto", "manual", "after 10s")  # "after" accepts any duration
@@ -112,6 +112,7 @@ class PolicyEntry(Struct, frozen=True):
     policy: ResourcePolicy
     check: CheckDef | None = None  # its name is "" if it is defined inline
     params: tuple[Parameter, ...] = ()
+    disabled: bool = False
 
 
 class GroupOptions(Struct, frozen=True):
@@ -374,4 +375,5 @@ def _parse_policy(resource: str, node: yaml.Node, definitions: CheckDefinitions,
         overrides["on_fail"] = OnFail(on_fail)
     check = definitions.parse_resource_check(entries.get("check"))
     policy = replace(DEFAULT_RESOURCE_POLICY, **overrides)
-    return PolicyEntry(resource, get_line(node), policy, check=check, params=params.parse(entries, report))
+    disabled = bool(_parse_boolean(entries, "disabled", report)[0])
+    return PolicyEntry(resource, get_line(node), policy, check, params.parse(entries, report), disabled)

@@ -45,7 +45,7 @@ from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.host.storage.atomic_file import QuarantinedFile
 from hbcore.messages.coded_text import coded, join_reasons
 from hbcore.messages.time_format import format_duration, format_time
-from hbcore.model.config import MANUAL_TAKEOVER, MS, RELATIONS, SECOND, FenceDevice
+from hbcore.model.config import MANUAL_TAKEOVER, MS, RELATIONS, SECOND, FenceDevice, Resource
 from hbcore.model.heartbeat import AlarmFlag, CheckHealth, Connectivity, GroupRunState, NodeMode
 
 CONNECTIVITY_LABELS = {
@@ -321,6 +321,7 @@ def _build_group(
         since = uptime.since
         for member, resource in zip(group.lifecycle.resources, resources, strict=True):
             resource["since"] = uptime.resources.get(member.resource.name, resource["since"])
+    resources += map(_build_disabled_resource, definition.disabled)
     fields: dict[str, object] = {
         "name": group.name,
         "title": definition.title,
@@ -468,7 +469,7 @@ def _build_resource(
         node = ""
     return {
         "name": member.resource.name,
-        "agent": "address" if member.resource.address else f"{member.resource.agent}:{member.resource.kind}",
+        "agent": _format_agent(member.resource),
         "state": resource_state,
         "node": node or None,
         "failcount": member.failures,
@@ -476,6 +477,22 @@ def _build_resource(
         "since": _to_unix_time(member.since_ns, now_ns) if is_local else since,
         "reasons": [],
     }
+
+
+def _build_disabled_resource(resource: Resource) -> dict[str, object]:
+    return {
+        "name": resource.name,
+        "agent": _format_agent(resource),
+        "state": "stopped",
+        "node": None,
+        "failcount": 0,
+        "reasons": [make_message("why-resource-disabled", resource=resource.name)],
+        "disabled": True,
+    }
+
+
+def _format_agent(resource: Resource) -> str:
+    return "address" if resource.address else f"{resource.agent}:{resource.kind}"
 
 
 def _message_args(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int) -> dict[str, str]:

@@ -211,7 +211,7 @@ MESSAGES: dict[str, str] = {
     "review-stops": "{group} will be stopped first.",
     "forecast-failed": "cannot predict which groups this change stops, moves or starts: {reason}",
     "group-not-stopped": "Nothing was written: {group} did not stop (state: {state}). {reason}",
-    "groups-left-stopped": "The change was abandoned, but these groups were stopped for it and could not be started "
+    "groups-left-stopped": "These groups were stopped for the change and could not be started "
     "again: {groups}. Check `hbctl status`, then run `hbctl group start` for each.",
     "review-loading": "Loading the new configuration...",
     "review-loaded": "Configuration applied on {nodes}.",

@@ -458,6 +458,7 @@ YAML = {
     "policy-unknown-resource": "group {group} has no resource {resource}; did you mean {closest}?",
     "unit-start-timeout": "the start timeout of {unit} is {seconds} s in systemd, but only {timeout} s in hbcored: "
     "run `hbctl group edit {group} --policy {resource}:start={seconds}`",
+    "disabled-first": "{resource} is the first resource of {group}, so it cannot be disabled: stop the group instead",
     "policy-on-vip": "{resource} is a virtual IP, which needs no monitor or timeout settings because the kernel "
     "reports changes immediately: remove the line",
     "policy-monitor-interval": "{resource} cannot be monitored more than once per second: use `monitor: 1` or more, or "

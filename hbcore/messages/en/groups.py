@@ -45,6 +45,14 @@ MESSAGES: dict[str, str] = {
     "help-resource-remove": "Remove a resource from its group. With hbcored, it keeps running until the group next "
     "stops or moves.",
     "example-resource-remove": "hbctl resource remove nginx\nhbctl resource remove Filesystem --group db",
+    "help-resource-disable": "Keep a resource stopped while its group runs. The resources that follow it stay stopped "
+    "too. A running group is restarted without them. To work on a service without any restart, use `hbctl group "
+    "maintenance` instead.",
+    "example-resource-disable": "hbctl resource disable backup-agent",
+    "help-resource-enable": "Start a disabled resource again. The rest of its group keeps running.",
+    "example-resource-enable": "hbctl resource enable backup-agent",
+    "disable-address": "{resource} is a virtual IP, which cannot be disabled: stop its group, or remove the address.",
+    "review-restarts-without": "{group} restarts without {resources}.",
     "help-resource-full-name": "the resource's full name, as in `hbctl resource list`",
     "help-resource-of-group": "the resource's group; required only if several groups have a resource of this name",
     "help-resource-params": "parameters of its agent, with any value; NAME= removes one, and NAME=- prompts for a "

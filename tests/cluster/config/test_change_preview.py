@@ -115,6 +115,18 @@ def test_constraint_resource_and_check_take_effect_on_a_running_group(c: Cluster
     change("resource", "check", "marker", "--exec", "touch /var/log/checked")
     until((c.directory("node1", "log") / "checked").exists, 30)
 
+    change("resource", "disable", "marker", "--yes")
+    assert SECOND in read_addresses(c, "node1")
+    assert not any((c.directory(node, "log") / "marker").exists() for node in NODES)
+    for node in NODES:
+        assert [item["disabled"] for item in find_group(c, node, SECOND)["resources"]] == [False, True]
+    assert any("marker" in text for text in json.loads(c.hbctl("node2", "health", "--json").out)["problems"])
+    assert json.loads(c.hbctl("node2", "resource", "disable", "marker", "--json").out)["changed"] is False
+    stops = list_events(c, SECOND).count("group-stopped")
+    change("resource", "enable", "marker")
+    assert (c.directory("node1", "log") / "marker").exists()
+    assert list_events(c, SECOND).count("group-stopped") == stops
+
 
 def test_group_add_shows_progress_and_reports_the_first_failed_start(c: Cluster) -> None:
     """The start then hangs on the next node, so the group's state never settles at "failed"."""
