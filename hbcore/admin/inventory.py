@@ -1,19 +1,24 @@
-"""List the services and disks of this node that can be used in a group.
+"""List the services, OCF agents and disks of this node that can be used in a group.
 
-Nothing is started, mounted or written, and the length of every list is limited.
+Nothing is started, mounted or written, and the length of every list is limited. Descriptions are read from the
+agents' source, which takes milliseconds, whereas running `meta-data` for all of them would take seconds.
 """
 
 from __future__ import annotations
 
+import itertools
 import json
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from hbcore.admin.check.promotable import requires_promotion
 from hbcore.admin.doctor.collect import capture_output, is_enabled_at_boot
+from hbcore.agents import metadata, ocf
 from hbcore.agents.lookup import INIT_DIR, UNIT_DIRS
 from hbcore.agents.search_path import MAX_DIR_ENTRIES, iter_executables
 from hbcore.api.schema import DiskInfo, NodeInventory, ServiceInfo
+from hbcore.config.parsers.haresources import OCF_ADDRESS_AGENTS
 from hbcore.host.procfs import ROOT, list_directory
 
 LSBLK_COLUMNS = ("path", "fstype", "label", "uuid", "size", "mountpoint")  # see lsblk(8)
@@ -31,8 +36,18 @@ UNMOUNTABLE_FSTYPES = (
 
 
 def survey_node(node: str, config_dir: Path, root: Path = ROOT) -> NodeInventory:
-    """Return the services and disks of this host, labeled with the name `node`."""
-    return NodeInventory(node=node, services=list(list_services(config_dir, root)), disks=list(list_disks(root)))
+    """Return the services, disks and OCF agents of this host, labeled with the name `node`."""
+    services, agents = list(list_services(config_dir, root)), list(list_ocf_agents(root))
+    return NodeInventory(node=node, services=services, disks=list(list_disks(root)), agents=agents)
+
+
+def list_ocf_agents(root: Path = ROOT) -> Iterator[ServiceInfo]:
+    """Yield the installed OCF agents, named as in haresources."""
+    ocf_root = root / str(ocf.DEFAULT_ROOT).lstrip("/")
+    for name in itertools.islice(filter(_is_valid_in_haresources, ocf.iter_agents(ocf_root)), MAX_DIR_ENTRIES):
+        path = ocf.find(name, ocf_root)[0]
+        restriction = "address" if path.name in OCF_ADDRESS_AGENTS else "promotable" if requires_promotion(path) else ""
+        yield ServiceInfo(name=f"ocf:{name}", summary=metadata.read_summary(path), restriction=restriction)
 
 
 def list_services(config_dir: Path, root: Path = ROOT) -> Iterator[ServiceInfo]:
@@ -41,16 +56,18 @@ def list_services(config_dir: Path, root: Path = ROOT) -> Iterator[ServiceInfo]:
     The scripts in resource.d come first, followed by systemd units, or by init scripts if systemd is not running.
     """
     for name in filter(_is_valid_in_haresources, iter_executables(config_dir / "resource.d")):
-        yield ServiceInfo(name=name)
+        yield ServiceInfo(name=name, summary=metadata.read_summary(config_dir / "resource.d" / name))
     has_systemd = (root / "run/systemd/system").is_dir()  # sd_booted(3)
     if has_systemd:
-        unit_files = {path.name for unit_dir in UNIT_DIRS for path in list_directory(root / str(unit_dir).lstrip("/"))}
-        names = [name for name in unit_files if name.endswith(".service") and "@" not in name]
+        paths = (path for unit_dir in reversed(UNIT_DIRS) for path in list_directory(root / str(unit_dir).lstrip("/")))
+        files = {path.name: path for path in paths if path.name.endswith(".service") and "@" not in path.name}
     else:
-        names = list(iter_executables(root / str(INIT_DIR).lstrip("/")))
-    for name in sorted(filter(_is_valid_in_haresources, names))[:MAX_DIR_ENTRIES]:
+        init_dir = root / str(INIT_DIR).lstrip("/")
+        files = {name: init_dir / name for name in iter_executables(init_dir)}
+    for name in sorted(filter(_is_valid_in_haresources, files))[:MAX_DIR_ENTRIES]:
         spec = f"systemd:{name.removesuffix('.service')}" if has_systemd else name
-        yield ServiceInfo(name=spec, enabled_at_boot=is_enabled_at_boot(name, root, has_systemd))
+        is_enabled = is_enabled_at_boot(name, root, has_systemd)
+        yield ServiceInfo(name=spec, enabled_at_boot=is_enabled, summary=metadata.read_summary(files[name]))
 
 
 def _is_valid_in_haresources(name: str) -> bool:

@@ -22,6 +22,12 @@ _ACTION_ATTRIBUTE = re.compile(r"""\b(name|timeout|role)\s*=\s*["']([^"'$]*)["']
 _PARAMETER_ATTRIBUTE = re.compile(r"""\b(name|required)\s*=\s*["']([^"'$]*)["']""")
 _DESCRIPTION_LINE = re.compile(r"^[#;]?[ \t]*(Short-Description|Description)[ \t]*[:=][ \t]*(\S.*)$", re.I | re.M)
 
+_SHORTDESC = re.compile(r"<shortdesc[^<>]*>([^<>]*)</shortdesc>")
+_PYTHON_SHORTDESC = re.compile(
+    r"""\bshortdesc\s*=\s*["']([^"'\n]+)["']""", re.I
+)  # the agent's precedes the parameters'
+MAX_SUMMARY_CHARS = 200
+
 _UNIT_TIMEOUT = re.compile(r"^Timeout(Start|Stop|)Sec[ \t]*=[ \t]*(\S.*?)[ \t]*$", re.M)
 _TIME_SPAN_PART = re.compile(r"(\d{1,6}) *(ms|min|m|hr|h|sec|s|)")
 _TIME_UNITS_S = {"": 1, "s": 1, "sec": 1, "m": 60, "min": 60, "h": 3600, "hr": 3600, "ms": 0}
@@ -97,6 +103,15 @@ def read_declared_parameters(path: Path) -> dict[str, bool]:
             return {}  # the name is generated at run time
         parameters[values["name"]] = _is_true(values.get("required", ""))
     return parameters
+
+
+def read_summary(path: Path) -> str:
+    """Return the one-line description of an OCF agent, script or unit file without running it, or "" if it has none."""
+    source = _read_source(path)
+    xml = source.partition("<resource-agent")[2]
+    own_xml = xml.partition("<parameter")[0] + xml.rpartition("</parameters>")[2]
+    match = _SHORTDESC.search(own_xml) or _PYTHON_SHORTDESC.search(source)
+    return (_collapse_whitespace(match[1]) if match else parse_header(source).summary)[:MAX_SUMMARY_CHARS]
 
 
 def read_advised_timeouts(path: Path) -> dict[str, int]:

@@ -1278,15 +1278,20 @@ class InventoryParams(ApiStruct, frozen=True, kw_only=True):
 
 
 class ServiceInfo(ApiStruct, frozen=True, kw_only=True):
-    """A service that is installed on a node.
+    """A script, systemd unit or OCF agent that is installed on a node.
 
     Attributes:
         name: The service as it would be written in haresources.
         enabled_at_boot: The service is enabled to start at boot, outside the cluster's control.
+        summary: A one-line description; "" if it has none.
+        restriction: Why an OCF agent is unsuitable for a group: "address" if a virtual IP must be written directly
+            instead, or "promotable" if it works only with promotion. Otherwise "".
     """
 
     name: str
     enabled_at_boot: bool = False
+    summary: str = ""
+    restriction: str = ""
 
 
 class DiskInfo(ApiStruct, frozen=True, kw_only=True):
@@ -1310,11 +1315,12 @@ class DiskInfo(ApiStruct, frozen=True, kw_only=True):
 
 
 class NodeInventory(ApiStruct, frozen=True, kw_only=True):
-    """The services and disks on one node that could be added to a group."""
+    """The services, disks and OCF agents on one node that could be added to a group."""
 
     node: str
     services: list[ServiceInfo]
     disks: list[DiskInfo]
+    agents: list[ServiceInfo] = []
 
 
 class LvsServer(TextStruct, frozen=True, kw_only=True):
@@ -1397,6 +1403,20 @@ class GroupConfigParams(ApiStruct, frozen=True, kw_only=True):
     group: str
 
 
+class ResourceConfigInfo(ApiStruct, frozen=True, kw_only=True):
+    """The settings of one resource that the configuration spells out.
+
+    Attributes:
+        name: As in `ResourceStatus.name`.
+        policy: Its policy, by key in hbcore.yaml, such as "monitor" or "on_fail".
+        check: Its health check, by option of `hbctl resource check`, such as "http" or "interval".
+    """
+
+    name: str
+    policy: dict[str, str] = {}
+    check: dict[str, str] = {}
+
+
 class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
     """The configuration of one group.
 
@@ -1407,8 +1427,12 @@ class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
         note: The comment above it in haresources. With Pacemaker, its description.
         exclusive: As in `GroupStatus.exclusive`, or null if that is derived from the resources.
         title: As in `GroupStatus.title`.
-        relations: With Pacemaker, its constraints. Each key is the option of `hbctl group` that sets one, such as
-            "starts-after", and each value is a list of names separated by spaces.
+        relations: Its constraints. Each key is the option of `hbctl group` that sets one, such as "starts-after", and
+            each value is a list of names separated by spaces.
+        members: The settings of each item of `resources`.
+        failback: That setting in hbcore.yaml; "" if it is omitted.
+        checks: The group's health checks by name, each as in `ResourceConfigInfo.check`.
+        all_fail: That setting in hbcore.yaml; "" if it is omitted.
     """
 
     preferred_node: str
@@ -1417,6 +1441,10 @@ class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
     exclusive: bool | None = None
     title: str = ""
     relations: dict[str, str] = {}
+    members: list[ResourceConfigInfo] = []
+    failback: str = ""
+    checks: dict[str, dict[str, str]] = {}
+    all_fail: str = ""
 
 
 class RequestParams(ApiStruct, frozen=True, kw_only=True):

@@ -7,6 +7,8 @@ resource-agents 4.12, and apply to an agent of that name from any provider.
 
 from __future__ import annotations
 
+from pathlib import Path
+
 from hbcore.agents import metadata
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import ResolvedAgent
@@ -24,6 +26,13 @@ REPLICATION_PARAMETERS: dict[str, dict[str, tuple[str, ...]]] = {
 ALWAYS_PROMOTABLE = ("galera", "mariadb")  # they call ocf_is_ms only to refuse to start without promotion
 
 
+def requires_promotion(path: Path) -> bool:
+    """True if the OCF agent in this file needs promotion, whatever its parameters are."""
+    if path.name in REPLICATION_PARAMETERS or not metadata.declares_promote(path):
+        return False
+    return path.name in ALWAYS_PROMOTABLE or not metadata.detects_promotable_mode(path)
+
+
 def check_promotion(agent: ResolvedAgent, resource: Resource, line: int, findings: ProblemReport) -> None:
     """Add an error to `findings` if the resource needs promotion, or a warning if its agent leaves that open."""
     if agent.kind is not AgentClass.OCF or not metadata.declares_promote(agent.path):
@@ -33,7 +42,7 @@ def check_promotion(agent: ResolvedAgent, resource: Resource, line: int, finding
         given = {name: value for name, _, value in (arg.partition("=") for arg in agent.args)}
         if names := [name for name, harmless in parameters.items() if given.get(name, "") not in ("", *harmless)]:
             findings.error(line, "agent-promotable-param", resource=resource.name, name=names[0])
-    elif agent_type not in ALWAYS_PROMOTABLE and metadata.detects_promotable_mode(agent.path):
+    elif not requires_promotion(agent.path):
         findings.warning(line, "agent-maybe-promotable", resource=resource.name, agent=f"ocf:{agent.name}")
     else:
         findings.error(line, "agent-promotable", resource=resource.name, agent=f"ocf:{agent.name}")

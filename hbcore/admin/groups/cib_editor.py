@@ -16,10 +16,10 @@ from hbcore.admin.groups.settings import Member, Policy
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings
 from hbcore.api.requests.resource import AddResource
-from hbcore.api.schema import GroupConfigInfo
+from hbcore.api.schema import GroupConfigInfo, ResourceConfigInfo
 from hbcore.config.parsers.haresources import ADDRESS_KINDS
 from hbcore.pacemaker import snapshot
-from hbcore.pacemaker.cib import constraint_edit, groups, primitives
+from hbcore.pacemaker.cib import constraint_edit, groups, policies, primitives
 from hbcore.pacemaker.cib.groups import CibGroupSettings, CibMemberEdits
 from hbcore.redact import MASK
 
@@ -40,6 +40,10 @@ async def read_group_definition(name: str) -> GroupConfigInfo:
         note=groups.find_element(cib, group).get("description", ""),
         title=group,
         relations={kind: " ".join(others) for kind, others in relations.items()},
+        members=[
+            ResourceConfigInfo(name=primitive.get("id", ""), policy=policies.read_policy(primitive))
+            for primitive in groups.find_element(cib, group).iter("primitive")
+        ],
     )
 
 
@@ -114,13 +118,20 @@ def edit_group(draft: CibDraft, name: str, request: EditGroup) -> str:
     """Edit a group and return its name after the change."""
     specs = groups.get_members(draft.cib, name)
     ids, changes = list(specs), settings.resolve_changes(request, list_members(draft, name), draft.notes)
+    if changes.moved:
+        moves = CibMemberEdits(
+            dropped=[ids[n] for _, n in changes.moved],
+            added=[(ids[after], primitives.format_spec(specs[ids[n]])) for after, n in changes.moved],
+        )
+        groups.edit(draft.cib, name, moves, CibGroupSettings(), read_advised_timeouts)
+        ids = list(groups.get_members(draft.cib, name))
     refuse_masked([*changes.replaced.values(), *(text for _, text in changes.added)])
     kept = [specs[member] for n, member in enumerate(ids) if n not in (*changes.dropped, *changes.replaced)]
     edits = CibMemberEdits(
         changed={ids[n]: text for n, text in changes.replaced.items()},
         dropped=[ids[n] for n in changes.dropped],
         added=[
-            (groups.choose_predecessor(draft.cib, name, text) if after is None else ids[after], text)
+            (groups.choose_predecessor(draft.cib, name, text) if after is None else ["", *ids][after + 1], text)
             for after, text in changes.added
             if primitives.parse(text) not in kept
         ],
@@ -181,6 +192,9 @@ def _resolve_settings(draft: CibDraft, given: GroupSettings) -> CibGroupSettings
         "--exclusive" if given.exclusive else "--no-exclusive": given.exclusive is not None,
         "--auto-exclusive": given.auto_exclusive,
         "--failback": given.failback is not None,
+        "--check": bool(given.check),
+        "--resource-check": bool(given.resource_check),
+        "--all-fail": given.all_fail is not None,
     }
     if option := next((option for option, is_given in unsupported.items() if is_given), None):
         raise ControlError("pcmk-option", option=option)

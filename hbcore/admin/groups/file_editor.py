@@ -9,15 +9,16 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
-import msgspec
 from msgspec.structs import replace
 
 from hbcore.admin import name_matching
 from hbcore.admin.change.file_change import plan_file_change
 from hbcore.admin.change.ha_cf_change import decode_file, encode_text
 from hbcore.admin.dispatch import AdminContext, ChangePlan
-from hbcore.admin.groups import settings
+from hbcore.admin.groups import checks, settings
+from hbcore.admin.groups.checks import CheckChanges, CheckData
 from hbcore.admin.groups.settings import Member, Policy
 from hbcore.agents import metadata
 from hbcore.agents.exit_status import AgentClass
@@ -25,7 +26,7 @@ from hbcore.agents.lookup import LDIRECTORD, UNIT_DIRS, AgentPaths, ResolvedAgen
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.constraint import ConstraintInfo
 from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings
-from hbcore.api.schema import ConfigFinding, GroupConfigInfo
+from hbcore.api.schema import ConfigFinding, GroupConfigInfo, ResourceConfigInfo
 from hbcore.config.edit import group_edit, haresources_edit, ldirectord_edit, resource_spec, yaml_edit
 from hbcore.config.edit.group_edit import GroupEdit, GroupFiles
 from hbcore.config.edit.resource_spec import StoredResource
@@ -181,17 +182,36 @@ class GroupFileEditor:
 
     def describe_group(self, group: int) -> GroupConfigInfo:
         lines = self.list_groups()
-        options = self._map_options().get(lines[group].name)
+        options = self._map_options().get(lines[group].name) or GroupOptions(lines[group].name, 0)
         note = haresources_edit.get_comment(self.files.haresources, group, {line.node for line in lines})
-        return msgspec.convert(
-            {
-                "preferred_node": lines[group].node,
-                "resources": [resource_spec.format_spec(item) for item in group_edit.list_resources(self.files, group)],
-                "note": encode_text(note).decode("utf-8", "replace"),
-                "exclusive": options.exclusive if options else None,
-                "title": options.title if options else "",
-            },
-            GroupConfigInfo,
+        data = yaml_edit.get_data(self.yaml, ("groups", lines[group].name)) or {}
+        name, definitions = self.list_display_names()[group], self.list_group_checks(group)
+        constraints = [item for item in self.list_constraints() if item.group == name]
+        return GroupConfigInfo(
+            preferred_node=lines[group].node,
+            resources=[resource_spec.format_spec(item) for item in group_edit.list_resources(self.files, group)],
+            note=encode_text(note).decode("utf-8", "replace"),
+            exclusive=options.exclusive,
+            title=options.title,
+            relations={kind: " ".join(c.other for c in constraints if c.kind == kind) for kind in CONSTRAINT_KEYS},
+            members=[self._describe_resource(item, options, data) for item in lines[group].resources],
+            failback=data.get("failback", ""),
+            checks={check.name: checks.describe_check(check, definitions[check.name]) for check in options.checks},
+            all_fail=data.get("all_fail", ""),
+        )
+
+    def _describe_resource(
+        self, resource: Resource, options: GroupOptions, group_data: Mapping[str, Any]
+    ) -> ResourceConfigInfo:
+        keys = (haresources.format_resource(resource), resource.name)
+        entry = next((entry for key in keys for entry in options.policies if entry.resource == key), None)
+        if entry is None:
+            return ResourceConfigInfo(name=resource.name)
+        data = group_data.get("resources", {}).get(entry.resource, {})
+        return ResourceConfigInfo(
+            name=resource.name,
+            policy={key: value for key, value in data.items() if key not in ("check", "params")},
+            check=checks.describe_check(entry.check, self._resolve_check(data["check"])) if entry.check else {},
         )
 
     def list_constraints(self) -> list[ConstraintInfo]:
@@ -260,6 +280,11 @@ class GroupFileEditor:
     def edit_group(self, group: int, request: EditGroup) -> None:
         current = group_edit.list_resources(self.files, group)
         changes = settings.resolve_changes(request, self.list_members(group), self.notes)
+        if changes.moved:
+            added = [(after, current[n]) for after, n in changes.moved]
+            self.change_resources(group, dropped=[n for _, n in changes.moved], added=added)
+            self._require_valid_files()
+            current = group_edit.list_resources(self.files, group)
         dropped = [current[n] for n in changes.dropped]
         kept = [item for n, item in enumerate(current) if n not in (*changes.dropped, *changes.replaced)]
         self.change_resources(
@@ -384,6 +409,12 @@ class GroupFileEditor:
             self._other_files |= {path: encode_secret(value) for path, value in item.new_secrets}
         for kind, others in given.constraints.items():
             self._set_constraints(group, kind, others)
+        for query, changes in checks.parse_options(given.resource_check).items():
+            self.set_resource_check(group, settings.find_member_or_position(query, self.list_members(group)), changes)
+        for name, changes in checks.parse_options(given.check).items():
+            self.set_group_check(group, name, changes)
+        if given.check or given.all_fail is not None:
+            self.set_all_fail(group, given.all_fail)
 
     def store_spec(
         self, spec: str, previous: StoredResource | None = None, params: Mapping[str, str] | None = None
@@ -427,6 +458,55 @@ class GroupFileEditor:
                 return item
         same_agent = [item for item in dropped if item.agent == spec.partition("::")[0]]
         return self.store_spec(spec, same_agent[0] if len(same_agent) == 1 else None)
+
+    # -- Health checks -------------------------------------------------------------------------------------------------
+
+    def set_resource_check(self, group: int, resource: int, changes: CheckChanges | None) -> None:
+        """Create or change the check of a resource, or remove it if `changes` is None."""
+        path = (*group_edit.find_policy_path(self.files, group, resource), "check")
+        if changes is None:
+            self.yaml = yaml_edit.remove_key(self.yaml, path)
+            return
+        # Others may use a named definition too, so a changed one becomes the resource's own.
+        old = self._resolve_check(yaml_edit.get_data(self.yaml, path) or {})
+        if (new := checks.update_definition(old, changes)) != old:
+            self.yaml = yaml_edit.set_data(self.yaml, path, new)
+
+    def list_group_checks(self, group: int) -> dict[str, CheckData]:
+        """Return the definitions of a group's checks, by name."""
+        names = yaml_edit.list_items(self.yaml, self._get_group_path(group, "checks"))
+        return {name: self._resolve_check(name) for name in names}
+
+    def set_group_check(self, group: int, name: str, changes: CheckChanges | None) -> None:
+        """Create or change a named check and add it to a group, or remove it from the group if `changes` is None."""
+        path, used = self._get_group_path(group, "checks"), list(self.list_group_checks(group))
+        if changes is None:
+            self.yaml = yaml_edit.remove_item(self.yaml, path, used.index(name)) if name in used else self.yaml
+            return
+        old = self._resolve_check(name)
+        new = checks.update_definition(old, changes)
+        if old and new != old and name not in used:
+            raise ControlError("check-name-used", name=name)
+        users, names = group_edit.map_check_users(self.yaml).get(name, ()), self.list_display_names()
+        others = [names[n] for n, line in enumerate(self.list_groups()) if n != group and line.name in users]
+        if new != old and others:
+            self.notes.append(settings.make_finding("warning", "check-shared", name=name, groups=", ".join(others)))
+        self.yaml = yaml_edit.add_item(yaml_edit.set_data(self.yaml, ("checks", name), new), path, name)
+
+    def set_all_fail(self, group: int, value: str | None) -> None:
+        """Set `all_fail`, or keep it if `value` is None. It is removed if it is "" or if the group has no checks."""
+        path = self._get_group_path(group, "all_fail")
+        if value == "" or not self.list_group_checks(group):
+            self.yaml = yaml_edit.remove_key(self.yaml, path)
+        elif value:
+            self.yaml = yaml_edit.set_data(self.yaml, path, value)
+
+    def _resolve_check(self, reference: str | CheckData) -> CheckData:
+        """Return the definition of a check that is given inline or by name; {} if there is none with that name."""
+        return yaml_edit.get_data(self.yaml, ("checks", reference)) or {} if isinstance(reference, str) else reference
+
+    def _get_group_path(self, group: int, key: str) -> tuple[str, ...]:
+        return "groups", self.list_groups()[group].name, key
 
     # -- Constraints ---------------------------------------------------------------------------------------------------
 

@@ -43,12 +43,16 @@ class Member(Struct, frozen=True):
 class MemberChanges(Struct, frozen=True):
     """The changes to the resources of a group. Existing resources are identified by their index.
 
+    `moved` is applied first, and the other fields have the indexes that result from it.
+
     Attributes:
+        moved: (predecessor, resource) for each resource that changes its position.
         replaced: The new text of each replaced resource.
         dropped: The resources to remove.
-        added: (predecessor or None for the default position, text) for each new resource.
+        added: (predecessor, text) for each new resource. -1 is the front, and None the default position.
     """
 
+    moved: list[tuple[int, int]]
     replaced: dict[int, str]
     dropped: list[int]
     added: list[tuple[int | None, str]]
@@ -75,12 +79,26 @@ def find_resource(query: str, groups: Mapping[str, Sequence[Member]]) -> tuple[s
     if not owners:
         names = [member.name for members in groups.values() for member in members]
         raise name_matching.make_unknown_error("resource", mask_secrets(query), names)
-    members = groups[owners[0]]
-    # `named` is the whole text of one resource, but becomes the name of `named::x=1` once that one is alone.
+    _require_single_instance(query, groups[owners[0]])
+    return owners[0], find_member(query, groups[owners[0]])
+
+
+def find_member_or_position(query: str, members: Sequence[Member]) -> int:
+    """Like `find_member`, but also accept a position in the start order, counted from 1."""
+    positions = [str(number) for number in range(1, len(members) + 1)]
+    if query in positions and not _list_matches(query, members):
+        return positions.index(query)
+    return find_member(query, members)
+
+
+def _require_single_instance(query: str, members: Sequence[Member]) -> None:
+    """Refuse a query that would match another resource if the request were repeated.
+
+    `named` is the whole text of one resource, but becomes the name of `named::x=1` once that one is alone.
+    """
     instances = [member.name for member in members if member.texts[0].partition("::")[0] == query]
     if len(instances) > 1 and query not in instances:
         raise ControlError("ambiguous-resource", value=mask_secrets(query), matches=", ".join(instances))
-    return owners[0], find_member(query, members)
 
 
 def _list_matches(query: str, members: Sequence[Member]) -> list[int]:
@@ -107,9 +125,12 @@ def resolve_changes(request: EditGroup, members: Sequence[Member], notes: list[C
     Raises:
         ControlError: A resource to replace, or a predecessor, is unknown.
     """
+    sequence = _resolve_start_order(request, members)
+    members = [members[index] for index in sequence]
     indexes = {text: index for index, member in enumerate(members) for text in member.texts}
-    changes = MemberChanges({}, [], [])
+    changes = MemberChanges(_list_moves(sequence), {}, [], [])
     for name in request.drop:
+        _require_single_instance(name, members)
         with ignore_unknown(notes, request.group):
             changes.dropped.append(find_member(name, members, allow_prefix=False))
     for old, new in request.set:
@@ -119,14 +140,33 @@ def resolve_changes(request: EditGroup, members: Sequence[Member], notes: list[C
             if new not in indexes:
                 raise
     for item in request.add:
-        after = None if item.after is None else find_member(item.after, members)
+        after = None if item.after is None else find_member(item.after, members) if item.after else -1
         index = indexes.get(item.resource)
         if index is not None and index not in (*changes.dropped, *changes.replaced):
             if after is None or after <= index:
                 continue
             changes.dropped.append(index)  # it is moved
         changes.added.append((after, item.resource))
-    return MemberChanges(changes.replaced, list(dict.fromkeys(changes.dropped)), changes.added)
+    return MemberChanges(changes.moved, changes.replaced, list(dict.fromkeys(changes.dropped)), changes.added)
+
+
+def _resolve_start_order(request: EditGroup, members: Sequence[Member]) -> list[int]:
+    """Return all indexes in their new start order. Resources that `start_order` omits keep their positions."""
+    replacements = {old: new for old, new in request.set if not _list_matches(old, members)}  # already made
+    listed = list(dict.fromkeys(find_member(replacements.get(name, name), members) for name in request.start_order))
+    remaining = iter(listed)
+    return [next(remaining) if index in listed else index for index in range(len(members))]
+
+
+def _list_moves(sequence: Sequence[int]) -> list[tuple[int, int]]:
+    """Return the (predecessor, index) pairs that turn ascending indexes into `sequence`."""
+    moves, last_kept = [], -1
+    for index in sequence:
+        if index < last_kept:
+            moves.append((last_kept, index))
+        else:
+            last_kept = index
+    return moves
 
 
 @contextmanager
@@ -179,7 +219,7 @@ def parse_policy_options(texts: Sequence[str], members: Sequence[Member]) -> dic
         if (match := _POLICY_OPTION.fullmatch(text)) is None or match[2] not in _POLICY_KEYS.values():
             raise ControlError("group-bad-policy", value=text, keys=", ".join(_POLICY_KEYS.values()))
         resource, key, value = match.groups()
-        policies.setdefault(find_member(resource, members), {})[key] = _parse_policy_value(key, value, key)
+        policies.setdefault(find_member_or_position(resource, members), {})[key] = _parse_policy_value(key, value, key)
     return policies
 
 

@@ -6,7 +6,7 @@ A resource is written in haresources syntax, with all its parameters. A group is
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Annotated, Any
+from typing import Annotated, Any, Literal
 
 from msgspec import Meta
 
@@ -14,6 +14,7 @@ from hbcore.api.requests.base import ChangeRequest, OptionSet
 
 MAX_ITEMS = 4096  # above the number of resources that a configuration can have
 WordList = Annotated[list[str], Meta(max_length=MAX_ITEMS)]
+PairList = Annotated[list[tuple[str, str]], Meta(max_length=MAX_ITEMS)]
 
 
 class GroupSettings(OptionSet, frozen=True, kw_only=True):
@@ -29,7 +30,12 @@ class GroupSettings(OptionSet, frozen=True, kw_only=True):
         starts_after: The groups that must be running before it starts.
         runs_with: The groups with which it shares a node.
         never_with: The groups with which it does not share a node.
-        policy: Settings of its resources, as RESOURCE:KEY=VALUE with the keys of hbcore.yaml.
+        policy: Settings of its resources, as RESOURCE:KEY=VALUE with the keys of hbcore.yaml. RESOURCE may also be a
+            position in the resulting start order, counted from 1.
+        resource_check: Health checks of its resources, as pairs of RESOURCE and KEY=VALUE with the fields of
+            `CheckSettings`. An empty second item removes the check (hbcored only).
+        check: Checks that a node must pass to run the group, likewise as pairs of a check's name and KEY=VALUE.
+        all_fail: Whether the group keeps running or stops if no node passes its checks (hbcored only).
     """
 
     prefer: str | None = None
@@ -42,6 +48,9 @@ class GroupSettings(OptionSet, frozen=True, kw_only=True):
     runs_with: WordList | None = None
     never_with: WordList | None = None
     policy: WordList = []
+    resource_check: PairList = []
+    check: PairList = []
+    all_fail: Literal["keep", "stop", ""] | None = None
 
     @property
     def constraints(self) -> dict[str, list[str]]:
@@ -72,8 +81,8 @@ class ResourceAddition(OptionSet, frozen=True, kw_only=True):
 
     Attributes:
         resource: The new resource.
-        after: The existing resource that it follows. By default, an address follows the last address, and any other
-            resource goes at the end.
+        after: The existing resource that it follows, or "" to make it the first. By default, an address follows the
+            last address, and any other resource goes at the end.
     """
 
     resource: str
@@ -89,6 +98,7 @@ class EditGroup(ChangeRequest, frozen=True, kw_only=True):
         drop: The resources to remove. One that is also in `add` is moved.
         add: The resources to add.
         set: The resources to replace, each with its replacement.
+        start_order: Existing resources in their new start order. The others keep their positions.
     """
 
     COMMAND = "group edit"
@@ -98,7 +108,8 @@ class EditGroup(ChangeRequest, frozen=True, kw_only=True):
     settings: GroupSettings = GroupSettings()
     drop: WordList = []
     add: Annotated[list[ResourceAddition], Meta(max_length=MAX_ITEMS)] = []
-    set: Annotated[list[tuple[str, str]], Meta(max_length=MAX_ITEMS)] = []
+    set: PairList = []
+    start_order: WordList = []
 
     def format_field(self, name: str, value: Any) -> Iterator[str]:
         return super().format_field("add" if name == "resource" else name, value)

@@ -33,11 +33,17 @@ _settings_options = combine_decorators(
     option("--runs-with", help="help-group-runs-with", **_GROUP_LIST),
     option("--never-with", help="help-group-never-with", **_GROUP_LIST),
     option("--policy", metavar="RESOURCE:KEY=VALUE", multiple=True, help="help-group-policy"),
+    option("--resource-check", metavar="RESOURCE KEY=VALUE", nargs=2, multiple=True, help="help-group-resource-check"),
+    option("--check", metavar="NAME KEY=VALUE", nargs=2, multiple=True, help="help-group-set-check"),
+    option(
+        "--all-fail", metavar="keep|stop", type=click.Choice(("keep", "stop", "")), help="help-health-check-all-fail"
+    ),
 )
 
 
-def _build_settings(policy: Sequence[str], **settings: Any) -> GroupSettings:
-    return GroupSettings(policy=list(policy), **settings)
+def _build_settings(**settings: Any) -> GroupSettings:
+    lists = {name: list(settings[name]) for name in ("policy", "resource_check", "check")}
+    return GroupSettings(**settings | lists)
 
 
 @command
@@ -84,6 +90,7 @@ def _pair_additions(resources: Sequence[str], predecessors: Sequence[str]) -> li
 @option("--after", metavar="RESOURCE", multiple=True, help="help-group-after")
 @option("--set", "replaced", metavar="OLD NEW", nargs=2, multiple=True, help="help-group-set")
 @option("--drop", metavar="RESOURCE", multiple=True, help="help-group-remove-resource")
+@option("--start-order", metavar="RESOURCE", multiple=True, help="help-group-start-order")
 @edit_options
 def edit(
     invocation: Invocation,
@@ -93,6 +100,7 @@ def edit(
     after: Sequence[str],
     replaced: Sequence[tuple[str, str]],
     drop: Sequence[str],
+    start_order: Sequence[str],
     **settings: Any,
 ) -> int:
     request = EditGroup(
@@ -101,6 +109,7 @@ def edit(
         drop=list(drop),
         add=_pair_additions(added, after),
         set=[(old, fill_passwords([new])[0]) for old, new in replaced],
+        start_order=list(start_order),
     )
     return run_change(invocation, request)
 

@@ -50,6 +50,7 @@ ABILITIES = schema.BackendCapabilities(
     verbs=[*(verb.value for verb in planner.PLANNERS), ACKNOWLEDGE],
     edits=["add", "edit", "delete"],
     queries=["output", "checks", "directors", "history"],
+    options=["prefer", "name", "note", "starts-after", "runs-with", "never-with", "failback", "exclusive", "check"],
 )
 
 

@@ -25,6 +25,11 @@ MESSAGES: dict[str, str] = {
     "IPs)",
     "help-group-after": "insert the resource of the preceding --add after this resource",
     "help-group-set": "replace OLD with NEW",
+    "help-group-resource-check": "health check of a resource, such as apache2 http=http://127.0.0.1/. The keys are the "
+    "options of `hbctl resource check`; '' instead of KEY=VALUE removes the check",
+    "help-group-set-check": "check that a node must pass to run the group, such as haproxy tcp=80. The keys are the "
+    "options of `hbctl group check`; '' instead of KEY=VALUE removes the check",
+    "help-group-start-order": "reorder existing resources: repeat this option for each one, in the new start order",
     "help-group-remove-resource": "remove this resource",
     "help-group-comments": "keep the group's comments in haresources",
     "help-config": "Show, change and restore the configuration.",
@@ -178,6 +183,7 @@ MESSAGES: dict[str, str] = {
     "group-no-preferred-node": "{path} lists no nodes. Specify the preferred node with --prefer.",
     "group-bad-policy": "{value} is not a valid policy. Use RESOURCE:KEY=VALUE, such as mysql:stop=120. "
     "The keys are: {keys}.",
+    "group-bad-check": "{value} is not a valid check setting. Use KEY=VALUE, such as tcp=80. The keys are: {keys}.",
     "ask-password": "{name}:",
     "group-masked": "{mask} is a placeholder, not the real password. Replace it with -, and hbctl will prompt for the "
     "password.",

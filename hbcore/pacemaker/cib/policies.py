@@ -41,6 +41,24 @@ def set_policy(primitive: Element, policy: Mapping[str, str]) -> None:
         _set_meta_attribute(primitive, "migration-threshold", "")
 
 
+def read_policy(primitive: Element) -> dict[str, str]:
+    """Return the values that `set_policy` can change and that the primitive sets, by key in hbcore.yaml."""
+    monitor = _find_op(primitive, "monitor")
+    attributes = {"enabled": "false"} if monitor is None else monitor.attrib
+    meta = {pair.get("name"): pair.get("value", "") for pair in primitive.iterfind("meta_attributes/nvpair")}
+    threshold = meta.get("migration-threshold", "")
+    policy = {
+        "monitor": MONITOR_NEVER if attributes.get("enabled") == "false" else attributes.get("interval", ""),
+        "on_fail": "ignore" if attributes.get("on-fail") == "ignore" else "move" if threshold == "1" else "",
+        "restarts": str(int(threshold) - 1) if threshold.isdecimal() and int(threshold) > 1 else "",
+        "failure_timeout": meta.get("failure-timeout", ""),
+    }
+    for key, action in _ACTIONS.items():
+        if (op := _find_op(primitive, action)) is not None:
+            policy[key] = op.get("timeout", "")
+    return {key: value for key, value in policy.items() if value}
+
+
 def describe_policy(primitive: Element) -> list[str]:
     """Return the settings other than timeouts that `set_policy` can change, unless they have their defaults."""
     settings = [
@@ -66,9 +84,14 @@ def _iter_ops(primitive: Element, action: str) -> Iterator[Element]:
             yield op
 
 
+def _find_op(primitive: Element, action: str) -> Element | None:
+    """Return the operation for an action. With a monitor for each role, the one for no role comes first."""
+    return min(_iter_ops(primitive, action), key=lambda op: "role" in op.attrib, default=None)
+
+
 def _set_op_attribute(primitive: Element, action: str, name: str, value: str) -> None:
-    """Set or, if `value` is "", remove an attribute. With a monitor for each role, the one for no role comes first."""
-    op = min(_iter_ops(primitive, action), key=lambda op: "role" in op.attrib, default=None)
+    """Set or, if `value` is "", remove an attribute."""
+    op = _find_op(primitive, action)
     if op is None and value:
         operations = primitive.find("operations")
         op = SubElement(SubElement(primitive, "operations") if operations is None else operations, "op")

@@ -9,6 +9,8 @@ from typing import Any
 
 import pytest
 
+from hbcore.admin.dispatch import AdminContext
+from hbcore.admin.groups.file_editor import read_group_definition
 from hbcore.config.load import load_config
 from hbcore.model.config import SECOND, AllFail, GroupDef, OnFail
 from tests.support.config.invalid_configs import BASE, write_config
@@ -113,6 +115,40 @@ def test_second_instance_of_an_agent_is_announced_and_needs_its_full_name(place:
     assert hbctl(place, "resource remove named --group web")[1]["error"]["code"] == "ambiguous-resource"
     change(place, "resource remove named::1 --group web")
     assert load_group(place, 0).resources[-1].args == ("x=1",)
+
+
+def test_repeated_drop_does_not_remove_a_second_instance(place: Path) -> None:
+    change(place, "group edit web --add named --add named::x=1")
+    assert hbctl(place, "group edit web --drop named")[1]["error"]["code"] == "ambiguous-resource"
+    change(place, "group edit web --drop named::1")
+    assert load_group(place, 0).resources[-1].args == ("x=1",)
+
+
+def test_group_and_its_checks_are_one_change(place: Path) -> None:
+    checks = "--resource-check 2 'http=http://127.0.0.1/?a:b=c' --resource-check 2 fall=4 --check up link=lo"
+    change(place, f"group add 192.168.100.110 named --name db --policy 2:stop=99 {checks} --all-fail stop")
+    group = load_group(place, 2)
+    check = group.resources[1].check
+    assert check and (check.target, check.fall) == ("http://127.0.0.1/?a:b=c", 4)
+    assert ([item.name for item in group.checks], group.all_fail) == (["up"], AllFail.STOP)
+    described = read_group_definition(AdminContext(config_dir=place), "db")
+    assert (described.members[1].policy, described.members[1].check["fall"]) == ({"stop": "99"}, "4")
+    assert (described.checks, described.all_fail) == ({"up": {"link": "lo"}}, "stop")
+    assert hbctl(place, "group edit db --check up port=1")[1]["error"]["code"] == "group-bad-check"
+    change(place, "group edit db --resource-check named '' --check up ''")
+    group = load_group(place, 2)
+    assert (group.resources[1].check, group.checks, group.all_fail) == (None, (), AllFail.KEEP)
+    change(place, "group delete db")
+    assert read_files(place) == (BASE["haresources"], YAML)
+
+
+def test_resource_that_is_moved_and_changed_keeps_its_policy_and_password(place: Path) -> None:
+    change(place, "resource add web named x=1 password=- --stop-timeout 99", "secret\n")
+    edits = "--set named 'named::x=2::password=****' --add 192.168.100.111 --after ''"
+    change(place, f"group edit web --start-order named --start-order httpd {edits}")
+    group = load_group(place, 0)
+    assert (group.title, [item.name for item in group.resources]) == ("web", ["192.168.100.111", WEB, "named", "httpd"])
+    assert (group.resources[2].args, group.resources[2].policy.stop_ns) == (("x=2", "password=****"), 99 * SECOND)
 
 
 def test_group_without_an_address_does_not_pass_for_deleted_under_its_other_name(place: Path) -> None:
