@@ -22,7 +22,7 @@ ARGS ?=
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9 -]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 14
 
-demo: ## run a two-node cluster and the TUI on this machine (ARGS=--once: print one failover and exit)
+demo: ## run a three-node cluster and the TUI on this machine (ARGS=--once: print one failover and exit)
 	@scripts/setup demo
 	@exec $(BIN)/python -m hbtui --demo $(ARGS)
 

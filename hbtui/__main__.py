@@ -19,14 +19,10 @@ from collections.abc import Sequence
 
 from hbcore import __version__, python_argv, reopen_closed_streams
 from hbcore.messages import format_message, i18n
+from hbtui.demo_command import DEFAULT_NODE_COUNT, build_lab_command
 
 SCENARIOS = ("failover",)
 MAX_DEMO_NODES = 7  # more nodes would only slow each other down
-
-
-def format_node_names(count: int) -> str:
-    """Return the comma-separated names of `count` demo nodes."""
-    return ",".join(f"node{number}" for number in range(1, count + 1))
 
 
 def build_parser() -> argparse.ArgumentParser:
@@ -46,7 +42,7 @@ def build_parser() -> argparse.ArgumentParser:
         "--nodes",
         type=int,
         choices=range(2, MAX_DEMO_NODES + 1),
-        default=2,
+        default=DEFAULT_NODE_COUNT,
         metavar="N",
         help=format_message("hbtui-help-nodes", max=MAX_DEMO_NODES),
     )
@@ -98,13 +94,15 @@ def main(argv: Sequence[str] | None = None) -> int:
         if args.demo not in SCENARIOS:
             print(format_message("tui-demo-scenarios", scenario=args.demo, known=", ".join(SCENARIOS)), file=sys.stderr)
             return 2
+        if args.engine == "pacemaker" and not interactive:
+            print(format_message("tui-demo-pacemaker-once"), file=sys.stderr)
+            return 2
         if args.engine == "pacemaker" and (os.geteuid() != 0 or shutil.which("pacemakerd") is None):
             print(format_message("tui-demo-pacemaker"), file=sys.stderr)
             return 2
         if not interactive:
             json_args = ["--json"] if args.json else []
-            node_args = ["--nodes", format_node_names(args.nodes)] if args.nodes > 2 else []
-            os.execv(sys.executable, python_argv("hbcore.lab", "--demo", "--once", *json_args, *node_args))
+            os.execv(sys.executable, [*build_lab_command(args.engine, args.nodes), "--once", *json_args])
     targets = args.targets or [""]
     if args.sudo and args.demo is None:
         _enable_sudo(targets, raw_args)
@@ -132,10 +130,9 @@ def main(argv: Sequence[str] | None = None) -> int:
     hangup.start_watcher(sys.stdout.fileno())
     try:
         role: Role | None = "viewer" if args.viewer else None
-        demo_engine = "" if args.demo is None else str(args.engine)
-        nodes = format_node_names(args.nodes) if args.nodes > 2 else ""
+        demo_command = () if args.demo is None else build_lab_command(args.engine, args.nodes)
         local_socket = parse_target(None).socket
-        welcome = not demo_engine and not args.targets and not (local_socket is not None and local_socket.exists())
+        welcome = not demo_command and not args.targets and not (local_socket is not None and local_socket.exists())
         user_settings = settings.load(settings.default_path())
         if len(targets) == 1:
             targets = user_settings.clusters.get(targets[0], targets)
@@ -145,8 +142,7 @@ def main(argv: Sequence[str] | None = None) -> int:
             targets,
             user_settings,
             glyphs,
-            demo=demo_engine,
-            nodes=nodes,
+            demo_command=demo_command,
             role=role,
             no_color="NO_COLOR" in os.environ,
             welcome=welcome,

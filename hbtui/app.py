@@ -22,7 +22,7 @@ from hbcore.api.schema import Action, Role
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui import keymap, settings, theme
-from hbtui.demo import LAB_COMMAND, PACEMAKER_LAB_COMMAND, Demo
+from hbtui.demo import Demo
 from hbtui.settings import TuiSettings
 from hbtui.state.feed import StatusFeed
 from hbtui.state.history_cursor import HistoryCursor, HistoryPoint
@@ -411,8 +411,7 @@ def run(
     user_settings: TuiSettings,
     glyphs: Glyphs,
     *,
-    demo: str,
-    nodes: str,
+    demo_command: Sequence[str],
     role: Role | None,
     no_color: bool,
     welcome: bool,
@@ -423,8 +422,7 @@ def run(
         targets: The nodes to connect to; "" is the local daemon.
         user_settings: The contents of the settings file.
         glyphs: The glyph set.
-        demo: The engine to run in a demo lab, "hbcore" or "pacemaker"; "" for no demo.
-        nodes: The comma-separated node names of an hbcore demo; "" for the default ones.
+        demo_command: The command that starts a demo lab; empty for no demo.
         role: A lower role to request than the one the user is entitled to.
         no_color: Use the terminal's own colors (NO_COLOR).
         welcome: Open the welcome page first.
@@ -432,8 +430,7 @@ def run(
     Raises:
         ControlError: A target is invalid.
     """
-    lab_command = (*LAB_COMMAND, "--nodes", nodes) if nodes else LAB_COMMAND
-    lab = Demo(command=PACEMAKER_LAB_COMMAND if demo == "pacemaker" else lab_command) if demo else None
+    lab = Demo(demo_command) if demo_command else None
     app = HbApp(
         targets, glyphs=glyphs, demo=lab, role=role, no_color=no_color, welcome=welcome, user_settings=user_settings
     )

@@ -11,32 +11,20 @@ import asyncio
 import contextlib
 import itertools
 import os
-import shlex
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import msgspec
 
-from hbcore import python_argv
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import MessageRef, localize, with_ref
 from hbcore.messages.i18n import _
+from hbtui.demo_command import build_lab_command
 from hbtui.demo_sockets import link_sockets
 from hbtui.views.rows import Cell
 from hbtui.views.sparkline import TextRun
 
-LAB_COMMAND = tuple(python_argv("hbcore.lab", "--demo"))
-COROSYNC_PORT = 5405  # carries Corosync's heartbeats (corosync.conf(5), mcastport)
-PACEMAKER_LAB_COMMAND = (
-    *LAB_COMMAND,
-    "--nodes",
-    "node1,node2,node3",
-    "--heartbeat-port",
-    str(COROSYNC_PORT),
-    "--command",
-    shlex.join(python_argv("hbcore.lab.pacemaker")),
-)
 MAX_LINE_BYTES = 1 << 20
 REPLY_TIMEOUT_S = 15.0
 BOOT_TIMEOUT_S = 60.0  # after this the TUI connects anyway, and shows why a daemon does not respond
@@ -117,14 +105,13 @@ class Demo:
         on_ready: Called with the paths of the nodes' control sockets once they exist, or after `BOOT_TIMEOUT_S`.
     """
 
-    def __init__(self, keymap: Mapping[str, str] | None = None, command: tuple[str, ...] = LAB_COMMAND) -> None:
-        self.keymap = dict(keymap or {})
+    def __init__(self, command: Sequence[str] = ()) -> None:
         self.lab_state = DemoLabState()
         self.client_stats = DemoClientStats()
         self.notice: TextRun | None = (format_message("tui-demo-starting"), "busy")
         self.booted = False
         self.longest_outage_ms = 0.0
-        self._command = command
+        self._command = command or build_lab_command()
         self._process: asyncio.subprocess.Process | None = None
         self._tasks: list[asyncio.Task[None]] = []
         self._ids = itertools.count(1)

@@ -14,8 +14,8 @@ import signal
 import sys
 from pathlib import Path
 
-from hbcore.lab.demo import STEP_TIMEOUT_S, FailoverDemo
 from hbcore.lab.errors import LabError
+from hbcore.lab.failover_demo import STEP_TIMEOUT_S, FailoverDemo
 from hbcore.lab.lab import TEMPLATE_DIR, Lab, LabSpec, build_hbcored_argv
 from hbcore.lab.machines.sandbox import LabSandbox, enter_sandbox
 from hbcore.lab.protocol import LabServer, text_fields, write_message
@@ -41,7 +41,8 @@ def parse_args(argv: list[str] | None = None) -> argparse.Namespace:
         "--address", default=LabSpec().address, help="virtual IP to probe; must match the configuration"
     )
     parser.add_argument("--heartbeat-port", type=int, default=694, help="heartbeat UDP port that `cut` blocks")
-    parser.add_argument("--demo", action="store_true", help="generate a strong key and add a second web server")
+    parser.add_argument("--demo", action="store_true", help="run the demo cluster instead of --config")
+    parser.add_argument("--no-host-services", action="store_true", help="hide the host's init scripts from the nodes")
     return parser.parse_args(argv)
 
 
@@ -58,6 +59,7 @@ def main(argv: list[str] | None = None) -> int:
         address=options.address,
         heartbeat_port=options.heartbeat_port,
         demo=options.demo,
+        host_services=not (options.demo or options.no_host_services),
         interfaces=tuple(filter(None, options.interfaces.split(","))),
         state_mb=options.state_mb,
     )

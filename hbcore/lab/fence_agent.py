@@ -16,13 +16,13 @@ PDU_ADDRESS, PDU_PORT = "192.168.100.254", 6230
 TIMEOUT_S = 10.0
 METADATA = """<?xml version="1.0"?>
 <resource-agent name="fence_lab" shortdesc="Fence agent for the hbtui lab">
-<longdesc>Powers lab nodes off and on.</longdesc>
+<longdesc>Powers lab nodes off and on. It needs no address or password.</longdesc>
 <parameters>
 <parameter name="action" required="1">
 <content type="string" default="reboot"/><shortdesc lang="en">Fencing action</shortdesc>
 </parameter>
 <parameter name="port" required="1">
-<content type="string"/><shortdesc lang="en">Node name</shortdesc>
+<content type="string"/><shortdesc lang="en">Outlet, named after its node: node1, node2, ...</shortdesc>
 </parameter>
 </parameters>
 <actions><action name="on"/><action name="off"/><action name="reboot"/><action name="status"/><action name="monitor"/>

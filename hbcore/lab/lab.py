@@ -6,14 +6,14 @@ in effect.
 
 The addresses match the tutorial's configuration in ha.d. Node N is 192.168.100.N, the ping node and gateway is .254,
 the client .200, the observer .201, the foreign host .66, and the service address .100. Each machine also has the IPv6
-address fd00:100::N. If `LabSpec.address` is an IPv6 address, all probes use IPv6.
+address fd00:100::N. If `LabSpec.address` is an IPv6 address, all probes use IPv6. In the demo, node N also has
+10.0.1.N on eth1, for a second heartbeat link.
 """
 
 from __future__ import annotations
 
 import asyncio
 import os
-import secrets
 import signal
 from collections.abc import Sequence
 from contextlib import suppress
@@ -24,23 +24,23 @@ from typing import Any, Literal
 from msgspec import Struct, field
 
 from hbcore import python_argv
+from hbcore.lab.demo import config as demo_config
+from hbcore.lab.demo import software
 from hbcore.lab.errors import LabError
 from hbcore.lab.machines import namespace
 from hbcore.lab.machines.namespace import HOST_NAMESPACES, PATH, LabContainer
 from hbcore.lab.machines.node import ECHO_PORT, LabMachine, LabNode, PowerOffTiming
 from hbcore.lab.machines.rootfs import NodeDisk
 from hbcore.lab.machines.sandbox import SANDBOX_DIR, LabSandbox
-from hbcore.lab.machines.switch import LabSwitch, NetworkImpairment, SwitchCut
+from hbcore.lab.machines.switch import SPARE_BRIDGE, LabSwitch, NetworkImpairment, SwitchCut
 from hbcore.lab.probes.capture import PacketCapture
 from hbcore.lab.probes.client import LabClient
 
 IPV4_PREFIX, IPV6_PREFIX = "192.168.100", "fd00:100:"
+SPARE_PREFIX = "10.0.1"
+DEMO_CONFIG_DIR = SANDBOX_DIR / "demo"
 TEMPLATE_DIR = Path(__file__).with_name("ha.d")
 MAX_OUTPUT_BYTES = 1 << 20
-SECOND_WEB_SERVER = """#!/bin/sh
-# A second web server for the demo. It listens on port 8080, so that it can run on the same node as httpd.
-HTTPD_INSTANCE=lighttpd HTTPD_PORT=8080 exec /etc/ha.d/resource.d/httpd "$@"
-"""
 
 
 def build_hbcored_argv() -> tuple[str, ...]:
@@ -58,8 +58,9 @@ class LabSpec(Struct, frozen=True):
         heartbeat_port: The UDP port that `Lab.cut_heartbeats` blocks.
         disk: A host directory in which the nodes' configuration, state and logs outlive the lab. With None, they are
             kept in memory.
-        demo: Prepare the nodes for interactive use (see `_prepare_demo`), and hide the host's init scripts from them.
-            Those need the host's /var, so the group wizard would offer services that cannot start.
+        demo: Run the cluster of `hbcore.lab.demo` instead of `config`.
+        host_services: Whether the nodes have the host's init scripts. Most of those need the host's /var, so the TUI
+            would offer services that cannot start.
         interfaces: The interface names of the first nodes; the others use eth0.
         state_mb: The size of each node's state file system in MiB; 0 for no separate file system.
     """
@@ -71,11 +72,12 @@ class LabSpec(Struct, frozen=True):
     heartbeat_port: int = 694
     disk: Path | None = None
     demo: bool = False
+    host_services: bool = True
     interfaces: tuple[str, ...] = ()
     state_mb: int = 0
 
 
-def _make_machine(name: str, hostname: str, number: int, interface: str = "eth0") -> LabMachine:
+def _make_machine(name: str, hostname: str, number: int, interface: str = "eth0", spare: bool = False) -> LabMachine:
     return LabMachine(
         name,
         hostname,
@@ -84,6 +86,7 @@ def _make_machine(name: str, hostname: str, number: int, interface: str = "eth0"
         f"{IPV6_PREFIX}:{number}",
         f"02:68:62:00:00:{number:02x}",
         interface,
+        f"{SPARE_PREFIX}.{number}" if spare else "",
     )
 
 
@@ -93,20 +96,6 @@ def _set_node_names(config_dir: Path, nodes: Sequence[str]) -> None:
     other_lines = [line for line in ha_cf.read_text().splitlines() if not line.startswith("node")]
     ha_cf.write_text("\n".join([*other_lines, f"node {' '.join(nodes)}", ""]))
     haresources.write_text(f"{nodes[0]} {haresources.read_text().partition(' ')[2]}")
-
-
-def _prepare_demo(config_dirs: Sequence[Path]) -> None:
-    """Add what the group wizard needs to each node's configuration directory.
-
-    Nodes refuse configuration changes from their peers under a weak key such as the template's, so a 256-bit key is
-    generated. The wizard's "web site" template needs a web server that no group uses yet.
-    """
-    authkeys = f"auth 1\n1 sha256 {secrets.token_hex(32)}\n"
-    for config_dir in config_dirs:
-        (config_dir / "authkeys").write_text(authkeys)
-        script = config_dir / "resource.d/lighttpd"
-        script.write_text(SECOND_WEB_SERVER)
-        script.chmod(0o755)
 
 
 class Lab:
@@ -124,7 +113,7 @@ class Lab:
         self.switch = LabSwitch(spec.heartbeat_port)
         interfaces = dict(enumerate(spec.interfaces, 1))
         machines = [
-            _make_machine(f"node{i}", hostname, i, interfaces.get(i, "eth0"))
+            _make_machine(f"node{i}", hostname, i, interfaces.get(i, "eth0"), spare=spec.demo)
             for i, hostname in enumerate(spec.nodes, 1)
         ]
         self._hosts = {
@@ -134,13 +123,16 @@ class Lab:
             "foreign": _make_machine("foreign", "foreign", 66),
         }
         hosts_entries = [(m.address, m.hostname) for m in machines]
+        if spec.demo:
+            self.switch.add_bridge(SPARE_BRIDGE)
+            demo_config.write_config(DEMO_CONFIG_DIR, spec.nodes)
+            hosts_entries.append((f"{IPV4_PREFIX}.254", demo_config.WEBHOOK_HOST))
+        install = software.install if spec.demo else lambda: None
         self.nodes = {
-            m.name: LabNode(m, self._create_disk(m.name), self.switch, f"{IPV4_PREFIX}.254", hosts_entries)
+            m.name: LabNode(m, self._create_disk(m.name), self.switch, f"{IPV4_PREFIX}.254", hosts_entries, install)
             for m in machines
         }
         self._containers = {name: self._create_host(machine) for name, machine in self._hosts.items()}
-        if spec.demo:
-            _prepare_demo([node.disk.config for node in self.nodes.values()])
         names = {n.machine.hostname: n.machine.name for n in self.nodes.values()}
         names |= {m.mac: m.name for m in (*machines, *self._hosts.values())}
         self.client = LabClient(
@@ -157,8 +149,9 @@ class Lab:
 
     def _create_disk(self, name: str) -> NodeDisk:
         directory = (self.spec.disk or SANDBOX_DIR / "disk") / name
-        disk = NodeDisk.create(directory, SANDBOX_DIR / name, self.spec.config, not self.spec.demo, self.spec.state_mb)
-        if self.spec.config == TEMPLATE_DIR and self.spec.nodes != LabSpec().nodes:
+        config = DEMO_CONFIG_DIR if self.spec.demo else self.spec.config
+        disk = NodeDisk.create(directory, SANDBOX_DIR / name, config, self.spec.host_services, self.spec.state_mb)
+        if config == TEMPLATE_DIR and self.spec.nodes != LabSpec().nodes:
             _set_node_names(disk.config, self.spec.nodes)
         return disk
 
@@ -185,7 +178,8 @@ class Lab:
         return f"{self.sandbox.external_root}{self.get_node(name).disk.run}/hbcore.sock"
 
     def power_on(self, name: str) -> None:
-        self.get_node(name).power_on(self.spec.command or None)
+        command = self.spec.command
+        self.get_node(name).power_on((*software.BOOT_COMMAND, *command) if self.spec.demo else command or None)
 
     def power_off(self, name: str) -> PowerOffTiming:
         node = self.get_node(name)

@@ -14,6 +14,7 @@ Fault commands return the current time as "at" and store it as the "mark". By de
         Power on these nodes; by default, all that are off.
     power_on {"node"}
     power_off {"node"} -> {"at", "link_ms", "kill_ms", "dead_ms", "gone_ms"}
+        In the demo, the node then stays off until `power_on` or `start`, even if it is fenced.
     freeze {"node", "whole_node": false} -> {"pids": [...]}
         Send SIGSTOP to the hbcore processes. With "whole_node", stop all processes and drop the node's traffic.
     thaw {"node"} -> {"pids"}
@@ -80,6 +81,8 @@ Events have no id:
      "outage_ms", "page_outage_ms", "two_owners", "sent", "replies", "lost"}
         Sent four times a second. The fields from "node" through "owners" cover the last 350 ms (`ServiceSnapshot`).
         "silent_ms" is the time since the last echo reply, or null. The last six fields cover the time since the mark.
+    {"event": "alert"}
+        The demo's alert recipient has received a message.
     {"event": "failed", "text", "text_ref"}
         The lab has hit a fatal error and shuts down.
 """
@@ -97,6 +100,7 @@ from typing import Any
 from msgspec import Struct
 from msgspec.structs import asdict
 
+from hbcore.lab.demo import webhook
 from hbcore.lab.errors import LabError
 from hbcore.lab.lab import Lab
 from hbcore.lab.machines import pdu
@@ -132,6 +136,7 @@ class LabServer:
         self.mark = time.monotonic()
         self._closing = asyncio.Event()
         self._worst = WorstOutages(self.mark, self.mark)
+        self._fenced: set[str] = set()  # the nodes that the power switch has turned off
         self._tasks: set[asyncio.Task[None]] = set()
         fault_handlers: dict[str, Callable[[LabCommand], LabResult | None]] = {
             "start": self._start,
@@ -310,7 +315,9 @@ class LabServer:
         for signum in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
             loop.add_signal_handler(signum, self._closing.set)
         await self.lab.client.start()
-        pdu_server = await pdu.start_server(self.lab.gateway, self._handle_pdu_request)
+        servers = [await pdu.start_server(self.lab.gateway, self._handle_pdu_request)]
+        if self.lab.spec.demo:
+            servers.append(await webhook.start_server(self.lab.gateway, lambda: write_message({"event": "alert"})))
         self._emit_ready()
         jobs = [asyncio.create_task(self._read_commands()), asyncio.create_task(self._emit_stats_forever())]
         closing = asyncio.create_task(self._closing.wait())
@@ -318,7 +325,8 @@ class LabServer:
         await asyncio.sleep(0)  # let the response to `close` be written
         for job in (*jobs, closing, *self._tasks):
             job.cancel()
-        pdu_server.close()
+        for server in servers:
+            server.close()
         await self.lab.close()
 
     def _handle_pdu_request(self, action: str, name: str) -> str:
@@ -326,7 +334,10 @@ class LabServer:
         if action == "list":
             return " ".join(self.lab.nodes)
         node = self.lab.get_node(name)
+        if action == "on" and self.lab.spec.demo and name not in self._fenced:
+            return "on"  # the outlet has power, but the user has turned the machine off
         if action in ("on", "off") and node.is_on is not (action == "on"):
+            (self._fenced.add if action == "off" else self._fenced.discard)(name)
             self.mark = time.monotonic()
             self._fault_handlers[f"power_{action}"]({"node": name})
             write_message({"event": "lab", **self.lab.get_state()})

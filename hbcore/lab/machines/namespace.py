@@ -87,6 +87,16 @@ class LabContainer(Struct, frozen=True):
         """Like `start_process`, but inside the container."""
         return start_process(argv, env, output, preexec=self.enter)
 
+    def listen(self, port: int) -> socket.socket:
+        """Open a listening TCP socket in the container's network namespace, where it stays after this returns."""
+        original_netns = os.open("/proc/self/ns/net", os.O_RDONLY)
+        try:
+            self.enter(syscalls.NEWNET)
+            return socket.create_server(("0.0.0.0", port))
+        finally:
+            syscalls.setns(original_netns, syscalls.NEWNET)
+            os.close(original_netns)
+
     def list_pids(self) -> list[int]:
         """Return the host PIDs of all processes in the container's PID namespace, except init."""
         pid_ns_inode = os.stat(f"/proc/{self.pid}/ns/pid").st_ino

@@ -7,6 +7,7 @@ processes run, none of its frames are forwarded and its addresses are gone, but 
 from __future__ import annotations
 
 import os
+import re
 import signal
 import socket
 import sys
@@ -21,18 +22,20 @@ from hbcore.lab.errors import LabError
 from hbcore.lab.machines import namespace, power_loss
 from hbcore.lab.machines.namespace import PATH, SOURCE_ROOT, LabContainer
 from hbcore.lab.machines.rootfs import NodeDisk, enter_rootfs
-from hbcore.lab.machines.switch import LabSwitch
+from hbcore.lab.machines.switch import SPARE_SUFFIX, LabSwitch
 
 ECHO_PORT = 7007
+SPARE_INTERFACE = "eth1"
 SIGSTOP_TIMEOUT_S = 1.0  # a process in a system call may not stop until it returns to user space
 CMDLINE_MARKER = b"hbcore"  # part of the command line of every hbcore process (safety.md 7)
+WEB_SERVER_CMDLINE = re.compile(rb"([^\0]*\0-IS\0)?[^\0]*(lighttpd|apache2)(\0|$)")  # a stand-in is a Python script
 
 # For each kind of process, a predicate on the NUL-separated command line.
 PROCESS_MATCHERS: Mapping[str, Callable[[bytes], bool]] = {
     "daemon": lambda cmdline: b"hbcore.daemon" in cmdline,
     "pulse": lambda cmdline: b"hbcored" in cmdline and b"hbcore.daemon" not in cmdline,
     "hbcore": lambda cmdline: CMDLINE_MARKER in cmdline,
-    "web": lambda cmdline: cmdline.partition(b"\0")[0].endswith((b"lighttpd", b"apache2")),
+    "web": lambda cmdline: WEB_SERVER_CMDLINE.match(cmdline) is not None,
     "all": lambda cmdline: True,
 }
 
@@ -48,6 +51,7 @@ class LabMachine(Struct, frozen=True):
         address6: Its IPv6 address, which is configured only if the host supports IPv6.
         mac: Its MAC address.
         interface: The name of its network interface.
+        spare_address: The IPv4 address of a second interface on a separate network, or "" for no such interface.
     """
 
     name: str
@@ -57,6 +61,11 @@ class LabMachine(Struct, frozen=True):
     address6: str
     mac: str
     interface: str = "eth0"
+    spare_address: str = ""
+
+    @property
+    def ports(self) -> tuple[str, ...]:
+        return (self.port, self.port + SPARE_SUFFIX) if self.spare_address else (self.port,)
 
     def connect(self, container: LabContainer, switch: LabSwitch, gateway: str = "") -> None:
         """Connect a new container to the switch and add its addresses.
@@ -66,6 +75,9 @@ class LabMachine(Struct, frozen=True):
         device = self.interface
         switch.plug(self.port, container, self.mac, device)
         lines = ["link set lo up", f"addr add {self.address}/24 brd + dev {device}", f"link set {device} up"]
+        if self.spare_address:
+            switch.plug(self.ports[1], container, f"06{self.mac[2:]}", SPARE_INTERFACE)
+            lines += [f"addr add {self.spare_address}/24 brd + dev {SPARE_INTERFACE}", f"link set {SPARE_INTERFACE} up"]
         if gateway:
             lines.append(f"route add default via {gateway}")
         container.run(["ip", "-batch", "-"], "\n".join(lines) + "\n")
@@ -92,11 +104,21 @@ class PowerOffTiming(Struct, frozen=True):
 
 
 class LabNode:
-    """A cluster node, with a persistent disk and a container that exists while the node is powered on."""
+    """A cluster node, with a persistent disk and a container that exists while the node is powered on.
+
+    `install` runs at each boot, inside the node's root file system.
+    """
 
     def __init__(
-        self, machine: LabMachine, disk: NodeDisk, switch: LabSwitch, gateway: str, hosts: Iterable[tuple[str, str]]
+        self,
+        machine: LabMachine,
+        disk: NodeDisk,
+        switch: LabSwitch,
+        gateway: str,
+        hosts: Iterable[tuple[str, str]],
+        install: Callable[[], None] = lambda: None,
     ) -> None:
+        self._install = install
         self.machine = machine
         self._gateway = gateway
         self.disk = disk
@@ -136,6 +158,7 @@ class LabNode:
     def _boot(self) -> None:
         socket.sethostname(self.machine.hostname)
         enter_rootfs(self.disk, self._hosts)
+        self._install()
         # DAD would leave IPv6 addresses tentative for a second after boot, and there is no router to solicit.
         for key in ("accept_dad", "router_solicitations"):
             with suppress(FileNotFoundError):  # a kernel without IPv6
@@ -163,7 +186,7 @@ class LabNode:
             lambda: self._cut_io(container),
             lambda: container.init.send_signal(signal.SIGKILL),
             container.init.wait_exit,
-            lambda: self._switch.unplug(self.machine.port),
+            self._unplug,
         )
         for step in steps:
             step()
@@ -172,8 +195,13 @@ class LabNode:
         return PowerOffTiming(at, *elapsed_ms)
 
     def _cut_io(self, container: LabContainer) -> None:
-        self._switch.disable_port(self.machine.port)
+        for port in self.machine.ports:
+            self._switch.disable_port(port)
         power_loss.shut_down_filesystems(container.pid)
+
+    def _unplug(self) -> None:
+        for port in self.machine.ports:
+            self._switch.unplug(port)
 
     def find_pids(self, kind: str) -> list[int]:
         """Return the host PIDs of the node's processes of one kind, a key of `PROCESS_MATCHERS`."""

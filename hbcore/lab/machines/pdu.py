@@ -8,13 +8,10 @@ A request is one line over TCP: `ACTION NODE` (off, on, status) or `list`. The r
 from __future__ import annotations
 
 import asyncio
-import os
-import socket
 from collections.abc import Callable
 
 from hbcore.lab.errors import LabError
 from hbcore.lab.fence_agent import PDU_PORT
-from hbcore.lab.machines import syscalls
 from hbcore.lab.machines.namespace import LabContainer
 
 REQUEST_TIMEOUT_S = 5.0
@@ -35,15 +32,4 @@ async def start_server(container: LabContainer, handler: PduHandler) -> asyncio.
         writer.write(f"{reply}\n".encode())
         writer.close()
 
-    return await asyncio.start_server(handle_client, sock=_open_listener(container))
-
-
-def _open_listener(container: LabContainer) -> socket.socket:
-    """Open the listening socket in the container's network namespace, where it stays after this returns."""
-    original_netns = os.open("/proc/self/ns/net", os.O_RDONLY)
-    try:
-        container.enter(syscalls.NEWNET)
-        return socket.create_server(("0.0.0.0", PDU_PORT))
-    finally:
-        syscalls.setns(original_netns, syscalls.NEWNET)
-        os.close(original_netns)
+    return await asyncio.start_server(handle_client, sock=container.listen(PDU_PORT))

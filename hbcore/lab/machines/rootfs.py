@@ -21,6 +21,7 @@ from hbcore.lab.machines.namespace import SOURCE_ROOT
 from hbcore.lab.machines.sandbox import SANDBOX_DIR
 
 HOST_ETC = "/.host/etc"
+STORAGE_DIR = "/.storage"  # a directory that all nodes share
 PRIVATE_DIRS = ("etc", "var", "run", "tmp", "srv", "mnt", "proc", "sys", "lost+found")
 PRIVATE_ETC_ENTRIES = ("hostname", "hosts", "ha.d", "mtab", "init.d", "resolv.conf")
 
@@ -48,7 +49,7 @@ class NodeDisk(Struct, frozen=True):
             state_mb: If not 0, the state directory is a tmpfs of this many MiB, so that a test can fill it.
         """
         disk = NodeDisk(base_dir / "ha.d", base_dir / "state", base_dir / "log", runtime, host_services)
-        for directory in (disk.state, disk.log, disk.run):
+        for directory in (disk.state, disk.log, disk.run, SANDBOX_DIR / "storage"):
             directory.mkdir(parents=True, exist_ok=True)
         if state_mb:
             syscalls.mount("state", str(disk.state), "tmpfs", data=f"size={state_mb}m")
@@ -76,6 +77,7 @@ class NodeDisk(Struct, frozen=True):
             (self.state, "/var/lib/hbcore"),
             (self.log, "/var/log"),
             (self.run, "/run/hbcore"),
+            (SANDBOX_DIR / "storage", STORAGE_DIR),
         )
 
 

@@ -12,6 +12,8 @@ from hbcore.lab.machines.link_control import LinkControl
 from hbcore.lab.machines.namespace import LabContainer, run_command
 
 BRIDGE = "switch"
+SPARE_BRIDGE = "spare"  # a separate network for the nodes' second interfaces
+SPARE_SUFFIX = "-spare"  # appended to the name of a machine's first port
 
 
 class SwitchCut(Struct, frozen=True):
@@ -38,7 +40,8 @@ def build_ruleset(cuts: Iterable[SwitchCut], heartbeat_port: int, impairment: Ne
         rules.append(f"icmp type echo-request limit rate over {impairment.pings_per_s}/second drop")
     for cut in sorted(cuts, key=lambda c: (c.source, c.target, c.kind)):
         match = f"udp dport {heartbeat_port} " if cut.kind == "heartbeats" else ""
-        rules.append(f'iifname "{cut.source}" oifname "{cut.target}" {match}drop')
+        for suffix in ("", SPARE_SUFFIX):
+            rules.append(f'iifname "{cut.source}{suffix}" oifname "{cut.target}{suffix}" {match}drop')
     chain = "\n".join(["chain forward {", "type filter hook forward priority 0;", *rules, "}"])
     return f"table bridge lab\ndelete table bridge lab\ntable bridge lab {{\n{chain}\n}}\n"
 
@@ -56,14 +59,18 @@ class LabSwitch:
         self.cuts: frozenset[SwitchCut] = frozenset()
         self.impairment = NetworkImpairment()
         self.down_ports: frozenset[str] = frozenset()
-        bridge = f"link add {BRIDGE} type bridge forward_delay 0 stp_state 0 mcast_snooping 0"
-        run_command(["ip", "-batch", "-"], f"{bridge}\nlink set lo up\nlink set {BRIDGE} up\n")
+        run_command(["ip", "link", "set", "lo", "up"])
+        self.add_bridge(BRIDGE)
+
+    def add_bridge(self, name: str) -> None:
+        bridge = f"link add {name} type bridge forward_delay 0 stp_state 0 mcast_snooping 0"
+        run_command(["ip", "-batch", "-"], f"{bridge}\nlink set {name} up\n")
 
     def plug(self, port: str, container: LabContainer, mac: str, interface: str) -> None:
         """Connect `port` to a new `interface` in the container."""
         lines = [
             f"link add {port} type veth peer name {interface} address {mac} netns {container.netns_path}",
-            f"link set {port} master {BRIDGE}",
+            f"link set {port} master {SPARE_BRIDGE if port.endswith(SPARE_SUFFIX) else BRIDGE}",
             *([f"link set {port} up"] if port not in self.down_ports else []),
         ]
         run_command(["ip", "-batch", "-"], "\n".join(lines) + "\n")
