@@ -24,6 +24,7 @@ from hbcore.messages.i18n import _
 from hbtui import keymap, settings, theme
 from hbtui.demo import Demo
 from hbtui.settings import TuiSettings
+from hbtui.state.command_log import CommandLogEntry
 from hbtui.state.feed import StatusFeed
 from hbtui.state.history_cursor import HistoryCursor, HistoryPoint
 from hbtui.state.model import AppModel
@@ -38,8 +39,6 @@ from screens.base import BaseApp, UiAction, View
 from screens.dashboard import Dashboard
 from screens.dialogs.host_key import HostKeyDialog
 from screens.dialogs.palette import PaletteProvider
-from screens.dialogs.plan import PlanDialog
-from screens.dialogs.review_change import ReviewDialog
 from screens.pages.alarms import AlarmsPage
 from screens.pages.clusters import ClustersPage
 from screens.pages.overrides import OverridesPage
@@ -217,9 +216,7 @@ class HbApp(BaseApp):
     def repaint(self) -> None:
         self._repaint_pending = False
         self._painted_at = self.model.clock()
-        for screen in self.screen_stack:
-            if isinstance(screen, Dashboard | PlanDialog):
-                screen.paint()
+        self.dashboard.paint()
 
     def check_split_brain(self) -> None:
         """Compare the nodes' statuses, update the split-brain banner on every screen, and schedule the next check.
@@ -263,6 +260,13 @@ class HbApp(BaseApp):
         if action is not None:
             self.perform(action)
 
+    def action_perform(self, action_id: str) -> None:
+        """Run an action by its ID if it is offered, as for a link in a toast."""
+        for action in self.list_offered_actions():
+            if action.id == action_id:
+                self.perform(action)
+                return
+
     def perform(self, action: UiAction) -> None:
         if (blocker := action.find_blocker(self)) is not None:
             self.notify(blocker, severity="warning", markup=False)
@@ -277,13 +281,15 @@ class HbApp(BaseApp):
         confirm_name: str = "",
         target: str | None = None,
         on_close: Callable[[bool], object] | None = None,
+        undoes: CommandLogEntry | None = None,
     ) -> None:
-        dialog: PlanDialog | ReviewDialog = (
-            PlanDialog(self.model, command)
-            if isinstance(command, Action)
-            else ReviewDialog(self.model, title, command, confirm_name)
-        )
-        dialog.target = dialog.target if target is None else target
+        from hbtui.state.operation import Operation  # not needed for the first screen
+        from screens.dialogs.confirm import ConfirmDialog
+
+        if (refusal := self.model.find_refusal(command, target)) is not None:
+            self.notify(refusal, severity="warning", markup=False)
+            return
+        dialog = ConfirmDialog(Operation(self.model, command, target, undoes), title, confirm_name)
 
         def on_dismiss(sent: bool | None) -> None:
             if on_close is not None:

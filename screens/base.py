@@ -14,6 +14,7 @@ from hbcore.api.client.public import ApiClient, ControlError
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.schema import Action
 from hbcore.messages import format_message
+from hbtui.state.command_log import CommandLogEntry
 from hbtui.state.model import AppModel
 from hbtui.terminal.typeahead import TypeaheadApp
 from hbtui.widgets.line_view import LineView
@@ -117,6 +118,7 @@ class BaseApp(TypeaheadApp):
         confirm_name: str = "",
         target: str | None = None,
         on_close: Callable[[bool], object] | None = None,
+        undoes: CommandLogEntry | None = None,
     ) -> None:
         """Preview a command or a configuration change, and apply it if the user confirms it.
 
@@ -125,7 +127,8 @@ class BaseApp(TypeaheadApp):
             title: The dialog's title. An `Action` has a default one.
             confirm_name: A name that the user must type first. The plan of an `Action` may require one by itself.
             target: The connection to send it through; by default, the one that is displayed.
-            on_close: Called when the dialog closes, with True if the command was sent.
+            on_close: Called when the dialog closes, with True if the cluster has accepted the command.
+            undoes: The log entry whose next undo step the command is.
         """
         raise NotImplementedError
 

@@ -27,6 +27,7 @@ from hbcore.api.schema import DraftResult, NodeInventory
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.state.model import AppModel
+from hbtui.state.operation import Operation
 from hbtui.views import validation
 from hbtui.views.footer import render_key_hints
 from hbtui.views.rows import Column, Row, cell
@@ -35,8 +36,8 @@ from hbtui.widgets.bar import Bar
 from hbtui.widgets.field_row import FieldRow
 from hbtui.wizard import choices, templates
 from hbtui.wizard.form import GROUP_FIELDS, GroupFormData
+from screens.dialogs.confirm import ConfirmDialog
 from screens.dialogs.picker import PickerDialog
-from screens.dialogs.review_change import ReviewDialog
 
 VALIDATION_DELAY_S = 0.8  # idle time after the last keystroke before the nodes validate the form
 MAX_MESSAGES = 2  # validation messages shown below the form
@@ -290,7 +291,9 @@ class GroupForm(ModalScreen[bool]):
             if applied:
                 self.dismiss(True)
 
-        self.app.push_screen(ReviewDialog(self.model, self.form_data.title, self.form_data.request), on_dismiss)
+        self.app.push_screen(
+            ConfirmDialog(Operation(self.model, self.form_data.request), self.form_data.title), on_dismiss
+        )
 
     def action_leave(self) -> None:
         self.store_values()

@@ -28,6 +28,7 @@ class CommandLogEntry(Struct):
         command_id: The ID by which its completion is tracked, or 0.
         result: The latest report on its completion.
         undo_steps: The remaining steps to undo it, in order.
+        caveat: What limits its success, or why its result is unknown.
     """
 
     at: float
@@ -38,6 +39,7 @@ class CommandLogEntry(Struct):
     command_id: int = 0
     result: SettleResult | None = None
     undo_steps: list[UndoStep] = field(default_factory=list)
+    caveat: str = ""
 
     @property
     def in_progress(self) -> bool:
@@ -57,12 +59,14 @@ class CommandLog(Struct):
             CommandLogEntry(at, target, plan.command, action.reason, refusal, outcome.command_id, undo_steps=undo_steps)
         )
 
-    def record_config_change(self, at: float, target: str, command: str, refusal: str, *, changed: bool) -> None:
+    def record_config_change(
+        self, at: float, target: str, command: str, refusal: str, reason: str = "", *, changed: bool
+    ) -> None:
         """Log a configuration change. Only the last one that was written can be undone, even if it then failed."""
         if changed:
             for entry in self.entries:
                 entry.undo_steps = [step for step in entry.undo_steps if isinstance(step, Action)]
-        self._add(CommandLogEntry(at, target, command, refusal=refusal, undo_steps=[UndoChange()] if changed else []))
+        self._add(CommandLogEntry(at, target, command, reason, refusal, undo_steps=[UndoChange()] if changed else []))
 
     def _add(self, entry: CommandLogEntry) -> None:
         self.entries.append(entry)
@@ -93,6 +97,8 @@ def describe_result(entry: CommandLogEntry) -> tuple[str, str]:
     """Return a command's outcome as (text, tone), where the tone is a style name such as "ok" or "bad"."""
     if entry.refusal:
         return format_message("tui-command-refused", reason=entry.refusal), "bad"
+    if entry.caveat:
+        return entry.caveat, "warn"
     if entry.in_progress:
         return format_message("tui-command-running"), "busy"
     if entry.result is not None and not entry.result.ok:

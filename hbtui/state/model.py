@@ -28,6 +28,7 @@ from hbcore.api.schema import (
     Message,
     NodeStatus,
 )
+from hbcore.messages import format_message
 from hbtui.data import filter
 from hbtui.data.node_views import AlarmEntry, NodeViewSet
 from hbtui.data.store import STALE_AFTER_S, StatusSource, StatusStore
@@ -242,19 +243,27 @@ class AppModel(Struct):
         return name.partition("/")[2] if kind == "resource" else None
 
     def selected_node(self) -> NodeStatus | None:
-        """Return the node that an action applies to.
-
-        This is the selected node or the peer of the selected link. It is None if a ping node is selected, and the node
-        whose status is displayed for any other selection.
-        """
+        """Return the selected node, the peer of the selected link, or the only node that runs the selected group."""
         kind, _, name = self.selection.partition(":")
+        if kind in ("group", "resource"):
+            group = self.selected_group()
+            names = group.nodes if group is not None and len(group.nodes) == 1 else []
+        else:
+            names = [name.partition("/")[0]] if kind in ("node", "link") else []
+        return next((node for node in self.status.nodes if node.name in names), None) if self.status else None
+
+    def list_destinations(self, verb: str, group_name: str | None) -> list[str]:
+        """Return the nodes that a move, ban or promotion of a group can name, the most likely one first."""
         status = self.status
-        if status is None or kind == "ping":
-            return None
-        if kind == "link":
-            name = name.partition("/")[0]
-        node_name = name if kind in ("node", "link") else status.node
-        return next((node for node in status.nodes if node.name == node_name), None)
+        group = next((group for group in status.groups if group.name == group_name), None) if status else None
+        if status is None or group is None:
+            return []
+        ranks = {name: rank for rank, name in enumerate(group.prefer)}
+        nodes = sorted(
+            status.nodes,
+            key=lambda node: (node.name not in group.nodes, node.state != "online", ranks.get(node.name, len(ranks))),
+        )
+        return [node.name for node in nodes if verb != "group-move" or node.name not in group.nodes]
 
     def is_pinned(self, group: str) -> bool:
         return self.status is not None and any(override.group == group for override in self.status.location_overrides)
@@ -268,6 +277,15 @@ class AppModel(Struct):
         if self.source.phase == "live" and self.source.role == "viewer":
             return "tui-viewer"
         return None if self.find_client(self.source.target) is not None else "tui-not-connected"
+
+    def find_refusal(self, command: Action | ChangeRequest, target: str | None) -> str | None:
+        """Return why a command is not even previewed, or None. `target` is the connection, if not the displayed one."""
+        code = self.read_only_reason()
+        if code is not None and (target is None or code != "tui-not-connected"):
+            return format_message(code)
+        if isinstance(command, Action) and command.confirm_off and self.is_responding(command.node or ""):
+            return format_message("tui-node-still-up", node=self.short_name(command.node or ""))
+        return None
 
     @property
     def can_act(self) -> bool | None:
@@ -308,6 +326,7 @@ class AppModel(Struct):
         request: ChangeRequest,
         draft: DraftResult,
         on_progress: Callable[[Message], object],
+        reason: str = "",
     ) -> ApplyResult:
         """Apply a configuration change, wait for its effect and log it. All such changes go through this method.
 
@@ -316,6 +335,7 @@ class AppModel(Struct):
             request: The change.
             draft: The preview that the user confirmed.
             on_progress: Receives the progress messages.
+            reason: The user's comment, which is recorded with the change.
 
         Raises:
             ControlError: History is displayed, or the role is viewer.
@@ -329,11 +349,12 @@ class AppModel(Struct):
 
         async def apply_and_log() -> ApplyResult:
             try:
-                result = await apply_and_follow(get_client, build_apply_params(request, draft.base), on_progress)
+                params = build_apply_params(request, draft.base, reason=reason)
+                result = await apply_and_follow(get_client, params, on_progress)
             except ControlError as error:  # the node may have made the change, so this is logged too
                 result = ApplyResult(refusal=error.message)
             refusal = result.refusal.text if result.refusal else ""
-            self.log.record_config_change(time.time(), target, draft.command, refusal, changed=result.changed)
+            self.log.record_config_change(time.time(), target, draft.command, refusal, reason, changed=result.changed)
             return result
 
         return await asyncio.shield(apply_and_log())  # the change is logged even if its dialog is closed

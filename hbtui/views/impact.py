@@ -43,6 +43,10 @@ def render_effect(
     `mark` is the (text, tone) progress indicator at the start of the line.
     """
     label, tone = _EFFECT_STYLES[effect.kind]
+    if effect.kind in ("override", "mode") and effect.message is not None:  # the message says it all
+        name = model.short_name(effect.display_subject(model.display_names))
+        text = model.shorten_names(effect.message.text)
+        return wrap_runs((mark, (text if text.startswith(name) else f"{name}: {text}", "text")), width)
     if effect.kind == "move" and effect.node == effect.to:
         label = "restart"
     location = "" if effect.node in (None, effect.subject) else model.short_name(effect.node or "")
@@ -54,8 +58,8 @@ def render_effect(
     )
     if effect.kind == "move" and effect.outage_ms is None:
         outage = format_message("show-outage-unknown")
-    subject = (f"{model.short_name(effect.display_subject(model.display_names)):<16} ", "strong")
-    line: Cell = (mark, (f"{pad(_(label), 8)} ", tone), subject, (location, "text"), (f"  {outage}", "warn"))
+    subject = (f"{pad(model.short_name(effect.display_subject(model.display_names)), 12)} ", "strong")
+    line: Cell = (mark, (f"{pad(_(label), 8)} ", tone), subject, (location, "text"), (f"  {outage}", "muted"))
     if effect.message is None:
         return [line]
-    return [line, *wrap_runs(((" " * 11, "text"), (model.shorten_names(effect.message.text), "muted")), width)]
+    return [line, *wrap_runs((("  ", "text"), (model.shorten_names(effect.message.text), "muted")), width)]

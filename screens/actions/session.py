@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from functools import partial
 
+from hbcore.api.schema import Action
+from hbcore.messages import format_message
 from hbtui import settings
 from hbtui.terminal.clipboard import copy_to_clipboard
 from screens.base import BaseApp, UiAction, View
@@ -36,7 +38,16 @@ def go_back(app: BaseApp) -> None:
             app.leave_history()
 
 
+def undo(app: BaseApp) -> None:
+    """Confirm the next step that reverts the most recent undoable command."""
+    if (entry := app.model.log.last_undoable) is not None:
+        step = entry.undo_steps[0]
+        app.confirm(step, "" if isinstance(step, Action) else format_message("tui-undo-config"), undoes=entry)
+
+
 ACTIONS = (
+    UiAction("ui.undo", "u", "Undo", undo, "Revert this session's last change", "cluster", mutates=True,
+             blocker=lambda app: None if app.model.log.last_undoable else format_message("tui-undo-nothing")),
     UiAction("ui.alarm", "exclamation_mark", "Alarms", lambda app: app.open_page(AlarmsPage(app.model)),
              "Alarms, each node's view, and recovery options", "cluster"),
     UiAction("ui.overrides", "r", "Overrides", lambda app: app.open_page(OverridesPage(app.model)),

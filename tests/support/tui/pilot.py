@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from pathlib import Path
 
 from msgspec import Struct
+from rich.cells import cell_len
 from textual import events
 from textual.keys import _character_to_key
 from textual.pilot import Pilot
@@ -17,6 +18,8 @@ from textual.pilot import Pilot
 from hbcore.api.schema import ClusterStatus, Role
 from hbtui.app import HbApp
 from hbtui.views.glyphs import Glyphs
+from hbtui.widgets.live_table import LiveTable
+from screens.dialogs.confirm import ConfirmDialog
 from tests.support.tui.memory_cluster import FakeCluster, healthy_status, serving
 
 WIDE, NARROW = (120, 36), (80, 24)
@@ -48,6 +51,43 @@ class TuiDriver(Struct):
     @property
     def _is_plan_pending(self) -> bool:
         return any(worker.group == "plan" and not worker.is_finished for worker in self.app.workers)
+
+    async def select(self, key: str) -> None:
+        """Move the cursor of the current view to the row with this key, such as "group:web", once it exists."""
+
+        def find_table() -> LiveTable | None:
+            return next((t for t in self.app.view.query(LiveTable) if any(row.key == key for row in t.rows)), None)
+
+        await self.until(lambda: find_table() is not None)
+        table = find_table()
+        assert table is not None
+        table.select(key)
+        table.focus()
+        await self.until(lambda: self.app.view.selection == key)
+
+    async def click(self, text: str, button: int = 1) -> None:
+        """Click on `text`: in the dialog if one is open, else on its first occurrence. The right button is 3."""
+        await self.until(lambda: text in self.text and not self.app.is_display_pending and not self._is_plan_pending)
+        lines = self.lines
+        top = max((row for row, line in enumerate(lines) if "╭" in line[1:]), default=-1)
+        row = next(row for row in [*range(top + 1, len(lines)), *range(top + 1)] if text in lines[row])
+        column = cell_len(lines[row].partition(text)[0]) + cell_len(text) // 2
+        await self.pilot.click(offset=(column, row), button=button)
+
+    async def wait_for_preview(self) -> ConfirmDialog:
+        """Return the confirmation dialog once its preview has arrived or failed."""
+        await self.until(lambda: isinstance(self.app.screen, ConfirmDialog) and not self.app.screen.is_loading)
+        assert isinstance(self.app.screen, ConfirmDialog)
+        return self.app.screen
+
+    async def confirm(self) -> None:
+        """Confirm the dialog, typing the name if it requires one, and wait until success has closed it."""
+        dialog = await self.wait_for_preview()
+        if dialog.name_missing:
+            await self.press(*dialog.accepted_names[0], "enter")
+        await self.until(lambda: dialog.find_blocker() is None)
+        await self.press("y")
+        await self.until(lambda: dialog not in self.app.screen_stack)
 
     def type(self, *keys: str) -> None:
         """Send keys in one burst, as a slow connection delivers them. Each is "enter", "escape", "tab" or text."""

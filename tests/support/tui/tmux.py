@@ -17,6 +17,8 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
+from rich.cells import cell_len
+
 from tests.support.tui.pilot import NARROW, WIDE
 
 __all__ = ["NARROW", "WIDE", "Header", "Tmux", "parse_header"]
@@ -25,7 +27,11 @@ MAX_RUNTIME_S = 240  # ends the TUI if the test process is no longer there to do
 KEY_PAUSE_S, KEY_RETRY_S = 0.3, 1.5  # the pause after pressing keys, and the initial wait before a retry
 TIMEOUT_S = 60.0
 POLL_S = 0.03
-DIALOG_CORNER = "┏"
+DIALOG_CORNER = "╭"
+APPLY_BUTTON = "y Apply"
+SUCCESS_TEXTS = ("Done after", "applied on all nodes")  # in the toast
+MOUSE_BUTTONS = {"left": 0, "middle": 1, "right": 2}  # xterm's codes
+DOUBLE_CLICK_S = 0.5  # Textual's limit for the time between two clicks
 _HEADER = re.compile(r"(?:local|ssh) (?P<node>\S+) │ (?P<phase>live|stale)(?: (?P<age>[\d.]+) s)? ")
 
 
@@ -45,6 +51,20 @@ class Header:
 def parse_header(screen: str) -> Header | None:
     match = _HEADER.search(screen.partition("\n")[0])
     return Header(match["node"], match["phase"], float(match["age"] or 0)) if match else None
+
+
+def has_dialog(screen: str) -> bool:
+    return any(DIALOG_CORNER in line[1:] for line in screen.splitlines())
+
+
+def get_selected_rows(screen: str) -> list[str]:
+    """Return the lines that carry a table's cursor mark, without the pane to their right."""
+    return [match[1] for match in re.finditer(r"(?:^|│) ?>([^│\n]*)", screen, re.MULTILINE)]
+
+
+def _find_cursor_lines(screen: str) -> list[tuple[int, list[str]]]:
+    """Return the position and first words of each selected row, which change when a cursor moves."""
+    return [(n, row.split()[:2]) for n, line in enumerate(screen.splitlines()) for row in get_selected_rows(line)]
 
 
 class Tmux:
@@ -132,41 +152,79 @@ class Tmux:
     def hides(self, text: str, seconds: float = TIMEOUT_S) -> float:
         return self.until(lambda screen: text not in screen, seconds)
 
+    # -- Rows and the mouse --------------------------------------------------------------------------------------------
+
+    def select(self, text: str) -> None:
+        """Move the cursor to the first row that contains `text`, preferring one whose name it is."""
+        self.shows(text)
+        named = re.compile(rf"^[^\w\n]*(?:[xv] )?{re.escape(text)}(?!\S)", re.MULTILINE)
+        pattern = named if named.search(self.screen()) else re.compile(re.escape(text))
+
+        def is_selected(screen: str) -> bool:
+            return any(pattern.search(row) for row in get_selected_rows(screen))
+
+        deadline = time.monotonic() + TIMEOUT_S
+        key = "Home"
+        while not is_selected(screen := self.screen()):
+            assert time.monotonic() < deadline, f"cannot select {text}:\n{screen}"
+            self.press(key)
+            before, retry_at = (
+                _find_cursor_lines(screen),
+                time.monotonic() + (KEY_PAUSE_S if key == "Home" else KEY_RETRY_S),
+            )
+            while (is_stuck := _find_cursor_lines(self.screen()) == before) and time.monotonic() < retry_at:
+                time.sleep(POLL_S)
+            key = "Home" if is_stuck and key == "Down" else "Down"
+
+    def click(self, text: str, button: str = "left") -> None:
+        """Click on `text` with SGR mouse sequences: in the dialog if one is open, otherwise on its first occurrence."""
+        self.shows(text)
+        time.sleep(DOUBLE_CLICK_S)  # also lets the terminal acknowledge a dialog that has just opened
+        lines = self.screen().splitlines()
+        top = max((row for row, line in enumerate(lines) if DIALOG_CORNER in line[1:]), default=-1)
+        row = next(row for row in [*range(top + 1, len(lines)), *range(top + 1)] if text in lines[row])
+        column = cell_len(lines[row].partition(text)[0]) + cell_len(text) // 2
+        event = f"\x1b[<{MOUSE_BUTTONS[button]};{column + 1};{row + 1}"
+        self._tmux("send-keys", "-l", f"{event}M{event}m")
+
     # -- Dialogs -------------------------------------------------------------------------------------------------------
 
-    def open_plan(self, pane: str, key: str, title: str, rows: int = 8) -> str:
-        """Press `key` on successive rows of `pane` until the plan named `title` opens, and return the screen.
-
-        The rows are tried twice, because the TUI may still have been dropping keys during the first pass.
-        """
-        for row in [*range(rows)] * 2:
-            self.press_until((pane, "g", *["Down"] * row, key), lambda screen: DIALOG_CORNER in screen)
-            if f"━ {title} " in self.screen():
-                self.until(lambda screen: any(word in screen for word in ("command  ", "Request failed")))
-                return self.screen()
-            self.close_dialog()
-        raise AssertionError(f"no row offers {title}:\n{self.screen()}")
+    def open_plan(self, row: str, key: str, title: str) -> str:
+        """Select a row, press `key`, and return the screen once it shows the preview named `title`."""
+        self.select(row)
+        self.press_until(key, has_dialog)
+        self.shows(f"─ {title}", "$ hbctl")
+        return self.screen()
 
     def type_name(self, name: str) -> None:
         """Enter the name that a dialog requires as confirmation, and leave the field with Enter."""
-        prompt, filled = f"Type {name} ", re.compile(rf"┃ +{re.escape(name)} +┃")
+        prompt, filled = f"Type {name} ", re.compile(rf"Confirm +{re.escape(name)} +│")
         self.shows(prompt)
         # Clear the field first: it may hold part of an earlier attempt, or repeats of the keys that opened the dialog.
         self.press_until(("End", "C-u", *name), lambda screen: prompt not in screen and bool(filled.search(screen)))
         self.press("Enter")
-        self.hides(" Enter next ")
+        self.hides("Enter Next")
 
-    def confirm(self, seconds: float = TIMEOUT_S) -> float:
-        """Apply the displayed plan, wait until it is done, close the dialog, and return when `y` was pressed."""
-        self.shows("y Apply")
+    def confirm(self, seconds: float = TIMEOUT_S, *, by_mouse: bool = False) -> float:
+        """Apply the displayed preview, wait until it has succeeded and its dialog has closed, and return when it began.
+
+        If the cluster's state changed in the meantime, the new preview is confirmed.
+        """
+        self.shows(APPLY_BUTTON)
         pressed_at = time.monotonic()
-        self.press_until("y", lambda screen: "y Apply" not in screen)
-        self.until(lambda screen: "Done after" in screen or "applied on all nodes" in screen, seconds)
-        self.close_dialog()
+        while not any(text in self.screen() for text in SUCCESS_TEXTS):
+            assert time.monotonic() - pressed_at < seconds, f"not within {seconds} s:\n{self.screen()}"
+            if APPLY_BUTTON in self.screen():
+                self.click(APPLY_BUTTON) if by_mouse else self.press("y")
+                retry_at = time.monotonic() + KEY_RETRY_S
+                while APPLY_BUTTON in self.screen() and time.monotonic() < retry_at:
+                    time.sleep(POLL_S)
+            time.sleep(POLL_S)
+        self.hides("Esc Close")
         return pressed_at
 
     def close_dialog(self) -> None:
-        self.press_until("Escape", lambda screen: DIALOG_CORNER not in screen)
+        self.press_until("Escape", lambda screen: not has_dialog(screen))
 
     def press_until(
         self, keys: str | tuple[str, ...], condition: Callable[[str], bool], seconds: float = TIMEOUT_S

@@ -17,12 +17,12 @@ from hbtui.data import filter
 from hbtui.data.latency_history import BUCKET_S, LOST_SAMPLE, MAX_BUCKETS, SampleSeries
 from hbtui.data.node_views import NodeViewSet
 from hbtui.data.store import StatusSource, StatusStore
+from hbtui.state.operation import is_effect_done
 from hbtui.views import detail, formatting, header
 from hbtui.views.glyphs import ASCII, UNICODE, Glyphs, select_glyphs
 from hbtui.views.rows import Row, ViewContext, event_rows, group_rows, node_rows
 from hbtui.views.sparkline import render_sparkline, scale_step
 from hbtui.views.wrap import wrap_runs
-from screens.dialogs.plan import is_effect_done
 from tests.support.tui.memory_cluster import NODE1, NODE2, FakeCluster, degraded_status, healthy_status, large_status
 
 

@@ -1,0 +1,134 @@
+"""Render the preview of a command or configuration change: its impact first, then the equivalent command."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from hbcore.api.schema import Action, ActionPlan, DraftResult, PlannedEffect
+from hbcore.messages import format_message
+from hbcore.messages.i18n import _
+from hbcore.messages.text_width import pad
+from hbcore.messages.time_format import format_estimate
+from hbtui.state.model import AppModel
+from hbtui.views import impact, validation
+from hbtui.views.rows import Cell
+from hbtui.views.wrap import wrap_runs
+
+LABEL_WIDTH = 11
+MAX_COMMAND_LINES = 3
+_DIFF_TONES = {"+": "ok", "-": "bad"}
+
+
+def format_title(action: Action, model: AppModel) -> str:
+    """Return what an action does, such as "Move web to node2"."""
+    node = model.short_name(action.node or "")
+    group = model.display_names.get(action.group or "", action.group or "")
+    verb = "fence-off" if action.confirm_off else action.verb
+    if action.resource and action.resource != group:
+        group = f"{group}/{action.resource}"
+    subject = group or node or format_message("tui-whole-cluster")
+    return format_message(f"tui-title-{verb}", node=node, group=group, subject=subject)
+
+
+def _render_row(label: str, text: str, tone: str, width: int) -> list[Cell]:
+    return wrap_runs(((pad(label, LABEL_WIDTH), "muted"), (text, tone)), width)
+
+
+def render_downtime(preview: ActionPlan | DraftResult, width: int) -> list[Cell]:
+    """Return the expected downtime. A change without a forecast has no such line, since it cannot promise none."""
+    kinds = {effect.kind for effect in preview.effects}
+    outages = [effect.outage_ms for effect in preview.effects if effect.kind == "move"]
+    if "stop" in kinds or (isinstance(preview, DraftResult) and preview.stops):
+        is_final = isinstance(preview, ActionPlan) and "start" not in kinds
+        text = format_message("tui-downtime-stopped" if is_final else "tui-downtime-unknown")
+    elif None in outages:
+        text = format_message("tui-downtime-unknown")
+    elif outages:
+        text = format_message("tui-downtime", time=format_estimate(max(ms or 0.0 for ms in outages) / 1000))
+    elif isinstance(preview, ActionPlan) and "blocked" not in kinds:
+        return _render_row(_("Downtime"), format_message("tui-downtime-none"), "text", width)
+    else:
+        return []
+    return _render_row(_("Downtime"), text, "warn", width)
+
+
+def render_steps(
+    preview: ActionPlan | DraftResult,
+    model: AppModel,
+    width: int,
+    max_lines: int | None,
+    get_mark: Callable[[PlannedEffect], tuple[str, str]],
+) -> list[Cell]:
+    """Return the planned steps in at most `max_lines` lines. `get_mark` returns the progress mark of an effect."""
+    indent = LABEL_WIDTH - 2  # the mark takes two cells
+    effects, lines = preview.effects, list[Cell]()
+    if max_lines is not None and len(effects) > max_lines // 2:  # what does not fit should be the least important
+        effects = sorted(effects, key=lambda effect: (effect.kind != "blocked", effect.kind in ("keep", "override")))
+    for effect in effects:
+        lines += impact.render_effect(effect, model, width - indent, get_mark(effect))
+        if effect.kind == "move" and (max_lines is None or sum(other.kind == "move" for other in effects) == 1):
+            lines += _render_move_order(effect, model, width - indent)
+    for step in preview.steps if isinstance(preview, DraftResult) else ():
+        lines += wrap_runs((("  ", "text"), (step.text, "text")), width - indent)
+    if max_lines is not None and len(lines) > max_lines:
+        more = format_message("tui-plan-more", lines=len(lines) - max_lines + 1)
+        lines = [*lines[: max_lines - 1], ((f"  {more}", "muted"),)]
+    return [((pad("" if index else _("Steps"), indent), "muted"), *line) for index, line in enumerate(lines)]
+
+
+def _render_move_order(effect: PlannedEffect, model: AppModel, width: int) -> list[Cell]:
+    groups = model.status.groups if model.status else ()
+    names = [resource.name for group in groups if group.name == effect.subject for resource in group.resources]
+    if len(names) < 2 or not effect.node or effect.to in (None, effect.node):
+        return []
+    text = format_message(
+        "tui-move-order",
+        stops=", ".join(reversed(names)),
+        source=model.short_name(effect.node),
+        starts=", ".join(names),
+        destination=model.short_name(effect.to or ""),
+    )
+    return wrap_runs((("  ", "text"), (text, "muted")), width)
+
+
+def render_warnings(messages: Sequence[tuple[str, str]], model: AppModel, width: int) -> list[Cell]:
+    """Return a labeled paragraph for each (text, tone)."""
+    labels = {"bad": _("Error"), "warn": _("Warning")}
+    return [
+        line
+        for text, tone in messages
+        for line in _render_row(labels.get(tone, _("Note")), model.shorten_names(text), tone, width)
+    ]
+
+
+def list_warnings(preview: ActionPlan | DraftResult, model: AppModel) -> list[tuple[str, str]]:
+    if isinstance(preview, DraftResult):
+        return validation.list_messages(preview, {**model.display_names, **preview.display_names})
+    return [(warning.text, "warn") for warning in preview.warnings]
+
+
+def render_changed_files(draft: DraftResult, width: int) -> list[Cell]:
+    """Return the number of added and removed lines in each file."""
+    summaries = [
+        f"{name} +{sum(line[:1] == '+' for line in diff)} -{sum(line[:1] == '-' for line in diff)}"
+        for name, diff in draft.files.items()
+    ]
+    return _render_row(_("Files"), ", ".join(summaries), "text", width) if summaries else []
+
+
+def render_diff(draft: DraftResult, width: int) -> list[Cell]:
+    lines: list[Cell] = []
+    for name, diff in draft.files.items():
+        lines += [(), ((name, "strong"),)]
+        for text in diff:
+            if not text.startswith("@@"):
+                lines += wrap_runs(((text, _DIFF_TONES.get(text[:1], "muted")),), width)
+    return lines
+
+
+def render_command(command: str, width: int, *, in_full: bool) -> list[Cell]:
+    lines = wrap_runs((("$ ", "muted"), (command, "text")), width) if command else []
+    if not in_full and len(lines) > MAX_COMMAND_LINES:
+        more = format_message("tui-plan-more", lines=len(lines) - MAX_COMMAND_LINES + 1)
+        return [*lines[: MAX_COMMAND_LINES - 1], ((f"  {more}", "muted"),)]
+    return lines

@@ -1,0 +1,462 @@
+"""The confirmation dialog for every command and configuration change: preview, confirm with `y`, follow the progress.
+
+Success closes the dialog and shows a toast. A failure stays on screen. The operation belongs to the app, so it
+continues and reports its outcome if the dialog is closed early.
+
+Enter never applies anything when the dialog opens. Keys typed before a command's plan is visible are discarded. A `y`
+typed before the preview of a change arrives counts only if that has no refusal, error, warning, move or stop.
+"""
+
+from __future__ import annotations
+
+import math
+
+from textual import events, getters, work
+from textual.app import ComposeResult
+from textual.binding import Binding
+from textual.containers import Horizontal, Vertical, VerticalScroll
+from textual.content import Content
+from textual.markup import escape
+from textual.screen import ModalScreen
+from textual.widgets import Button, Input, Label
+
+from hbcore.api.client.public import ControlError
+from hbcore.api.schema import Action, ActionPlan, DraftResult, PlannedEffect
+from hbcore.messages import format_message
+from hbcore.messages.i18n import _
+from hbtui.keymap import format_keys
+from hbtui.state.operation import Operation, Outcome, is_effect_done
+from hbtui.terminal.clipboard import copy_to_clipboard
+from hbtui.views import formatting, validation
+from hbtui.views import preview as preview_view
+from hbtui.views.rows import Cell
+from hbtui.views.wrap import wrap_runs
+from hbtui.widgets.bar import Bar
+from hbtui.widgets.key_line import KeyHint, KeyLine
+from screens.base import BaseApp
+from screens.dialogs.command_options import CommandOptions
+
+CONFIRM_DELAY_S = 3.0
+MAX_STATUS_AGE_S = 5.0  # confirming that a node is off requires a recent status
+MAX_REASON_LENGTH = 200
+NAME_LEVEL, COUNTDOWN_LEVEL = 3, 4  # see `ActionPlan.level`
+TOAST_TIMEOUT_S, PROBLEM_TOAST_TIMEOUT_S = 10.0, 30.0
+MAX_WIDTH = 88
+FRAME_WIDTH = 5  # the border, the padding and the scrollbar
+RESERVED_LINES = 16  # for everything except the steps
+
+
+def notify_outcome(app: BaseApp, title: str, operation: Operation, outcome: Outcome) -> None:
+    """Show the outcome in a toast, with a clickable undo key if the operation can be undone."""
+    if outcome.kind != "done":
+        text = operation.model.shorten_names("\n".join([outcome.text, *outcome.details]))
+        app.notify(text, title=title, severity="error", timeout=PROBLEM_TOAST_TIMEOUT_S, markup=False)
+        return
+    if outcome.details:
+        text = operation.model.shorten_names("\n".join(outcome.details))
+        app.notify(text, severity="warning", timeout=PROBLEM_TOAST_TIMEOUT_S, markup=False)
+    markup = escape(outcome.text)  # names from the cluster appear only in the title, which is never markup
+    undoes = operation.undoes
+    if operation.is_undoable or (undoes is not None and undoes.undo_steps):
+        label = _("Undo") if undoes is None else format_message("tui-undo-left", left=len(undoes.undo_steps))
+        hint = " ".join([*format_keys("ui.undo", "u", app.model.keymap)[:1], label])
+        markup += f"  [@click=app.perform('ui.undo')]{escape(hint)}[/]"
+    app.notify(markup, title=title, timeout=TOAST_TIMEOUT_S)
+
+
+class SingleClickButton(Button):
+    """A button that ignores the second half of a double click, which was aimed at what the dialog has covered."""
+
+    def on_click(self, event: events.Click) -> None:
+        if event.chain > 1:
+            event.prevent_default()
+
+
+class ConfirmDialog(ModalScreen[bool]):
+    """The dialog for one operation, dismissed with True if the cluster has accepted it.
+
+    Attributes:
+        operation: The command or change, and its preview.
+        note: A message about the last request, shown above the buttons.
+        is_loading: Whether a preview is being requested. One that is still displayed cannot be applied.
+        confirmed_early: Whether `y` was pressed before the preview of a change arrived.
+        sent_at: When the operation was sent, unless it was rejected.
+        failure: The outcome of an accepted operation that did not succeed.
+    """
+
+    DEFAULT_CSS = """
+    ConfirmDialog #confirm {
+        height: auto; max-height: 100%; padding: 0 1; background: $surface; scrollbar-size-vertical: 1;
+        border: round $primary; border-title-style: bold; border-subtitle-color: $text-muted;
+    }
+    ConfirmDialog.-grave #confirm { border: round $error; }
+    ConfirmDialog.-ascii #confirm { border: ascii $primary; }
+    ConfirmDialog #impact { margin-top: 1; }
+    ConfirmDialog #controls { dock: bottom; height: auto; background: $surface; }
+    ConfirmDialog #controls > Horizontal { height: 1; }
+    ConfirmDialog Label { width: 11; color: $text-muted; }
+    ConfirmDialog Input { width: 1fr; background: $panel; }
+    ConfirmDialog Input:focus { background: $primary 25%; }
+    ConfirmDialog #command { margin-top: 1; }
+    ConfirmDialog #confirm-buttons { margin-top: 1; }
+    ConfirmDialog Button { min-width: 0; margin-right: 1; }
+    ConfirmDialog #cancel { background: $panel; }
+    ConfirmDialog #confirm-keys { margin-left: 1; }
+    """
+    BINDINGS = [
+        Binding("escape", "leave", show=False),
+        Binding("y", "apply", show=False),
+        Binding("d", "toggle_details", show=False),
+        Binding("r", "reason_or_retry", show=False),
+        Binding("c", "copy", show=False),
+        *(Binding(key, f"option({key!r})", show=False) for key in "nof"),
+        Binding("left", "app.focus_previous", show=False),
+        Binding("right", "app.focus_next", show=False),
+    ]
+    AUTO_FOCUS = "#cancel"
+
+    app = getters.app(BaseApp)
+
+    def __init__(self, operation: Operation, title: str = "", confirm_name: str = "") -> None:
+        super().__init__()
+        self.operation = operation
+        self.model = operation.model
+        self.note: Cell = ()
+        self.is_loading = True
+        self.confirmed_early = False
+        self.sent_at: float | None = None
+        self.failure: Outcome | None = None
+        self.is_finished = self.shows_details = self.shows_reason = False
+        self._title, self._confirm_name = title, confirm_name
+        self._armed_at: float | None = None
+        self._shown_title = ""
+        command = operation.command
+        is_adjustable = isinstance(command, Action) and operation.undoes is None
+        self.options = CommandOptions(self.model, command) if isinstance(command, Action) and is_adjustable else None
+
+    # -- State ---------------------------------------------------------------------------------------------------------
+
+    @property
+    def title_text(self) -> str:
+        command = self.operation.command
+        if isinstance(command, Action):
+            return self._title or preview_view.format_title(command, self.model)
+        return self._title or f"hbctl {command.COMMAND}"
+
+    @property
+    def level(self) -> int:
+        return self.operation.preview.level if isinstance(self.operation.preview, ActionPlan) else 0
+
+    @property
+    def is_confirmable(self) -> bool:
+        """True if the preview has something to apply, and it has not been sent yet."""
+        preview = self.operation.preview
+        if preview is None or preview.refusal is not None or self.sent_at is not None:
+            return False
+        return preview.changed if isinstance(preview, DraftResult) else preview.level > 0
+
+    @property
+    def accepted_names(self) -> list[str]:
+        """The names of which one must be typed, starting with the displayed one; empty if none is required."""
+        command = self.operation.command
+        if self._confirm_name or not isinstance(command, Action) or self.level < NAME_LEVEL:
+            return [self._confirm_name] if self._confirm_name else []
+        if command.group:
+            return [self.model.display_names.get(command.group, command.group), command.group]
+        name = command.node or (self.model.status.cluster if self.model.status else "")
+        return [self.model.short_name(name), name]
+
+    @property
+    def name_missing(self) -> bool:
+        return bool(self.accepted_names) and self.name_input.value.strip() not in self.accepted_names
+
+    def find_blocker(self) -> str | None:
+        """Return the reason why the preview cannot be applied now, "" if that is evident, or None if it can be.
+
+        For the riskiest plans, this also starts the countdown once the name is typed, and resets it while it is wrong.
+        """
+        preview, now = self.operation.preview, self.model.clock()
+        if self.options is not None and self.options.error:
+            return self.options.error
+        if self.is_loading or not self.is_confirmable:
+            return ""
+        if isinstance(preview, DraftResult) and preview.has_errors:
+            return format_message("tui-change-errors")
+        source = self.model.store.sources.get(self.operation.target, self.model.source)
+        if self.level >= COUNTDOWN_LEVEL and source.age(now) > MAX_STATUS_AGE_S:
+            return format_message("tui-plan-stale", age=formatting.format_age(source.age(now)))
+        if self.name_missing:
+            self._armed_at = None
+            return format_message("tui-plan-type", name=self.accepted_names[0])
+        if self.level >= COUNTDOWN_LEVEL:
+            self._armed_at = self._armed_at or now + CONFIRM_DELAY_S
+            if now < self._armed_at:
+                return format_message("tui-plan-countdown", seconds=math.ceil(round(self._armed_at - now, 3)))
+        return None
+
+    # -- Preview -------------------------------------------------------------------------------------------------------
+
+    def compose(self) -> ComposeResult:
+        self.frame = VerticalScroll(id="confirm", can_focus=False)
+        self.impact_bar, self.command_bar, self.note_bar = Bar(id="impact"), Bar(id="command"), Bar()
+        self.name_input = Input(id="typed", max_length=255, select_on_focus=False, compact=True)
+        self.reason_input = Input(
+            id="reason",
+            placeholder=format_message("tui-plan-reason"),
+            max_length=MAX_REASON_LENGTH,
+            select_on_focus=False,
+            compact=True,
+        )
+        self.name_row = Horizontal(Label(_("Confirm")), self.name_input)
+        self.reason_row = Horizontal(Label(_("Reason")), self.reason_input)
+        self.apply_button = SingleClickButton(f"y {_('Apply')}", "primary", id="apply", compact=True)
+        self.cancel_button = SingleClickButton(id="cancel", compact=True)
+        self.key_line = KeyLine(id="confirm-keys")
+        with self.frame:
+            yield self.impact_bar
+            with Vertical(id="controls"):
+                if self.options is not None:
+                    yield self.options
+                yield self.reason_row
+                yield self.command_bar
+                yield self.name_row
+                yield self.note_bar
+                yield Horizontal(self.apply_button, self.cancel_button, self.key_line, id="confirm-buttons")
+
+    def on_mount(self) -> None:
+        self.set_class(self.model.glyphs.ascii, "-ascii")
+        self.app.clear_notifications()  # they would cover the buttons, and their undo key is about to be outdated
+        self.frame.border_subtitle = Content(self.model.status.cluster if self.model.status else "")
+        if self._confirm_name or isinstance(self.operation.command, Action):
+            self.app.discard_typeahead()
+        self.set_interval(0.2, self.tick)
+        self.refresh_preview()
+
+    def refresh_preview(self, note: Cell = ()) -> None:
+        """Request a new preview, and show it with the message `note`. Nothing can be applied until it arrives."""
+        self.is_loading, self.note, self._armed_at = True, note, None
+        if self.focused is self.name_input:
+            self.set_focus(self.cancel_button)
+        self.name_input.value = ""
+        self.paint()
+        self.load_preview()
+
+    @work(exclusive=True, group="plan", exit_on_error=False)
+    async def load_preview(self) -> None:
+        try:
+            await self.operation.load_preview()
+        except ControlError as error:
+            self.note = self.note or ((format_message("tui-plan-failed", reason=str(error)), "bad"),)
+        self.is_loading = False
+        self.paint()
+        preview, confirmed_early = self.operation.preview, self.confirmed_early
+        self.confirmed_early = False
+        if isinstance(preview, DraftResult) and not (
+            validation.needs_review(preview) or self.note or self.name_missing
+        ):
+            if confirmed_early:
+                self.action_apply()
+        elif not isinstance(self.focused, Input):  # what is typed into a field confirms nothing
+            self.app.discard_typeahead()
+            self.set_focus(self.name_input if self.name_row.display else self.cancel_button)
+
+    def on_command_options_changed(self) -> None:
+        if self.options is not None and self.sent_at is None and self.options.action != self.operation.command:
+            self.operation.command = self.options.action
+            self.refresh_preview()
+        self.paint()
+
+    def tick(self) -> None:
+        if self.sent_at is None and self.operation.is_target_replaced:
+            self.operation.preview = None
+            self.refresh_preview(((format_message("tui-plan-other-node", node=self.model.source.name), "warn"),))
+        elif self.failure is None and (self.sent_at is not None or self.level >= COUNTDOWN_LEVEL):
+            self.paint()
+
+    # -- Painting ------------------------------------------------------------------------------------------------------
+
+    def on_resize(self) -> None:
+        self.paint()
+
+    def on_descendant_focus(self) -> None:
+        self.paint()
+
+    def on_input_changed(self) -> None:
+        self.paint()
+
+    def paint(self) -> None:
+        preview, is_sent, blocker = self.operation.preview, self.sent_at is not None, self.find_blocker()
+        frame_width = min(MAX_WIDTH, self.app.size.width - 2)
+        width = frame_width - FRAME_WIDTH
+        self.frame.styles.width = frame_width
+        title = self.title_text if is_sent else format_message("tui-confirm-title", title=self.title_text.rstrip("?？"))
+        if title != self._shown_title:
+            self._shown_title, self.frame.border_title = title, Content(title)
+        self.set_class(self.level >= NAME_LEVEL or bool(self._confirm_name), "-grave")
+        self.impact_bar.show(self.render_impact(width))
+        command = preview.command if preview is not None else ""
+        self.command_bar.show([] if self.shows_details else preview_view.render_command(command, width, in_full=False))
+        if self.options is not None:
+            self.options.display = not is_sent
+        self.name_row.display = self.is_confirmable and bool(self.accepted_names)
+        self.reason_row.display = self.is_confirmable and self.shows_reason
+        notes = [self.render_progress()] if is_sent else [self.note, ((blocker, "warn"),) if blocker else ()]
+        self.note_bar.show([line for note in notes if note for line in wrap_runs(note, width)[:4]])
+        self.apply_button.display = self.is_confirmable
+        self.apply_button.disabled = blocker is not None
+        can_cancel = self.is_confirmable or (self.is_loading and not is_sent)
+        self.cancel_button.label = f"Esc {_('Cancel' if can_cancel else 'Close')}"
+        self.key_line.show(self.list_hints())
+
+    def render_impact(self, width: int) -> list[Cell]:
+        model, preview, command = self.model, self.operation.preview, self.operation.command
+        if preview is None:
+            code = "tui-plan-loading" if isinstance(command, Action) else "tui-change-validating"
+            return [((format_message(code, node=model.source.name), "muted"),)] if self.is_loading else []
+        if preview.refusal is not None:
+            text = format_message("tui-plan-refused", reason=model.shorten_names(preview.refusal.text))
+            return wrap_runs(((text, "bad"),), width)
+        warnings = preview_view.list_warnings(preview, model)
+        if isinstance(preview, ActionPlan) and preview.unchanged is not None:
+            text = format_message("show-unchanged", text=model.shorten_names(preview.unchanged.text))
+            return wrap_runs(((text, "text"),), width)
+        if not preview.changed:
+            return [
+                ((format_message("tui-plan-nothing"), "text"),),
+                *preview_view.render_warnings(warnings, model, width),
+            ]
+        if isinstance(command, Action) and command.confirm_off:
+            warnings.insert(0, (format_message("tui-fence-why", node=command.node), "warn"))
+        if self.sent_at is not None:
+            warnings = [(text, "bad") for text in self.failure.details] if self.failure else []
+        warning_lines = preview_view.render_warnings(warnings, model, width)
+        max_steps = (
+            None if self.shows_details else max(4, self.app.size.height - RESERVED_LINES - len(warning_lines) + 2)
+        )
+        lines = [
+            *preview_view.render_downtime(preview, width),
+            *preview_view.render_steps(preview, model, width, max_steps, self.get_progress_mark),
+            *warning_lines,
+            *(preview_view.render_changed_files(preview, width) if isinstance(preview, DraftResult) else ()),
+        ]
+        if self.shows_details:
+            lines += preview_view.render_diff(preview, width) if isinstance(preview, DraftResult) else ()
+            lines += [(), *preview_view.render_command(preview.command, width, in_full=True)]
+        return lines
+
+    def get_progress_mark(self, effect: PlannedEffect) -> tuple[str, str]:
+        glyphs, status = self.model.glyphs, self.model.status
+        if self.sent_at is None or effect.kind in ("keep", "override", "blocked"):
+            return "  ", "text"
+        done = is_effect_done(effect, status) if status is not None and not self.model.stale else None
+        if done:
+            return f"{glyphs.ok} ", "ok"
+        if self.failure is None:
+            return f"{glyphs.busy} ", "busy"
+        return (f"{glyphs.unknown} ", "muted") if done is None else (f"{glyphs.bad} ", "bad")
+
+    def render_progress(self) -> Cell:
+        if self.failure is not None:
+            return ((self.model.shorten_names(self.failure.text), "bad"),)
+        elapsed = formatting.format_age(self.model.clock() - (self.sent_at or 0.0))
+        progress = self.model.shorten_names(self.operation.progress)
+        return ((f"{format_message('tui-plan-running', elapsed=elapsed)} {progress}", "busy"),)
+
+    def list_hints(self) -> list[KeyHint]:
+        preview = self.operation.preview
+        if isinstance(self.focused, Input):  # letter keys go into the field
+            return [KeyHint("Enter", _("Next"), self.leave_field)]
+        if preview is None:
+            return [] if self.is_loading else [KeyHint("r", _("Retry"), self.action_reason_or_retry)]
+        hints = self.options.list_hints() if self.options is not None and self.sent_at is None else []
+        if isinstance(preview, DraftResult) and preview.changed:
+            hints.append(KeyHint("d", _("Diff"), self.action_toggle_details))
+        if self.is_confirmable:
+            hints.append(KeyHint("r", _("Reason"), self.action_reason_or_retry))
+        hints.append(KeyHint("c", _("Copy"), self.action_copy))
+        if isinstance(preview, ActionPlan) and len(preview.effects) > 2:
+            hints.append(KeyHint("d", _("Details"), self.action_toggle_details))
+        return hints
+
+    # -- Input ---------------------------------------------------------------------------------------------------------
+
+    def on_button_pressed(self, event: Button.Pressed) -> None:
+        if event.button is self.cancel_button:
+            self.action_leave()
+        elif not self.app.is_display_pending:
+            self.action_apply()
+
+    def on_input_submitted(self) -> None:
+        self.leave_field()
+
+    def leave_field(self) -> None:
+        """Move the focus to the name while that is incorrect, from there to Apply, and otherwise to Cancel."""
+        if self.name_missing and self.name_row.display:
+            self.set_focus(self.name_input)
+            return
+        if self.focused not in (self.name_input, self.reason_input):
+            self.app.discard_typeahead()  # the plan for the typed duration may not be visible yet
+        is_ready = self.focused is self.name_input and self.find_blocker() is None
+        self.set_focus(self.apply_button if is_ready else self.cancel_button)
+
+    def action_option(self, key: str) -> None:
+        for hint in self.options.list_hints() if self.options is not None and self.sent_at is None else ():
+            if hint.key == key and hint.run is not None:
+                hint.run()
+
+    def action_toggle_details(self) -> None:
+        self.shows_details = not self.shows_details
+        self.paint()
+
+    def action_reason_or_retry(self) -> None:
+        if self.is_confirmable:
+            self.shows_reason = True
+            self.paint()
+            self.set_focus(self.reason_input)
+        elif self.sent_at is None and not self.is_loading:
+            self.refresh_preview()
+
+    def action_copy(self) -> None:
+        if self.operation.preview is not None:
+            copy_to_clipboard(self.app, self.operation.preview.command)
+
+    def action_leave(self) -> None:
+        operation = self.operation
+        if operation.undoes and self.sent_at is None and operation.preview and not operation.preview.changed:
+            self.model.log.finish_undo_step(operation.undoes, sent=False)  # it no longer applies
+        if self.app.screen is self:
+            self.dismiss(operation.accepted)
+
+    def action_apply(self) -> None:
+        if self.is_loading:
+            self.confirmed_early = self.operation.preview is None
+        elif self.find_blocker() is None and not self.operation.is_target_replaced:
+            self.sent_at, self.note = self.model.clock(), ()
+            self.set_focus(self.cancel_button)
+            self.paint()
+            self.app.discard_typeahead()
+            self.app.run_worker(self.execute(self.app, self.reason_input.value.strip()), group="operation")
+
+    async def execute(self, app: BaseApp, reason: str) -> None:
+        """Run the operation and report its outcome, in the dialog or in a toast. This may outlive the dialog."""
+        title = self.title_text
+        outcome = await self.operation.execute(reason)
+        is_open = self in app.screen_stack
+        if outcome.kind == "done" or not is_open:
+            notify_outcome(app, title, self.operation, outcome)
+        if not is_open:
+            return
+        if outcome.kind == "done":
+            self.is_finished = True
+            self.call_later(self.on_screen_resume)
+        elif outcome.kind == "failed":
+            self.failure = outcome
+            self.paint()
+        else:
+            self.sent_at = self.operation.preview = None
+            self.refresh_preview(((self.model.shorten_names(outcome.text), "bad"),))
+
+    def on_screen_resume(self) -> None:
+        """Close the dialog after a success, as soon as no other dialog covers it."""
+        if self.is_finished and self.app.screen is self:
+            self.dismiss(True)
