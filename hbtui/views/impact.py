@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Protocol
 
-from hbcore.api.schema import PlannedEffect
+from hbcore.api.schema import ClusterStatus, PlannedEffect
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
@@ -26,6 +26,9 @@ _EFFECT_STYLES = {
 
 class NameSource(Protocol):
     """The part of `hbtui.state.model.AppModel` that provides the names to display."""
+
+    @property
+    def status(self) -> ClusterStatus | None: ...
 
     @property
     def display_names(self) -> Mapping[str, str]: ...

@@ -9,7 +9,6 @@ from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
 from hbcore.messages.time_format import format_estimate
-from hbtui.state.model import AppModel
 from hbtui.views import impact, validation
 from hbtui.views.rows import Cell
 from hbtui.views.wrap import wrap_runs
@@ -19,7 +18,7 @@ MAX_COMMAND_LINES = 3
 _DIFF_TONES = {"+": "ok", "-": "bad"}
 
 
-def format_title(action: Action, model: AppModel) -> str:
+def format_title(action: Action, model: impact.NameSource) -> str:
     """Return what an action does, such as "Move web to node2"."""
     node = model.short_name(action.node or "")
     group = model.display_names.get(action.group or "", action.group or "")
@@ -54,7 +53,7 @@ def render_downtime(preview: ActionPlan | DraftResult, width: int) -> list[Cell]
 
 def render_steps(
     preview: ActionPlan | DraftResult,
-    model: AppModel,
+    model: impact.NameSource,
     width: int,
     max_lines: int | None,
     get_mark: Callable[[PlannedEffect], tuple[str, str]],
@@ -76,7 +75,7 @@ def render_steps(
     return [((pad("" if index else _("Steps"), indent), "muted"), *line) for index, line in enumerate(lines)]
 
 
-def _render_move_order(effect: PlannedEffect, model: AppModel, width: int) -> list[Cell]:
+def _render_move_order(effect: PlannedEffect, model: impact.NameSource, width: int) -> list[Cell]:
     groups = model.status.groups if model.status else ()
     names = [resource.name for group in groups if group.name == effect.subject for resource in group.resources]
     if len(names) < 2 or not effect.node or effect.to in (None, effect.node):
@@ -91,7 +90,7 @@ def _render_move_order(effect: PlannedEffect, model: AppModel, width: int) -> li
     return wrap_runs((("  ", "text"), (text, "muted")), width)
 
 
-def render_warnings(messages: Sequence[tuple[str, str]], model: AppModel, width: int) -> list[Cell]:
+def render_warnings(messages: Sequence[tuple[str, str]], model: impact.NameSource, width: int) -> list[Cell]:
     """Return a labeled paragraph for each (text, tone)."""
     labels = {"bad": _("Error"), "warn": _("Warning")}
     return [
@@ -101,7 +100,7 @@ def render_warnings(messages: Sequence[tuple[str, str]], model: AppModel, width:
     ]
 
 
-def list_warnings(preview: ActionPlan | DraftResult, model: AppModel) -> list[tuple[str, str]]:
+def list_warnings(preview: ActionPlan | DraftResult, model: impact.NameSource) -> list[tuple[str, str]]:
     if isinstance(preview, DraftResult):
         return validation.list_messages(preview, {**model.display_names, **preview.display_names})
     return [(warning.text, "warn") for warning in preview.warnings]
