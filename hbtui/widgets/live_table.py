@@ -255,7 +255,7 @@ class LiveTable(LineView):
         return self.build_padded_strip(((" " * GUTTER_WIDTH, "text"), *runs), width + GUTTER_WIDTH)
 
     def _build_row_strip(self, cells: Sequence[Cell], width: int, selected: bool) -> Strip:
-        cursor = selected and self.has_focus
+        cursor = selected and (self.has_focus or not self.can_focus)
         plain = self.resolve_style("text", cursor)
         sizes, gap_width = fit_columns(self.columns, width)
         gap = Segment(" " * gap_width, plain)

@@ -78,7 +78,9 @@ def extract_labels() -> dict[str, str]:
                 if isinstance(node, ast.Call) and position < len(node.args):
                     labels |= {f"={text}": text for text in _texts(node.args[position])}
             for keyword in node.keywords if isinstance(node, ast.Call) and name == "FormField" else ():
-                if keyword.arg == "hint":
+                if keyword.arg == "help":
+                    labels |= {f"={text}": text for text in _texts(keyword.value)}
+                elif keyword.arg == "hint":
                     labels |= {f"={text}": text for text in _texts(keyword.value) if EXAMPLE.search(text) is None}
     assert not unused, f"LABELS names functions that were renamed or removed: {sorted(unused)}"
     return {code: text for code, text in labels.items() if code not in CATALOG}

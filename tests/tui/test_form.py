@@ -1,0 +1,97 @@
+"""The form widget, the form dialog and the search dialog, driven by keys and the mouse."""
+
+from __future__ import annotations
+
+from hbcore.api.requests.load_balancer import AddServer
+from hbcore.api.schema import AgentDetails, AgentParameter, ConfigFinding, DraftResult
+from hbtui.widgets.form import FormField
+from hbtui.widgets.form_fields import attribute_findings, build_parameter_fields, validate_ip_address, validate_port
+from screens.dialogs.form import FormDialog
+from screens.dialogs.search import SearchDialog, SearchEntry, rank_entries
+from tests.support.tui.pilot import NARROW, running_tui
+
+FIELDS = (
+    FormField("name", "Name", required=True),
+    FormField("address", "Address", validate=validate_ip_address),
+    FormField("mode", "Mode", kind="choice", choices=("plain", "login")),
+    FormField("password", "Password", kind="secret", visible_if=lambda values: values["mode"] == "login"),
+    FormField("verify", "Verify", kind="toggle"),
+    *(FormField(f"port{index}", f"Port {index}", advanced=True, validate=validate_port) for index in range(30)),
+)
+
+
+def build_request(values: dict[str, str]) -> AddServer:
+    return AddServer(service=values["name"], server=values["address"])
+
+
+async def test_form_checks_each_field_and_keeps_its_values_after_review() -> None:
+    async def try_values(values: dict[str, str]) -> tuple[bool, str]:
+        return False, f"[red]{len(values['password'])} characters"
+
+    async with running_tui(NARROW) as tui:
+        dialog = FormDialog("Title", FIELDS, build_request, test=try_values)
+        form = dialog.form
+        await tui.app.push_screen(dialog)
+        await tui.press("down", *"::g", "enter")
+        assert set(form.errors) == {"name", "address"}
+        await tui.press("right", "enter", *"zq7", "enter", "space", "enter")
+        assert tui.app.focused is form.rows["name"].input, "submitting focuses the first error"
+        assert "zq7" not in tui.text
+        await tui.press("w", "down", "backspace", "1", "ctrl+t")
+        await tui.until(lambda: "[red]3 characters" in tui.text)
+        await tui.pilot.click("#review")
+        await tui.until(lambda: tui.app.screen is not dialog)
+        await tui.press("escape")
+        await tui.until(lambda: tui.app.screen is dialog)
+        entered = {"name": "w", "address": "::1", "mode": "login", "password": "zq7", "verify": "true"}
+        assert {key: value for key, value in form.values.items() if value} == entered
+
+        assert "port29" not in form.rows
+        form.set_values({"port29": "70000"})
+        assert not form.validate()
+        await tui.until(lambda: "Port 29" in tui.text and "65535" in tui.text and "Review" in tui.text, 5)
+
+        form.set_fields(FIELDS[:2])
+        await tui.until(lambda: len(form.rows) == 2)
+        assert form.values == {"name": "w", "address": "::1"}
+        await tui.press("escape")
+        assert tui.app.screen is dialog, "one Esc does not discard input"
+        await tui.press("escape")
+        assert tui.app.screen is not dialog
+
+
+def test_parameter_fields_put_required_first_and_mask_passwords() -> None:
+    def build_parameter(name: str, kind: str = "string", default: str | None = None) -> AgentParameter:
+        return AgentParameter(name=name, required=name == "ip", type=kind, default=default, summary="", description="")
+
+    parameters = [
+        build_parameter("password"),
+        build_parameter("port", "integer", "623"),
+        build_parameter("ssl", "boolean", "no"),
+        build_parameter("ip"),
+    ]
+    agent = AgentDetails(name="a", kind="ocf", path="", summary="", description=[], parameters=parameters)
+    ip, password, port, ssl = build_parameter_fields(agent)
+    assert (ip.key, ip.required, password.kind) == ("ip", True, "secret")
+    assert (port.hint, port.initial_value) == ("623", "") and port.find_error("x") and not port.find_error("1")
+    assert list(ssl.options) == ["", "yes", "no"]
+
+
+def test_findings_go_to_the_field_whose_value_they_mention() -> None:
+    in_use = ConfigFinding(severity="error", code="a", text="in use", location="", values=["::1"])
+    other = ConfigFinding(severity="error", code="b", text="weak key", location="")
+    draft = DraftResult(command="", findings={"n1": [in_use, other], "n2": [other]})
+    findings = attribute_findings(draft, FIELDS, {"name": "w", "address": "::1"})
+    assert (findings.errors, findings.other_errors) == ({"address": "n1: in use"}, ["weak key"])
+
+
+async def test_search_ranks_names_before_descriptions() -> None:
+    entries = [SearchEntry(f"systemd:unit{index}") for index in range(500)]
+    entries += [SearchEntry("ocf:heartbeat:pgsql", "PostgreSQL server"), SearchEntry("systemd:postgresql")]
+    assert [entry.name for entry in rank_entries(entries, "postg")] == ["systemd:postgresql", "ocf:heartbeat:pgsql"]
+    assert [entry.name for entry in rank_entries(entries, "ocf pgq")] == ["ocf:heartbeat:pgsql"]
+    async with running_tui(NARROW) as tui:
+        chosen: list[str | None] = []
+        await tui.app.push_screen(SearchDialog("Agents", entries), chosen.append)
+        await tui.press(*"postg", "down", "enter")
+        await tui.until(lambda: chosen == ["ocf:heartbeat:pgsql"])
