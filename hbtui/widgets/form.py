@@ -528,8 +528,13 @@ class Form(VerticalScroll, can_focus=False, inherit_bindings=False):
         if key in self._advanced_keys:
             self._expand_advanced()
             self._update_rows()
-        visible = {name: row.input for name, row in self.rows.items() if row.display}
-        visible.get(key, next(iter(visible.values()), self._advanced_toggle)).focus()
+        visible = {name: row for name, row in self.rows.items() if row.display}
+        if (row := visible.get(key, next(iter(visible.values()), None))) is None:
+            self._advanced_toggle.focus()
+        elif row.input.is_mounted:
+            row.input.focus()
+        else:
+            row.call_later(row.input.focus)  # a new row handles this once its input has been mounted
 
     def on_resize(self) -> None:
         if (row := self._find_focused_row()) is not None:

@@ -52,7 +52,7 @@ class FormDialog(ModalScreen[bool]):
         #form-intro { padding: 0 0 1 2; color: $foreground 75%; }
         #form-result { padding-left: 2; max-height: 6; }
         #form-buttons { padding: 1 0 0 2; }
-        #form-buttons Button { margin-right: 2; min-width: 10; padding: 0 1; }
+        #form-buttons Button { margin-right: 1; min-width: 0; }
         #form-buttons Button.-style-default { background: $panel; }
         #form-buttons Button.-style-default.-primary { background: $primary; }
     }

@@ -69,7 +69,7 @@ class SearchDialog(ModalScreen[str]):
         #search-query { margin: 1 0; padding: 0 1; background: $primary 25%; }
         #search-description { height: 3; padding-top: 1; color: $foreground 65%; }
         #search-count { width: 1fr; text-align: right; color: $foreground 55%; }
-        Button { margin-right: 2; padding: 0 1; }
+        Button { margin-right: 1; min-width: 0; }
         #cancel { background: $panel; }
     }
     """

@@ -49,7 +49,7 @@ async def test_form_checks_each_field_and_keeps_its_values_after_review() -> Non
         assert "port29" not in form.rows
         form.set_values({"port29": "70000"})
         assert not form.validate()
-        await tui.until(lambda: "Port 29" in tui.text and "65535" in tui.text and "Review" in tui.text, 5)
+        await tui.until(lambda: "Port 29" in tui.text and "65535" in tui.text and "Review" in tui.text)
 
         form.set_fields(FIELDS[:2])
         await tui.until(lambda: len(form.rows) == 2)
