@@ -133,6 +133,26 @@ class Protection(ApiStruct, frozen=True, kw_only=True):
     gaps: list[Message]
 
 
+class RiskAcceptance(ApiStruct, frozen=True, kw_only=True):
+    """An administrator's acceptance of a risk, from hbcore.yaml. It changes only how the risk is displayed.
+
+    Attributes:
+        risk: The name of the risk in `hbctl risk list`.
+        reason: Why it is acceptable.
+        nodes: The nodes that it covers.
+        groups: The `GroupStatus.name` of each group that it covers.
+        by: The user who accepted it; "" if unknown.
+        date: The day of the acceptance, as YYYY-MM-DD; "" if unknown.
+    """
+
+    risk: str
+    reason: str
+    nodes: list[str] = []
+    groups: list[str] = []
+    by: str = ""
+    date: str = ""
+
+
 class Alarm(TextStruct, frozen=True, kw_only=True):
     """A current problem that needs an operator's attention. It is identified by `code` and `subject`.
 
@@ -535,6 +555,7 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
             operations.
         local_settings: The settings that the responding node has loaded. Null with Pacemaker.
         versioned: The responding node has a history of configuration versions.
+        accepted_risks: The acceptances in the responding node's configuration.
     """
 
     api: str
@@ -561,6 +582,7 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     pending: int = 0
     local_settings: LocalSettings | None = None
     versioned: bool = False
+    accepted_risks: list[RiskAcceptance] = []
 
     @property
     def display_names(self) -> dict[str, str]:
@@ -674,6 +696,7 @@ class StatusDelta(ApiStruct, frozen=True, kw_only=True, omit_defaults=True):
     fence_devices: list[FenceDeviceStatus] | None = None
     checks: list[CheckStatus] | None = None
     version: str | None = None
+    accepted_risks: list[RiskAcceptance] | None = None
 
 
 class HistoryRecord(ApiStruct, frozen=True, kw_only=True, omit_defaults=True):

@@ -11,6 +11,14 @@ import itertools
 from collections.abc import Iterable, Iterator, Sequence
 
 from hbcore.api.analysis.health import MAX_STATUS_AGE_S, evaluate_health
+from hbcore.api.analysis.risks import (
+    UNFENCED_NODE,
+    Risk,
+    describe_acceptance,
+    describe_risk,
+    list_open_risks,
+    list_risks,
+)
 from hbcore.api.analysis.split_brain_advice import find_acknowledgment, format_acknowledgment
 from hbcore.api.schema import (
     Alarm,
@@ -36,8 +44,8 @@ from hbcore.cli.render import (
     format_table,
     format_titled_table,
 )
-from hbcore.messages import CATALOG, format_exclusivity, format_message
-from hbcore.messages.i18n import _, first_sentence
+from hbcore.messages import format_exclusivity, format_message
+from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_duration, format_iso_datetime, format_time
 
 # -- Summary -----------------------------------------------------------------------------------------------------------
@@ -56,7 +64,7 @@ def format_status(status: ClusterStatus, colorize: Colorizer, age_s: float | Non
     if wide:
         return [*lines, "", *_format_details(status, colorize, age_s)]
     groups, nodes = format_groups(status, status.groups, colorize), format_nodes(status, status.nodes, colorize)
-    return [*lines, "", *groups, "", *nodes, *_format_risks(status)]
+    return [*lines, "", *groups, "", *nodes, *_summarize_risks(status)]
 
 
 def _format_verdict(status: ClusterStatus, colorize: Colorizer, age_s: float | None) -> list[str]:
@@ -109,18 +117,28 @@ def _format_alarms(status: ClusterStatus, alarms: Iterable[Alarm], colorize: Col
     return format_table(rows, colorize)
 
 
-def _format_risks(status: ClusterStatus) -> list[str]:
-    """Return one line about the failures that the cluster is not protected against, or nothing if there are none."""
-    short_codes = {gap.code: f"risk-{gap.code}" for gap in status.protection.gaps if f"risk-{gap.code}" in CATALOG}
-    risks = [
-        format_message(short_codes[gap.code]) if gap.code in short_codes else first_sentence(gap.text).rstrip(".")
-        for gap in status.protection.gaps
-    ]
-    unfenced = [node.name for node in status.nodes if _get_fencing_state(status, node) == "none"]
-    risks += [format_message("show-risk-unfenced", node=node) for node in unfenced]
-    if manual := evaluate_health(status).manual_failover:
-        risks.append(format_message("health-manual", groups=", ".join(manual)))
-    return ["", format_message("show-risks", count=len(risks), risks="; ".join(risks))] if risks else []
+def _summarize_risks(status: ClusterStatus) -> list[str]:
+    """Return one line about the open risks, or else about the accepted ones; nothing if there are neither."""
+    risks = list_risks(status)
+    if titles := [_format_risk_title(risk) for risk in risks if risk.state == "open"]:
+        return ["", format_message("risk-summary", count=len(titles), risks="; ".join(titles))]
+    accepted = sum(risk.state == "accepted" for risk in risks)
+    return ["", format_message("risk-summary-accepted", count=accepted)] if accepted else []
+
+
+def _format_risk_title(risk: Risk) -> str:
+    if risk.gap or not risk.subjects:  # a protection gap usually affects all groups
+        return risk.title
+    return format_message("risk-summary-item", title=risk.title, names=", ".join(risk.subjects))
+
+
+def format_risks(risks: Sequence[Risk], colorize: Colorizer) -> list[str]:
+    """Return the lines of `hbctl risk list`."""
+    if not risks:
+        return [format_message("risk-none")]
+    rows = [(risk.name, format_message(f"risk-state-{risk.state}"), ",".join(risk.subjects)) for risk in risks]
+    notes = ([*describe_risk(risk), *describe_acceptance(risk)] for risk in risks)
+    return _format_noted_table((_("RISK"), _("STATE"), _("AFFECTS")), rows, notes, colorize)
 
 
 # -- Tables ------------------------------------------------------------------------------------------------------------
@@ -176,12 +194,13 @@ def format_nodes(
     status: ClusterStatus, nodes: Sequence[NodeStatus], colorize: Colorizer, *, with_groups: bool = False
 ) -> list[str]:
     """Return a table with a row for each node, and below it whatever is unusual about that node."""
+    exposed = {name for risk in list_open_risks(status) if risk.name == UNFENCED_NODE for name in risk.nodes}
     rows = [
         (
             node.name,
             StateLabel(node.state),
             _count_links(status, node),
-            _get_fencing_state(status, node),
+            _format_fencing_state(_get_fencing_state(status, node), is_exposed=node.name in exposed),
             node.version if with_groups else "",
             ",".join(group.display_name for group in status.groups if with_groups and node.name in group.nodes),
         )
@@ -214,6 +233,11 @@ def _get_fencing_state(status: ClusterStatus, node: NodeStatus) -> str:
     if any(device.error for device in devices):
         return StateLabel("failed")
     return StateLabel("ok" if all(device.checked_at for device in devices) else "unknown")
+
+
+def _format_fencing_state(state: str, *, is_exposed: bool) -> str:
+    """Return the table cell for a fencing state. A missing device is highlighted only while it is an open risk."""
+    return _("none") if state == "none" and not is_exposed else state
 
 
 def _list_node_notes(status: ClusterStatus, node: NodeStatus) -> Iterator[str]:

@@ -97,6 +97,9 @@ COMMANDS = {
     "alert remove": "configure.alert:remove",
     "alert test": "configure.alert:send_test",
     "alert ack": "operate.ack:ack",
+    "risk list": "configure.risk:list_all",
+    "risk accept": "configure.risk:accept",
+    "risk revoke": "configure.risk:revoke",
     "link list": "configure.link:list_links",
     "link add": "configure.link:add",
     "link remove": "configure.link:remove",
@@ -143,7 +146,7 @@ HIDDEN = ("stdio", "replay", "group clear")
 SECTIONS = {
     "heading-everyday": ("status", "events", "standby", "online", "takeover", "maintenance"),
     "heading-manage": (
-        "cluster", "node", "group", "resource", "constraint", "fence", "alert", "link", "lb", "config", "agent"
+        "cluster", "node", "group", "resource", "constraint", "fence", "alert", "risk", "link", "lb", "config", "agent"
     ),
     "heading-diagnose": ("check", "doctor", "report", "health", "simulate", "monitor"),
     "heading-other": ("system", "help", "version"),
@@ -174,6 +177,7 @@ ALIASES = {
     "output": "resource logs",
     "reload": "system reload",
     "restart": "system reload",
+    "risk unaccept": "risk revoke",
     "stop": "cluster stop",
     "unstandby": "online",
     "watch": "events --follow",

@@ -151,6 +151,7 @@ def build_draft(
         majority=parsed.yaml.majority_line > 0,
         fencing=parsed.yaml.fencing,
         alerts=parsed.yaml.alerts,
+        accepted_risks=parsed.yaml.accepted_risks,
         watchdog=parsed.ha_cf.watchdog or "",
         groups=groups,
         timing=timers,

@@ -11,7 +11,16 @@ import re
 from collections.abc import Iterable
 from typing import Any
 
-from hbcore.config.parsers import alert_targets, checks, commands, fence_devices, hbcore_yaml, hooks, params
+from hbcore.config.parsers import (
+    accepted_risks,
+    alert_targets,
+    checks,
+    commands,
+    fence_devices,
+    hbcore_yaml,
+    hooks,
+    params,
+)
 from hbcore.config.syntax.values import FALSE_WORDS, TRUE_WORDS
 from hbcore.model.config import RELATIONS, SECRETS_DIR
 from hbcore.model.timing import PROFILES
@@ -57,6 +66,7 @@ def build_schema() -> Schema:
         ),
         checks=_mapping(_ref("check"), checks.NAME_PATTERN) | {"maxProperties": checks.MAX_CHECKS},
         groups=_mapping(_ref("group")),
+        accepted_risks=_mapping(_build_acceptance()),
     )
     batch = _record(
         [fence_devices.TOGETHER],
@@ -126,6 +136,12 @@ def _build_check() -> Schema:
         user=_text(commands.USER_PATTERN),
     )
     return record | {"oneOf": [{"required": [kind]} for kind in checks.KINDS]}
+
+
+def _build_acceptance() -> Schema:
+    texts = {key: {"anyOf": [_NULL, _SCALAR]} for key in ("by", "date")}
+    names = {key: {"anyOf": [_NULL, *_one_or_list(_SCALAR)["anyOf"]]} for key in ("nodes", "groups")}
+    return _record(accepted_risks.ACCEPTANCE_KEYS, required=["reason"], reason=_SCALAR, **names, **texts)
 
 
 def _build_hook() -> Schema:

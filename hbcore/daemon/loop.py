@@ -105,6 +105,7 @@ class DaemonLoop:
         self._disk = StateWriter(state_dir, hello.incarnation, self._log)
         self._inputs = StatusInputs(key_bits=hello.keys.weakest_bits, incarnation=hello.incarnation)
         config = hello.config
+        self._inputs.accepted_risks = config.accepted_risks
         self._secrets = SecretMonitor(config, hello.node, Path(hello.config_dir))
         self._inputs.differing_secrets = self._secrets.differing
         self._history = HistoryStore(hello.node, state_dir, self._runtime)
@@ -117,7 +118,7 @@ class DaemonLoop:
         node_state.record_config(state_dir, config)
         now = clock.now_ns()
         self._engine = Engine(
-            config,
+            replace(config, accepted_risks=()),  # accepting a risk must not affect any decision
             hello.node,
             stored,
             now,

@@ -35,6 +35,7 @@ from hbcore.messages.en import (
     operate,
     pacemaker,
     report,
+    risks,
     service,
     setup,
     sim,
@@ -82,6 +83,7 @@ _CATALOG_MODULES = (
     fence_commands,
     monitoring,
     report,
+    risks,
     split_brain,
 )
 CATALOG: Mapping[str, str] = {code: text for module in _CATALOG_MODULES for code, text in module.MESSAGES.items()}

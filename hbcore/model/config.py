@@ -545,6 +545,17 @@ class AlertTarget(Struct, frozen=True):
     location: SourceLocation = SourceLocation("")
 
 
+class AcceptedRisk(Struct, frozen=True):
+    """An entry of `accepted_risks` in hbcore.yaml. The fields are those of the API's `RiskAcceptance`."""
+
+    risk: str
+    reason: str
+    nodes: tuple[str, ...] = ()
+    groups: tuple[str, ...] = ()
+    by: str = ""
+    date: str = ""
+
+
 class Voters(Struct, frozen=True):
     """The voting nodes, and whether ownership is decided by vote."""
 
@@ -573,6 +584,7 @@ class ClusterConfig(Struct, frozen=True):
     watchdog: str = ""  # path of the watchdog device; node-local
     majority: bool = False  # decide by vote even with two nodes, so that both must agree
     alerts: tuple[AlertTarget, ...] = ()  # node-local
+    accepted_risks: tuple[AcceptedRisk, ...] = ()  # for display only; the daemon does not pass them to the engine
 
     @property
     def display_names(self) -> dict[str, str]:
@@ -670,6 +682,7 @@ class ClusterConfig(Struct, frozen=True):
                 "watchdog": self.watchdog,
                 "alerts": [target.to for target in self.alerts],
                 "fencing": [(device.secrets, device.timeout_ns, device.reboot) for device in self.fencing],
+                **_omit_empty({"accepted-risks": self.accepted_risks}),
             }
         )
 

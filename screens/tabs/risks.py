@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from hbcore.api.client.public import list_open_risks
 from hbcore.messages.i18n import _
 from hbtui.state.model import AppModel
 from hbtui.views.rows import Row, ViewContext
@@ -15,7 +16,8 @@ class RisksTab(TableView):
         super().__init__(model, "", "tui-no-events")
 
     def get_label(self) -> str:
-        return _("Risks")
+        count = len(list_open_risks(status)) if (status := self.model.status) else 0
+        return f"{_('Risks')} ({count})" if count else _("Risks")
 
     def build_rows(self, view: ViewContext) -> list[Row]:
         return []

@@ -13,7 +13,16 @@ from string import Template
 from hbcore.alerts import dispatcher, incidents
 from hbcore.config import cluster
 from hbcore.config.exclusivity import NON_EXCLUSIVE_SCRIPTS
-from hbcore.config.parsers import alert_targets, checks, fence_devices, ha_cf, haresources, hbcore_yaml, hooks
+from hbcore.config.parsers import (
+    accepted_risks,
+    alert_targets,
+    checks,
+    fence_devices,
+    ha_cf,
+    haresources,
+    hbcore_yaml,
+    hooks,
+)
 from hbcore.config.syntax.values import format_time
 from hbcore.daemon.drivers.fencing import CHECK_INTERVAL_S, RECHECK_INTERVAL_S
 from hbcore.engine.groups.lifecycle import FAILURE_BACKOFF_NS, MAX_BACKOFF_DOUBLINGS
@@ -61,6 +70,7 @@ def render_page() -> str:
         max_checks=checks.MAX_CHECKS,
         fence_table=_render_fence_table(config.fencing[0]),
         alert_table=_render_alert_table(),
+        acceptance_table=_render_acceptance_table(),
         reserved_keys=_format_literals(hbcore_yaml.RESERVED_KEYS),
         non_exclusive_scripts=_format_literals(sorted(sorted(NON_EXCLUSIVE_SCRIPTS), key=str.lower)),
         failure_backoff=format_time(FAILURE_BACKOFF_NS),
@@ -134,6 +144,7 @@ def _render_top_level_table(config: ClusterConfig) -> str:
         "alerts": ("mapping", NO_DEFAULT, "The [recipients of alerts](#alerts)"),
         "checks": ("mapping", NO_DEFAULT, "[Health checks](#checks), by name"),
         "groups": ("mapping", NO_DEFAULT, "The [options of each group](#groups)"),
+        "accepted_risks": ("mapping", NO_DEFAULT, "The [accepted risks](#accepted_risks), by name"),
     }
     return _render_table(KEY_COLUMNS, hbcore_yaml.TOP_LEVEL_KEYS, rows)
 
@@ -357,6 +368,17 @@ def _render_alert_table() -> str:
         )
     }
     return _render_table(KEY_COLUMNS, alert_targets.ALERT_KEYS, rows)
+
+
+def _render_acceptance_table() -> str:
+    rows = {
+        "reason": ("text", REQUIRED, "Why the risk is acceptable"),
+        "nodes": ("list of nodes", NO_DEFAULT, "The nodes that the acceptance covers"),
+        "groups": ("list of groups", NO_DEFAULT, "The groups that it covers, by their keys in `groups`"),
+        "by": ("text", NO_DEFAULT, "Who accepted the risk"),
+        "date": ("text", NO_DEFAULT, "When it was accepted"),
+    }
+    return _render_table(KEY_COLUMNS, accepted_risks.ACCEPTANCE_KEYS, rows)
 
 
 if __name__ == "__main__":

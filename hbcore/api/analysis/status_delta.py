@@ -40,6 +40,7 @@ REPLACED_FIELDS = (
     "fence_devices",
     "checks",
     "version",
+    "accepted_risks",
 )
 
 

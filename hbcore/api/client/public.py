@@ -4,6 +4,7 @@
 """
 
 from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.analysis.risks import Risk, describe_acceptance, describe_risk, list_open_risks, list_risks
 from hbcore.api.analysis.split_brain import Contradiction, NodeView, build_node_view, find_contradictions
 from hbcore.api.analysis.split_brain_advice import (
     ClusterPartition,
@@ -45,6 +46,7 @@ __all__ = [
     "PeerPollState",
     "PeerStatusPoller",
     "RecoveryOption",
+    "Risk",
     "SessionUpdate",
     "StatusUpdate",
     "UnknownHostKey",
@@ -56,6 +58,8 @@ __all__ = [
     "build_split_brain_alarms",
     "build_sudo_argv",
     "connect",
+    "describe_acceptance",
+    "describe_risk",
     "evaluate_health",
     "find_acknowledgment",
     "find_contradictions",
@@ -63,7 +67,9 @@ __all__ = [
     "find_secrets",
     "format_acknowledgment",
     "is_secret_name",
+    "list_open_risks",
     "list_recovery_options",
+    "list_risks",
     "list_ssh_hosts",
     "mask_secrets",
     "parse_host",

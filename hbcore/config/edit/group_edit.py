@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from hbcore.config import cluster, exclusivity
 from hbcore.config.edit import haresources_edit, yaml_edit
 from hbcore.config.edit.resource_spec import StoredResource
-from hbcore.config.parsers import ha_cf, haresources, hbcore_yaml
+from hbcore.config.parsers import accepted_risks, ha_cf, haresources, hbcore_yaml
 from hbcore.config.parsers.haresources import GroupLine
 from hbcore.config.parsers.params import Parameter
 from hbcore.config.syntax.lines import ProblemReport
@@ -105,6 +105,9 @@ def delete(files: GroupFiles, group: int, *, keep_comments: bool = False) -> Gro
         files.haresources, group, _collect_nodes(drafts, deleted), keep_comments=keep_comments
     )
     yaml = yaml_edit.remove_key(files.yaml, ("groups", deleted.name)) if files.yaml else ""
+    for path in _list_acceptance_paths(yaml):  # a later group with the same ID must not inherit an acceptance
+        while deleted.name in (names := yaml_edit.list_items(yaml, path)):
+            yaml = yaml_edit.remove_item(yaml, path, names.index(deleted.name))
     return _finish_edit(replace(files, yaml=yaml), text, drafts)
 
 
@@ -202,6 +205,13 @@ def map_check_users(yaml: str) -> dict[str, set[str]]:
     return users
 
 
+def _list_acceptance_paths(yaml: str) -> list[tuple[str, ...]]:
+    """Return the path of the list of groups in each accepted risk."""
+    section = accepted_risks.SECTION
+    risks = yaml_edit.get_data(yaml, (section,)) if section in yaml else None
+    return [(section, risk, "groups") for risk in risks or ()]
+
+
 def _find_policy_path(yaml: str, group: GroupLine, resource: int) -> tuple[str, ...]:
     """The key is the resource's name, unless the file already uses its text in haresources."""
     parent, word = ("groups", group.name, "resources"), haresources.format_resource(group.resources[resource])
@@ -244,8 +254,8 @@ def _finish_edit(
 ) -> GroupFiles:
     """Verify the new haresources `text` against `drafts`, and update hbcore.yaml to match.
 
-    Keys of renamed groups and resources are updated, as are constraints that name such a group. The options in `change`
-    are applied to the group `edited`.
+    Keys of renamed groups and resources are updated, as are constraints and accepted risks that name such a group. The
+    options in `change` are applied to the group `edited`.
     """
     groups, problems = haresources.parse(text)
     if any(problem.severity is Severity.ERROR for problem in problems):
@@ -261,6 +271,8 @@ def _finish_edit(
         if draft is edited and change is not None and change.title is not None:  # constraints may use the display name
             for title in yaml_edit.get_scalars(yaml, ("groups", draft.name, "name")):
                 renamed[title] = change.title or group.name
+    for path in _list_acceptance_paths(yaml) if renamed else ():
+        yaml = yaml_edit.replace_scalars(yaml, path, renamed)
     for draft, group in zip(drafts, groups, strict=True):
         for kind in RELATIONS:
             if renamed and kind in yaml:  # each call parses the whole text

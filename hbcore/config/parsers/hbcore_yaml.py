@@ -9,6 +9,7 @@
     fencing: {node1: {agent: fence_ipmilan, ip: 10.0.0.11}}   # see fence_devices.py
     alerts: {to: [/etc/ha.d/alerts.secret]}  # see alert_targets.py
     checks: {proxy: {run: pidof haproxy}}  # see checks.py
+    accepted_risks: {paused-vm: {reason: physical nodes}}   # see accepted_risks.py
     groups:
       192.168.100.100: {name: web, exclusive: false}   # display name; whether it must never run on two nodes at once
       192.168.100.101:
@@ -41,7 +42,7 @@ import yaml
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from hbcore.config.parsers import alert_targets, constraints, fence_devices, hooks, params
+from hbcore.config.parsers import accepted_risks, alert_targets, constraints, fence_devices, hooks, params
 from hbcore.config.parsers.checks import CheckDefinitions
 from hbcore.config.parsers.ha_cf import EXAMPLES
 from hbcore.config.parsers.ha_cf_directives import TIMERS
@@ -61,6 +62,7 @@ from hbcore.model.config import (
     MANUAL_TAKEOVER,
     RELATIONS,
     SECOND,
+    AcceptedRisk,
     AlertTarget,
     AllFail,
     CheckDef,
@@ -74,7 +76,19 @@ from hbcore.model.config import (
 from hbcore.model.timing import PROFILES
 
 SCHEMA_VERSION = "1"
-TOP_LEVEL_KEYS = ("schema", "profile", "timing", "guard", "witness", "quorum", "fencing", "alerts", "checks", "groups")
+TOP_LEVEL_KEYS = (
+    "schema",
+    "profile",
+    "timing",
+    "guard",
+    "witness",
+    "quorum",
+    "fencing",
+    "alerts",
+    "checks",
+    "groups",
+    accepted_risks.SECTION,
+)
 TIMING_KEYS = (*TIMERS, "grace", "stop_allowance")
 GROUP_KEYS = (
     "name",
@@ -156,6 +170,7 @@ class HbcoreYaml(Struct, frozen=True):
     fencing: tuple[FenceDevice, ...] = ()
     majority_line: int = 0  # the line of `quorum: majority`, or 0 if it is not set
     alerts: tuple[AlertTarget, ...] = ()
+    accepted_risks: tuple[AcceptedRisk, ...] = ()
 
 
 def parse(text: str, file: str = "hbcore.yaml") -> tuple[HbcoreYaml, tuple[Problem, ...]]:
@@ -196,6 +211,7 @@ def _parse_root(root: yaml.Node, report: ProblemReport) -> HbcoreYaml:
         fence_devices.parse(parse_section(entries, "fencing", None, report), report),
         quorum_line if quorum == "majority" else 0,
         alert_targets.parse(entries, report),
+        accepted_risks.parse(entries, report),
     )
 
 

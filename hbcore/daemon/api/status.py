@@ -45,7 +45,7 @@ from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.host.storage.atomic_file import QuarantinedFile
 from hbcore.messages.coded_text import coded, join_reasons
 from hbcore.messages.time_format import format_duration, format_time
-from hbcore.model.config import MANUAL_TAKEOVER, MS, RELATIONS, SECOND, FenceDevice, Resource
+from hbcore.model.config import MANUAL_TAKEOVER, MS, RELATIONS, SECOND, AcceptedRisk, FenceDevice, Resource
 from hbcore.model.heartbeat import AlarmFlag, CheckHealth, Connectivity, GroupRunState, NodeMode
 
 CONNECTIVITY_LABELS = {
@@ -95,6 +95,7 @@ class StatusInputs(Struct):
     unreachable: Mapping[str, Message] = field(default_factory=dict)  # PeerClients.unreachable
     acks: Mapping[str, ClusterEvent] = field(default_factory=dict)  # EventLog.acks
     versioned: bool = False  # ConfigWorkerClient.versioned
+    accepted_risks: tuple[AcceptedRisk, ...] = ()  # the engine's configuration lacks them
 
 
 def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.ClusterStatus:
@@ -144,8 +145,9 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.Cl
         "checks": inputs.checks,
         "counters": dict(inputs.counters),
         "pending": sum(1 for t in engine.pending_commands.values() if not t.finished_ns),
-        "local_settings": build_local_settings(state.config),
+        "local_settings": build_local_settings(replace(state.config, accepted_risks=inputs.accepted_risks)),
         "versioned": inputs.versioned,
+        "accepted_risks": msgspec.to_builtins(inputs.accepted_risks),
     }
     return msgspec.convert(fields, schema.ClusterStatus)
 

@@ -1,7 +1,5 @@
 """Messages of the hbctl commands that inspect and operate a running cluster."""
 
-from hbcore.messages.plural import Plural
-
 MESSAGES: dict[str, str] = {
     # Status and events
     "help-status": "Show the health of the cluster, its groups and nodes. The first line is the verdict: OK, WARNING, "
@@ -161,19 +159,4 @@ MESSAGES: dict[str, str] = {
     "show-fencing-off": "off",
     "show-no-groups": "No groups are configured. Add one with `hbctl group add`.",
     "show-check-failing": "check {check} is failing on {node}",
-    "show-risk-unfenced": "{node} has no fence device",
-    "show-risks": Plural(
-        "{count} risk: {risks}. Details: `hbctl status --wide`",
-        "{count} risks: {risks}. Details: `hbctl status --wide`",
-    ),
-    # Short names of the protection gaps, which the "gap-" messages explain
-    "risk-H1": "no fencing",
-    "risk-H2": "split brain if all links fail",
-    "risk-H3": "no ping node",
-    "risk-H4": "a hung node may keep writing",
-    "risk-H5": "a paused VM may resume",
-    "risk-H6": "no guard",
-    "risk-H7": "weak key",
-    "risk-blind": "unanswered address probes",
-    "risk-suspended": "ping node unreachable",
 }

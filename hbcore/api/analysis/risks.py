@@ -1,0 +1,177 @@
+"""List the risks of a cluster: standing weaknesses that exist even while it is healthy.
+
+A risk is a protection gap, a node without a fence device, or a group that does not fail over automatically. An
+administrator can accept one, for the nodes and groups that it affects at that time. It is open again as soon as it
+affects another.
+
+Acceptance changes only how a risk is displayed. This module is the only reader of `ClusterStatus.accepted_risks`, and
+neither the engine nor the evaluation of health and alarms may import it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Literal
+
+from msgspec import Struct
+
+from hbcore.api.schema import ClusterStatus, GroupStatus, Message, RiskAcceptance
+from hbcore.messages import CATALOG, format_message
+from hbcore.messages.coded_text import get_argument
+from hbcore.messages.i18n import first_sentence
+
+UNFENCED_NODE, MANUAL_FAILOVER = "unfenced-node", "manual-failover"
+# The name of the risk for each code in `Protection.gaps`. These names are keys in hbcore.yaml.
+RISK_BY_GAP = {
+    "H1": "no-fencing",
+    "H2": "partition",
+    "H3": "no-ping-node",
+    "H4": "hung-node",
+    "H5": "paused-vm",
+    "H6": "no-guard",
+    "H7": "weak-key",
+    "unfenced": UNFENCED_NODE,
+    "blind": "unanswered-probes",
+    "suspended": "ping-unreachable",
+    "pcmk-gap-disabled": "fencing-disabled",
+    "pcmk-gap-no-device": "no-fencing",
+    "pcmk-gap-node": UNFENCED_NODE,
+    "pcmk-gap-stopped": "fencing-stopped",
+}
+RISK_NAMES = tuple(dict.fromkeys((*RISK_BY_GAP.values(), MANUAL_FAILOVER)))
+_GUARD_DISABLED = "guard: off"  # as the error of gap H6; any other error concerns only the responding node
+
+RiskState = Literal["open", "accepted", "resolved"]
+
+
+class Risk(Struct, frozen=True, kw_only=True):
+    """One kind of risk, with everything that it affects.
+
+    Attributes:
+        name: The stable identifier, such as "paused-vm".
+        state: "accepted" if an acceptance covers all of `nodes` and `groups`. "resolved" if only an acceptance is left.
+        title: A short description.
+        explanation: What can happen.
+        fix: How to remove the risk; "" if there is no advice.
+        gap: The code of the protection gap; "" if it is not one.
+        nodes: The affected nodes.
+        groups: The IDs of the affected groups.
+        subjects: What to list as affected: the nodes if the risk is specific to them, otherwise the groups' names.
+        uncovered: The names of the affected nodes and groups that `acceptance` does not cover.
+        acceptance: The entry in hbcore.yaml, if there is one.
+    """
+
+    name: str
+    state: RiskState
+    title: str
+    explanation: str = ""
+    fix: str = ""
+    gap: str = ""
+    nodes: list[str] = []
+    groups: list[str] = []
+    subjects: list[str] = []
+    uncovered: list[str] = []
+    acceptance: RiskAcceptance | None = None
+
+
+class _Exposure(Struct, frozen=True):
+    """A risk before acceptance is considered. `nodes` is empty unless the risk is specific to some nodes."""
+
+    name: str
+    explanation: str
+    groups: list[GroupStatus]
+    nodes: list[str] = []
+    gap: str = ""
+
+
+def list_risks(status: ClusterStatus) -> list[Risk]:
+    """Return the risks in the current language, the resolved ones last. Accepting a risk does not change the order."""
+    acceptances = {acceptance.risk: acceptance for acceptance in status.accepted_risks}
+    risks = [_build_risk(exposure, acceptances.pop(exposure.name, None)) for exposure in _find_exposures(status)]
+    return risks + [
+        Risk(name=name, state="resolved", title=_find_text("title", name) or name, acceptance=acceptance)
+        for name, acceptance in acceptances.items()
+    ]
+
+
+def list_open_risks(status: ClusterStatus) -> list[Risk]:
+    """Return the risks that are not accepted, or only for some of what they affect."""
+    return [risk for risk in list_risks(status) if risk.state == "open"]
+
+
+def describe_risk(risk: Risk) -> list[str]:
+    """Return the sentences that explain a risk and its fix."""
+    if risk.state == "resolved":
+        return [format_message("risk-resolved")]
+    return [risk.explanation, *([format_message("risk-fix", text=risk.fix)] if risk.fix else [])]
+
+
+def describe_acceptance(risk: Risk) -> list[str]:
+    """Return the sentences that say who accepted a risk and why, and what that does not cover."""
+    if (acceptance := risk.acceptance) is None:
+        return []
+    code = "risk-accepted-by" if acceptance.by and acceptance.date else "risk-accepted"
+    accepted = format_message(code, user=acceptance.by, date=acceptance.date, reason=acceptance.reason)
+    return [accepted, *([format_message("risk-uncovered", names=", ".join(risk.uncovered))] if risk.uncovered else [])]
+
+
+def _find_exposures(status: ClusterStatus) -> Iterator[_Exposure]:
+    groups_by_gap: dict[str, list[GroupStatus]] = {}
+    for group in status.groups:
+        for gap in group.protection.gaps:
+            groups_by_gap.setdefault(gap.code, []).append(group)
+    unfenced = _list_unfenced_nodes(status)
+    for gap in status.protection.gaps:
+        name, nodes = RISK_BY_GAP.get(gap.code, gap.code), _list_gap_nodes(gap, status)
+        if name == UNFENCED_NODE:
+            unfenced = nodes or unfenced
+        else:
+            yield _Exposure(name, gap.text, groups_by_gap.get(gap.code, []), nodes, gap.code)
+    if unfenced:
+        explanation = format_message("risk-explanation-unfenced-node", nodes=", ".join(unfenced))
+        yield _Exposure(UNFENCED_NODE, explanation, [group for group in status.groups if group.exclusive], unfenced)
+    if manual := [group for group in status.groups if group.takeover == "manual" and group.target_state == "started"]:
+        yield _Exposure(MANUAL_FAILOVER, format_message("risk-explanation-manual-failover"), manual)
+
+
+def _list_unfenced_nodes(status: ClusterStatus) -> list[str]:
+    """Return the nodes that may run a group and lack a fence device, provided that another node has one."""
+    fenced = {device.node for device in status.fence_devices}
+    eligible = {node for group in status.groups for node in group.prefer} if fenced else set()
+    return [node.name for node in status.nodes if node.name in eligible - fenced]
+
+
+def _list_gap_nodes(gap: Message, status: ClusterStatus) -> list[str]:
+    """Return the nodes to which a gap is specific, if any."""
+    if gap.code == "H6":
+        return [] if get_argument(gap.coded, "error") == _GUARD_DISABLED else [status.node]
+    nodes = get_argument(gap.coded, "nodes") or get_argument(gap.coded, "peer")
+    return nodes.split(", ") if nodes else []
+
+
+def _build_risk(exposure: _Exposure, acceptance: RiskAcceptance | None) -> Risk:
+    nodes = exposure.nodes or sorted({node for group in exposure.groups for node in group.prefer})
+    uncovered = []
+    if acceptance is not None:
+        covered_groups = set(acceptance.groups)
+        uncovered = [node for node in nodes if node not in acceptance.nodes]
+        uncovered += [group.display_name for group in exposure.groups if group.name not in covered_groups]
+    return Risk(
+        name=exposure.name,
+        state="open" if acceptance is None or uncovered else "accepted",
+        title=_find_text("title", exposure.name) or first_sentence(exposure.explanation).rstrip("."),
+        explanation=exposure.explanation,
+        fix=_find_text("fix", exposure.name),
+        gap=exposure.gap,
+        nodes=nodes,
+        groups=[group.name for group in exposure.groups],
+        subjects=exposure.nodes or [group.display_name for group in exposure.groups],
+        uncovered=uncovered,
+        acceptance=acceptance,
+    )
+
+
+def _find_text(part: str, name: str) -> str:
+    """Return the title or fix of a risk, or "" if it has none, as when a newer release reports it."""
+    code = f"risk-{part}-{name}"
+    return format_message(code) if code in CATALOG else ""
