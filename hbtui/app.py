@@ -35,6 +35,7 @@ from hbtui.widgets.bar import Bar
 from hbtui.widgets.line_view import LineView
 from screens.actions import demo as demo_actions
 from screens.actions import edit_group, group, history, membership, node, session
+from screens.actions import filter as filter_actions
 from screens.base import BaseApp, UiAction, View
 from screens.dashboard import Dashboard
 from screens.dialogs.host_key import HostKeyDialog
@@ -59,7 +60,7 @@ SPLIT_BRAIN_CHECK_S = 0.25  # FRAME_INTERVAL_S applies instead while a contradic
 
 TABS = (OverviewTab, EventsTab, NetworkTab, FencingTab, LoadBalancerTab, ConfigurationTab, RisksTab)
 PAGES = (AlarmsPage, ClustersPage, OverridesPage, SettingsPage, WhatIfPage)  # those with actions of their own
-ACTION_MODULES = (node, group, edit_group, membership, history, session, demo_actions)
+ACTION_MODULES = (filter_actions, node, group, edit_group, membership, history, session, demo_actions)
 
 
 class HbApp(BaseApp):
@@ -311,6 +312,7 @@ class HbApp(BaseApp):
             self.notify(str(error), severity="warning", markup=False)
             return
         self.show_tab(OverviewTab.ID)
+        self.dashboard.clear_filters()
         self.repaint()
 
     # -- History -------------------------------------------------------------------------------------------------------
@@ -376,6 +378,7 @@ class HbApp(BaseApp):
 
     def show_object(self, key: str) -> None:
         self.show_tab(OverviewTab.ID)
+        self.dashboard.filter_bar.show("")
         self.dashboard.call_next(self.get_view(OverviewTab).select, key)
 
     # -- Demo ----------------------------------------------------------------------------------------------------------

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from textual.theme import Theme
 
+# Backgrounds and rules are almost neutral, so that a 256-color terminal shows them as grays instead of navy or teal.
 DARK = Theme(
     name="hbtui-dark",
     dark=True,
@@ -18,10 +19,10 @@ DARK = Theme(
     warning="#f4b860",
     error="#f07167",
     foreground="#d8dee6",
-    background="#10151b",
-    surface="#151b23",
-    panel="#1d2631",
-    variables={"border": "#5fa8d3", "border-blurred": "#33404f", "footer-key-foreground": "#5fa8d3"},
+    background="#121417",
+    surface="#1a1d21",
+    panel="#24282e",
+    variables={"border": "#5fa8d3", "border-blurred": "#3d434b", "footer-key-foreground": "#5fa8d3"},
 )
 LIGHT = Theme(
     name="hbtui-light",
@@ -35,8 +36,8 @@ LIGHT = Theme(
     foreground="#1c2430",
     background="#f6f7f9",
     surface="#ffffff",
-    panel="#e6eaf0",
-    variables={"border": "#1b6ca8", "border-blurred": "#b8c2cf"},
+    panel="#e5e7ea",
+    variables={"border": "#1b6ca8", "border-blurred": "#bcc1c8"},
 )
 THEMES = (DARK, LIGHT)
 
@@ -54,12 +55,13 @@ STYLES = {
     "key": "bold $primary",
     "alarm": "bold reverse $error",
     "badge": "bold reverse $primary",
+    "tab": "bold underline $primary",
     "ok-badge": "bold reverse $success",
     "warn-badge": "bold reverse $warning",
     "muted-badge": "bold reverse $foreground",
 }
 ANSI_STYLES = {**STYLES, "muted": "dim", "title": "bold", "key": "bold"}
-CURSOR_BACKGROUND = "on $primary 22%"
+CURSOR_BACKGROUND = "on $foreground 15%"
 
 
 def select_theme(no_color: bool, preferred: str = "") -> str:
@@ -78,8 +80,8 @@ def get_style(tone: str, ansi: bool) -> str:
 def get_cursor_style(tone: str, ansi: bool) -> str:
     """Return the Textual style for a tone on the selected row.
 
-    Muted text gets the normal color there, because a 256-color terminal approximates the highlight with a color that is
-    too close to it. Reverse video with the terminal's own colors would give each tone a different background.
+    Muted text gets the normal color there, because it has too little contrast with the highlight.
+    Reverse video with the terminal's own colors would give each tone a different background.
     """
     if ansi:
         return "bold reverse" if "bold" in get_style(tone, ansi) else "reverse"

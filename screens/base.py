@@ -191,12 +191,14 @@ class View(Vertical):
         ID: The name of a tab, for `BaseApp.show_tab`.
         REQUIRES: The backend capability without which the tab is hidden.
         ACTIONS: The actions that are offered only while this view is shown.
+        FILTERABLE: Whether the view applies `ViewContext.row_filter`, so that the filter key is offered.
         POLL_INTERVAL_S: The delay between the end of one `fetch` and the start of the next; 0 disables polling.
     """
 
     ID: ClassVar[str] = ""
     REQUIRES: ClassVar[str] = ""
     ACTIONS: ClassVar[tuple[UiAction, ...]] = ()
+    FILTERABLE: ClassVar[bool] = False
     POLL_INTERVAL_S: ClassVar[float] = 0.0
 
     app = getters.app(BaseApp)
@@ -217,9 +219,12 @@ class View(Vertical):
 
     def activate(self) -> None:
         """Take the focus and start polling. Called whenever the view becomes visible."""
-        self.query(LineView).first().focus()
+        self.take_focus()
         if self.POLL_INTERVAL_S:
             self.start_polling()
+
+    def take_focus(self) -> None:
+        self.query(LineView).first().focus()
 
     def deactivate(self) -> None:
         self.workers.cancel_group(self, "poll")
@@ -251,6 +256,11 @@ class View(Vertical):
 
     def update_content(self) -> None:
         raise NotImplementedError
+
+    def describe_empty(self, code: str) -> str:
+        """Return the text for a table without rows: the message `code`, unless the row filter is the cause."""
+        text = self.model.filter_text
+        return format_message("tui-no-matches", filter=text) if text.strip() else format_message(code)
 
     def go_back(self) -> bool:
         """Handle Esc within the view, such as by clearing a filter. Return False if there is nothing to do."""

@@ -15,14 +15,50 @@ from textual.containers import Container
 from textual.screen import Screen
 
 from hbcore.messages import format_message
+from hbcore.messages.i18n import _
+from hbtui.data.node_views import AlarmEntry
+from hbtui.keymap import format_keys
 from hbtui.state.history_cursor import render_timeline
 from hbtui.state.model import AppModel
 from hbtui.terminal.typeahead import discard_typeahead
 from hbtui.views import header
+from hbtui.views.rows import Cell
+from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.bar import Bar
-from screens.base import BaseApp, View
+from screens.base import BaseApp, UiAction, View
 from screens.demo_bar import DemoBar
+from screens.filter_bar import FilterBar
 from screens.footer import Footer
+
+TICK_S = 0.25
+TINY_WIDTH, TINY_HEIGHT = 40, 10  # a smaller terminal shows only a summary
+
+
+class ActionBar(Bar):
+    """A line of the header, whose parts run an action when they are clicked."""
+
+    ALLOW_SELECT = False
+
+    app = getters.app(BaseApp)
+
+    def __init__(self, *, id: str) -> None:
+        super().__init__(id=id)
+        self._parts: Sequence[tuple[Cell, UiAction | None]] = ()
+
+    def show_parts(self, *parts: tuple[Cell, UiAction | None]) -> None:
+        """Show (text, action) pairs side by side. Without any text, the line is hidden."""
+        self._parts = parts
+        line = tuple(run for runs, __ in parts for run in runs)
+        self.show([line] if line else [])
+
+    def on_click(self, event: events.Click) -> None:
+        end = 0
+        for runs, action in self._parts:
+            end += header.line_width(runs)
+            if event.x < end:
+                if action is not None:
+                    self.app.perform(action)
+                return
 
 
 class Dashboard(Screen[None]):
@@ -34,7 +70,15 @@ class Dashboard(Screen[None]):
         page: The page that covers it, if any.
     """
 
-    DEFAULT_CSS = "Dashboard #top { background: $panel; height: 1; }"
+    DEFAULT_CSS = """
+    Dashboard { overflow: hidden; }
+    Dashboard > #top { background: $panel; }
+    Dashboard > #tabs { background: $surface; }
+    Dashboard.-tiny > * { visibility: hidden; }
+    Dashboard.-tiny > #top, Dashboard.-tiny > #body { visibility: visible; }
+    Dashboard.-tiny > #top { margin-bottom: 10; }
+    """
+    AUTO_FOCUS = ""
 
     app = getters.app(BaseApp)
 
@@ -44,16 +88,23 @@ class Dashboard(Screen[None]):
         self.tabs = {tab.ID: tab for tab in tabs}
         self.tab = tabs[0]
         self.page: View | None = None
+        self.filter_bar = FilterBar()
+        self._tab_filters: dict[View, str] = {}  # the row filters of the tabs that are not shown
+        self._known_alarms: set[tuple[str, str]] | None = None  # None until there is a status
+        self._header_state: object = None
+        self._painted_stale = False
 
     @property
     def view(self) -> View:
         return self.page or self.tab
 
     def compose(self) -> ComposeResult:
-        self.bars = {name: Bar(id=name) for name in ("top", "tabs", "alarms")}
+        self.top_bar, self.tab_bar, self.notice_bar = Bar(id="top"), ActionBar(id="tabs"), Bar(id="notice")
+        self.alarm_bar, self.maintenance_bar = ActionBar(id="alarms"), ActionBar(id="maintenance")
         self.body, self.demo_bar, self.footer = Container(self.tab, id="body"), DemoBar(), Footer()
-        yield from self.bars.values()
+        yield from (self.top_bar, self.tab_bar, self.alarm_bar, self.maintenance_bar, self.notice_bar)
         yield self.body
+        yield self.filter_bar
         yield self.demo_bar
         yield self.footer
 
@@ -61,7 +112,7 @@ class Dashboard(Screen[None]):
         self.set_class(self.model.glyphs.ascii, "-ascii")
         self.tab.activate()
         self.call_after_refresh(self.paint)
-        self.set_interval(0.25, self.tick)
+        self.set_interval(TICK_S, self.tick)
 
     # -- Switching views -----------------------------------------------------------------------------------------------
 
@@ -71,6 +122,9 @@ class Dashboard(Screen[None]):
         self.tab, self.page = tab, page
         if self.view is old_view:
             return
+        if old_page is None:
+            self._tab_filters[old_view] = self.model.filter_text
+        self.filter_bar.show(self._tab_filters.pop(self.view, ""))
         old_view.deactivate()
         old_view.display = False
         if old_page is not None:
@@ -85,6 +139,10 @@ class Dashboard(Screen[None]):
         if view is self.view:
             view.activate()
             self.paint()
+
+    def clear_filters(self) -> None:
+        self._tab_filters.clear()
+        self.filter_bar.show("")
 
     # -- Selection -----------------------------------------------------------------------------------------------------
 
@@ -105,30 +163,93 @@ class Dashboard(Screen[None]):
         self.call_after_refresh(self.paint)
 
     def tick(self) -> None:
-        self.paint_header()
+        """Repaint what changes without a new status: the clock, the age of the data, and whether that is stale."""
+        if self.model.stale != self._painted_stale:
+            self.paint()
+            return
+        if self._get_header_state() != self._header_state:
+            self.paint_header()
         self.demo_bar.paint()
+
+    def _get_header_state(self) -> object:
+        source = self.model.source
+        return int(time.time() // 60), source.target, header.describe_freshness(source, self.model.clock())
 
     def paint(self) -> None:
         if self.is_mounted:
-            self.tick()
+            self._painted_stale = self.model.stale
+            self.paint_header()
+            self.demo_bar.paint()
             self.view.paint()
             self.footer.paint()
 
     def paint_header(self) -> None:
-        model, width = self.model, self.size.width
-        now, source, status = model.clock(), model.source, model.status
-        sources = list(model.store.sources.values())
-        top = header.render_top_line(sources, source, now, time.time(), model.glyphs, width, model.split_brain_alarms())
-        self.bars["top"].show([top])
-        labels = [
-            (f" {number} {tab.get_label()} ", "badge" if tab is self.view else "muted")
-            for number, tab in enumerate(self.tabs.values(), 1)
-            if source.supports(tab.REQUIRES)
-        ]
-        self.bars["tabs"].show([tuple(labels)])
-        lines = render_timeline(model.history_point, model.glyphs, width) if model.history_point is not None else []
-        if status is not None:
-            lines += header.render_alarm_lines(status, model.glyphs, max(0.0, source.age(now)), 1, width)
-        elif source.reason:
-            lines.append(((" " + format_message("tui-no-daemon", target=source.target, reason=source.reason), "warn"),))
-        self.bars["alarms"].show(lines)
+        model, (width, height) = self.model, self.size
+        now, source, entries = model.clock(), model.source, model.list_alarms()
+        self._header_state = self._get_header_state()
+        self._ring_for_new_alarms(entries)
+        alarms, sources = [entry.alarm for entry in entries], list(model.store.sources.values())
+        tiny = 0 < width < TINY_WIDTH or 0 < height < TINY_HEIGHT
+        self.set_class(tiny, "-tiny")
+        if tiny:
+            self.top_bar.show(wrap_runs(header.render_tiny_line(source, now, alarms), width)[:height])
+            return
+        self.top_bar.show([header.render_top_line(sources, source, now, time.time(), model.glyphs, width, alarms)])
+        self._paint_tabs()
+        self._paint_notices(entries)
+
+    def _find_action(self, action_id: str) -> tuple[UiAction, str]:
+        """Return an action and the display name of its primary key."""
+        action = next(action for action in self.app.all_actions if action.id == action_id)
+        return action, "".join(format_keys(action.id, action.keys, self.model.keymap)[:1])
+
+    def _paint_tabs(self) -> None:
+        source = self.model.source
+        tabs = [tab for tab in self.tabs.values() if tab is self.tab or source.supports(tab.REQUIRES)]
+        actions = [self._find_action(f"tab.{tab.ID}") for tab in tabs]
+        labels = [(key, tab.get_label()) for tab, (__, key) in zip(tabs, actions, strict=True)]
+        texts = header.render_tabs(labels, tabs.index(self.tab), self.size.width, covered=self.page is not None)
+        self.tab_bar.show_parts(*zip(texts, (action for action, __ in actions), strict=True))
+
+    def _paint_notices(self, entries: Sequence[AlarmEntry]) -> None:
+        """Paint the lines below the tabs. One is always there, so that rows do not move when an alarm appears."""
+        model, source, width = self.model, self.model.source, self.size.width
+        alarms_action, alarms_key = self._find_action("ui.alarm")
+        overrides_action, overrides_key = self._find_action("ui.overrides")
+        alarm: Cell = ()
+        maintenance: Cell = ()
+        if (status := source.status) is None:
+            lines = wrap_runs(self._describe_connection(), width - 1)
+        else:
+            lag = max(0.0, source.age(model.clock()))
+            alarm = header.render_alarm_line(status, entries, alarms_key, model.glyphs, lag, width)
+            maintenance = header.render_maintenance_line(status, overrides_key, model.glyphs, width)
+            lines = render_timeline(model.history_point, model.glyphs, width) if model.history_point is not None else []
+        self.alarm_bar.show_parts(
+            (alarm or (() if maintenance or lines else ((" ", "text"),)), alarms_action if alarm else None)
+        )
+        self.maintenance_bar.show_parts((maintenance, overrides_action))
+        self.notice_bar.show(lines)
+
+    def _describe_connection(self) -> Cell:
+        """Return why there is no status yet."""
+        source, demo = self.model.source, self.app.demo
+        target = source.target or _("the local daemon")
+        if source.reason:
+            return (" ", "text"), (format_message("tui-no-daemon", target=target, reason=source.reason), "warn")
+        if demo is not None:
+            return (" ", "text"), demo.notice or (format_message("tui-demo-starting"), "busy")
+        return (" ", "text"), (format_message("tui-waiting", target=target), "muted")
+
+    def _ring_for_new_alarms(self, entries: Sequence[AlarmEntry]) -> None:
+        """Ring the bell for an alarm that appears while the user is watching. The app does so for split brain."""
+        if self.model.history_point is not None:
+            return
+        current = {
+            (entry.alarm.code, entry.alarm.subject)
+            for entry in entries
+            if not entry.from_comparison and entry.alarm.code not in header.MAINTENANCE_CODES
+        }
+        if self._known_alarms is not None and current - self._known_alarms:
+            self.app.bell()
+        self._known_alarms = current if self.model.status is not None else None

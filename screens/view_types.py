@@ -12,6 +12,7 @@ from textual.app import ComposeResult
 from textual.widgets import Input
 
 from hbcore.messages import format_message
+from hbtui.data.filter import FIELDS
 from hbtui.state.model import AppModel
 from hbtui.terminal.typeahead import discard_typeahead
 from hbtui.views import detail
@@ -50,6 +51,7 @@ class TableView(View):
     title.
     """
 
+    FILTERABLE = True
     COLUMNS: tuple[Column, ...] = ()
 
     def __init__(self, model: AppModel, title: str, empty_code: str) -> None:
@@ -64,9 +66,9 @@ class TableView(View):
     def update_content(self) -> None:
         view = self.model.build_view(self.table.text_width)
         columns = self.build_columns(view)
-        self.table.empty_text = self.error or format_message(self.empty_code)
+        self.table.empty_text = self.error or self.describe_empty(self.empty_code)
         self.table.set_header_visible(any(column.title for column in columns))
-        self.table.show(columns, self.build_rows(view))
+        self.table.show(columns, self.filter_rows(self.build_rows(view), view))
 
     @property
     def selection(self) -> str:
@@ -77,6 +79,12 @@ class TableView(View):
 
     def build_rows(self, view: ViewContext) -> list[Row]:
         raise NotImplementedError
+
+    def filter_rows(self, rows: list[Row], view: ViewContext) -> list[Row]:
+        """Return the rows whose text matches the row filter, or all rows if there is none."""
+        if view.row_filter is None:
+            return rows
+        return [row for row in rows if not row.is_note and view.row_filter(dict.fromkeys(FIELDS, row.text))]
 
     def on_live_table_highlighted(self, message: LiveTable.Highlighted) -> None:
         """Repaint, because the content may depend on the selected row."""

@@ -20,6 +20,15 @@ from hbcore.api.analysis.risks import (
     list_risks,
 )
 from hbcore.api.analysis.split_brain_advice import find_acknowledgment, format_acknowledgment
+from hbcore.api.analysis.summary import (
+    count_links,
+    format_quorum,
+    get_check_state,
+    get_fencing_state,
+    list_addresses,
+    list_fence_devices,
+    list_links,
+)
 from hbcore.api.schema import (
     Alarm,
     CheckStatus,
@@ -76,7 +85,7 @@ def _format_verdict(status: ClusterStatus, colorize: Colorizer, age_s: float | N
         state=colorize(health.state, format_message(f"tui-health-{health.state}")),
         online=sum(node.state == "online" for node in status.nodes),
         nodes=len(status.nodes),
-        quorum=_format_quorum(status),
+        quorum=format_quorum(status),
         fencing=_format_fencing(status),
     )
     alarms = {alarm.text for alarm in status.all_alarms}
@@ -86,17 +95,10 @@ def _format_verdict(status: ClusterStatus, colorize: Colorizer, age_s: float | N
     return [verdict, *_format_alarms(status, status.all_alarms, colorize), *(f"  {note}" for note in notes)]
 
 
-def _format_quorum(status: ClusterStatus) -> str:
-    quorum = status.quorum
-    if quorum.quorate and not quorum.has_majority:
-        return format_message("show-quorum-forced" if quorum.forced else "show-quorum-presumed")
-    return format_message("show-quorum-yes" if quorum.quorate else "show-quorum-no")
-
-
 def _format_fencing(status: ClusterStatus) -> str:
     """Return how many nodes have a fence device that is not failing. Pacemaker's devices are not tied to nodes."""
     if status.fence_devices:
-        working = sum(_get_fencing_state(status, node) in ("ok", "unknown") for node in status.nodes)
+        working = sum(get_fencing_state(status, node) in ("ok", "unknown") for node in status.nodes)
         return f"{working}/{len(status.nodes)}"
     has_device = any(group.kind == "fencing" and group.state == "started" for group in status.groups)
     return format_message("show-fencing-on" if has_device and status.protection.level != "none" else "show-fencing-off")
@@ -154,7 +156,7 @@ def format_groups(status: ClusterStatus, groups: Sequence[GroupStatus], colorize
             StateLabel(group.state),
             ",".join(group.nodes),
             _format_addresses(group),
-            _get_check_state(status, group),
+            StateLabel(get_check_state(status, group)),
             _format_age(group.since, status) if group.state == "started" else "",
         )
         for group in groups
@@ -164,14 +166,8 @@ def format_groups(status: ClusterStatus, groups: Sequence[GroupStatus], colorize
 
 
 def _format_addresses(group: GroupStatus) -> str:
-    addresses = [resource.name for resource in group.resources if resource.agent == "address"]
+    addresses = list_addresses(group)
     return f"{addresses[0]},+{len(addresses) - 1}" if len(addresses) > 2 else ",".join(addresses)
-
-
-def _get_check_state(status: ClusterStatus, group: GroupStatus) -> str:
-    """Return the worst state of the group's health checks where it runs, or "" if it has none there."""
-    states = {check.state for check in status.list_group_checks(group) if check.node in group.nodes}
-    return next((StateLabel(state) for state in ("failing", "unknown", "passing") if state in states), "")
 
 
 def _list_group_notes(status: ClusterStatus, group: GroupStatus) -> Iterator[str]:
@@ -199,8 +195,8 @@ def format_nodes(
         (
             node.name,
             StateLabel(node.state),
-            _count_links(status, node),
-            _format_fencing_state(_get_fencing_state(status, node), is_exposed=node.name in exposed),
+            _format_link_count(status, node),
+            _format_fencing_state(get_fencing_state(status, node), is_exposed=node.name in exposed),
             node.version if with_groups else "",
             ",".join(group.display_name for group in status.groups if with_groups and node.name in group.nodes),
         )
@@ -210,34 +206,14 @@ def format_nodes(
     return _format_noted_table(titles, rows, (_list_node_notes(status, node) for node in nodes), colorize)
 
 
-def _count_links(status: ClusterStatus, node: NodeStatus) -> str:
-    """Return the links to a node as UP/ALL. A link of the responding node is up if it reaches any peer."""
-    links = _list_links(status, node)
-    names = {link.name for link in links}
-    return f"{len({link.name for link in links if link.state == 'up'})}/{len(names)}" if names else ""
-
-
-def _list_links(status: ClusterStatus, node: NodeStatus) -> list[LinkStatus]:
-    return [link for link in status.links if node.name in (link.peer, status.node)]
-
-
-def _list_fence_devices(status: ClusterStatus, node: NodeStatus) -> list[FenceDeviceStatus]:
-    return [device for device in status.fence_devices if device.node == node.name]
-
-
-def _get_fencing_state(status: ClusterStatus, node: NodeStatus) -> str:
-    """Return the state of the node's fence devices, or "" if the status lists none for any node."""
-    devices = _list_fence_devices(status, node)
-    if not devices:
-        return StateLabel("none") if status.fence_devices else ""
-    if any(device.error for device in devices):
-        return StateLabel("failed")
-    return StateLabel("ok" if all(device.checked_at for device in devices) else "unknown")
+def _format_link_count(status: ClusterStatus, node: NodeStatus) -> str:
+    up, total = count_links(status, node)
+    return f"{up}/{total}" if total else ""
 
 
 def _format_fencing_state(state: str, *, is_exposed: bool) -> str:
     """Return the table cell for a fencing state. A missing device is highlighted only while it is an open risk."""
-    return _("none") if state == "none" and not is_exposed else state
+    return _("none") if state == "none" and not is_exposed else StateLabel(state)
 
 
 def _list_node_notes(status: ClusterStatus, node: NodeStatus) -> Iterator[str]:
@@ -247,7 +223,7 @@ def _list_node_notes(status: ClusterStatus, node: NodeStatus) -> Iterator[str]:
     if node.connectivity not in ("ok", "none"):
         yield _format_connectivity(node.connectivity)
     yield from (f"{link.name}: {link.reason}" for link in status.links if link.peer == node.name and link.reason)
-    yield from (f"{device.agent}: {device.error}" for device in _list_fence_devices(status, node) if device.error)
+    yield from (f"{device.agent}: {device.error}" for device in list_fence_devices(status, node) if device.error)
 
 
 def format_resources(status: ClusterStatus, groups: Sequence[GroupStatus], colorize: Colorizer) -> list[str]:
@@ -291,8 +267,8 @@ def format_node_details(status: ClusterStatus, node: NodeStatus, colorize: Color
     return [
         *format_nodes(status, [node], colorize, with_groups=True),
         *_format_section("show-alarms", _format_alarms(status, alarms, colorize)),
-        *_format_links(_list_links(status, node), colorize),
-        *_format_fence_devices(status, _list_fence_devices(status, node), colorize),
+        *_format_links(list_links(status, node), colorize),
+        *_format_fence_devices(status, list_fence_devices(status, node), colorize),
     ]
 
 

@@ -36,10 +36,9 @@ from hbtui.state.command_log import CommandLog
 from hbtui.state.history_cursor import HistoryPoint
 from hbtui.views import formatting, split_brain_banner
 from hbtui.views.glyphs import UNICODE, Glyphs
-from hbtui.views.rows import CachedGroupRows, Cell, ViewContext
+from hbtui.views.rows import Cell, ViewContext
 
 TOOL_NAME = "hbtui"
-AUTO_FOLD_THRESHOLD = 60  # with more groups or resources than this, groups start folded
 
 
 class AppModel(Struct):
@@ -53,11 +52,10 @@ class AppModel(Struct):
         clock: Returns monotonic seconds; tests replace it.
         find_client: Returns a target's API client, or None if it is not connected. Set by the feed.
         selection: The key of the selected row, as "kind:name", or "".
-        event_subject: The name of the object to which the events pane is restricted, if any.
+        overview_selection: The key of the node, group or resource that was last selected in the overview, or "".
         history_point: The point in history that is displayed instead of the live status, if any.
-        filter_text: The row filter as the user typed it.
-        row_cache: The rendered rows of each group.
-        folds: Whether a group is folded, for the groups that the user has folded or unfolded.
+        filter_text: The current view's row filter, as the user typed it.
+        expanded_groups: Whether a group is expanded, for the groups that the user has expanded or collapsed.
         log: The commands sent from this TUI.
     """
 
@@ -68,20 +66,18 @@ class AppModel(Struct):
     clock: Callable[[], float] = time.monotonic
     find_client: Callable[[str], ApiClient | None] = lambda target: None
     selection: str = ""
-    event_subject: str | None = None
+    overview_selection: str = ""
     history_point: HistoryPoint | None = None
     filter_text: str = ""
-    row_cache: dict[str, CachedGroupRows] = field(default_factory=dict)
-    folds: dict[str, bool] = field(default_factory=dict)
+    expanded_groups: dict[str, bool] = field(default_factory=dict)
     log: CommandLog = field(default_factory=CommandLog)
 
     def reset(self) -> None:
         """Discard the previous cluster's state, selection and undo steps before connecting to another."""
         self.store = StatusStore()
         self.node_views = NodeViewSet(polled_peers=self.node_views.polled_peers)
-        self.selection, self.event_subject, self.history_point, self.filter_text = "", None, None, ""
-        self.row_cache.clear()
-        self.folds.clear()
+        self.selection, self.overview_selection, self.history_point = "", "", None
+        self.expanded_groups.clear()
         self.log.clear_undo()
 
     # -- Displayed state -----------------------------------------------------------------------------------------------
@@ -105,6 +101,12 @@ class AppModel(Struct):
     @property
     def events(self) -> Sequence[ClusterEvent]:
         return self.store.events if self.history_point is None else self.history_point.past_events
+
+    @property
+    def events_version(self) -> object:
+        """A value that changes whenever `events` does, so that views need not rebuild thousands of rows."""
+        events = self.events
+        return self.store.event_count, len(events), events[-1] if events else None
 
     @property
     def status(self) -> ClusterStatus | None:
@@ -139,25 +141,19 @@ class AppModel(Struct):
 
     def build_view(self, width: int = 76) -> ViewContext:
         """Return the context for rendering rows that are `width` cells wide."""
-        now, fold_by_default = self.clock(), self._fold_by_default
+        now = self.clock()
         return ViewContext(
             glyphs=self.glyphs,
             now=now,
             lag=max(0.0, self.source.age(now)),
             width=width,
             latencies=self.store.latencies.for_node(self.source.node) if self.history_point is None else {},
-            is_folded=lambda group: self.folds.get(group, fold_by_default),
             row_filter=filter.parse(self.filter_text),
-            row_cache=self.row_cache,
         )
 
     @property
-    def _fold_by_default(self) -> bool:
-        groups = self.status.groups if self.status is not None else []
-        return len(groups) > AUTO_FOLD_THRESHOLD or sum(len(group.resources) for group in groups) > AUTO_FOLD_THRESHOLD
-
-    def is_folded(self, group: str) -> bool:
-        return self.folds.get(group, self._fold_by_default)
+    def node_names(self) -> list[str]:
+        return [node.name for node in self.status.nodes] if self.status else []
 
     @property
     def display_names(self) -> dict[str, str]:

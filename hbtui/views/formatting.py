@@ -30,6 +30,11 @@ def format_duration(seconds: float | None) -> str:
     return f"{whole // 86400}d"
 
 
+def format_uptime(seconds: float | None) -> str:
+    """Format a duration like `format_duration`, but without seconds from one minute up, so it rarely changes."""
+    return f"{int(seconds // 60)}m" if seconds is not None and 60 <= seconds < 3600 else format_duration(seconds)
+
+
 def format_latency(ms: float | None) -> str:
     """Format a latency in at most 8 cells: 0.04 ms, 38.1 ms, 1.2 s, or "-" for None."""
     if ms is None:

@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.api.schema import NodeStatus
 from hbcore.messages.i18n import _
 
 # A semantic style name, such as "ok", "bad", "warn" or "muted". `hbtui.theme.STYLES` defines them all.
@@ -106,12 +107,13 @@ _UNKNOWN_STYLE = StateStyle("unknown", "muted", "unknown")
 NODE_STYLES = {
     "online": StateStyle("ok", "ok", "online"),
     "standby": StateStyle("pause", "calm", "standby"),
-    "maintenance": StateStyle("pause", "calm", "maint"),
+    "maintenance": StateStyle("pause", "calm", "maintenance"),
     "offline": StateStyle("bad", "bad", "OFFLINE"),
     "joining": StateStyle("busy", "busy", "joining"),
     "unclean": StateStyle("bad", "bad", "UNCLEAN"),
     "fencing": StateStyle("fence", "alarm", "fencing"),
 }
+_UNREACHABLE_STYLE = StateStyle("bad", "bad", "unreachable")
 CONTACT_STYLES = {
     "self": ("muted", "self"),
     "two-way": ("ok", "two-way"),
@@ -132,6 +134,12 @@ CHECK_STYLES = {
     "failing": StateStyle("bad", "bad", "failing"),
     "unknown": StateStyle("unknown", "warn", "unknown"),
 }
+FENCING_STYLES = {
+    "ok": StateStyle("ok", "ok", "ok"),
+    "failed": StateStyle("bad", "bad", "FAILED"),
+    "none": StateStyle("off", "muted", "none"),
+    "unknown": _UNKNOWN_STYLE,
+}
 GROUP_STYLES = {
     "started": StateStyle("ok", "ok", "started"),
     "starting": StateStyle("busy", "busy", "starting"),
@@ -139,7 +147,7 @@ GROUP_STYLES = {
     "stopping": StateStyle("busy", "busy", "stopping"),
     "failed": StateStyle("bad", "bad", "FAILED"),
     "blocked": StateStyle("warn", "bad", "BLOCKED"),
-    "maintenance": StateStyle("pause", "warn", "maint"),
+    "maintenance": StateStyle("pause", "calm", "maintenance"),
     "unknown": _UNKNOWN_STYLE,
 }
 SERVER_STYLES = {
@@ -161,6 +169,11 @@ EVENT_GLYPHS = {
     "node": "dot",
     "other": "dot",
 }
+SEVERITY_STYLES = {
+    "info": StateStyle("dot", "muted", "INFO"),
+    "warning": StateStyle("warn", "warn", "WARN"),
+    "error": StateStyle("bad", "bad", "ERROR"),
+}
 SEVERITY_TONES = {"info": "text", "warning": "warn", "error": "bad"}
 PROTECTION_TONES = {"full": "ok", "address": "ok", "two-node": "warn", "none": "bad"}
 CONNECTIVITY_STYLES = {
@@ -175,3 +188,10 @@ def get_state_style(styles: Mapping[str, StateStyle], state: str) -> StateStyle:
     """Return a state's style with its label translated. An unrecognized state gets its own name and a "?" glyph."""
     style = styles.get(state) or StateStyle("unknown", "muted", state)
     return replace(style, label=_(style.label))
+
+
+def get_node_style(node: NodeStatus) -> StateStyle:
+    """Return the style of a node's state. A node that fell silent is not known to be off, so it is "unreachable"."""
+    if node.state == "offline" and node.contact == "lost":
+        return replace(_UNREACHABLE_STYLE, label=_(_UNREACHABLE_STYLE.label))
+    return get_state_style(NODE_STYLES, node.state)

@@ -1,7 +1,7 @@
-"""Render the dashboard's header: the top line, the status line and the alarm lines.
+"""Render the header: the top line with the verdict, the tab bar, the alarm line and the maintenance banner.
 
-In a narrow terminal, the least important parts are dropped first. Whether the data is live or stale is always shown, in
-words as well as in color.
+In a narrow terminal, the least important parts are dropped first. The verdict and the age of stale data are always
+shown, in words as well as in color.
 """
 
 from __future__ import annotations
@@ -10,33 +10,40 @@ from collections.abc import Sequence
 from math import isinf
 
 from msgspec.structs import replace
+from rich.cells import set_cell_size
 
-from hbcore.api.client.public import evaluate_health
-from hbcore.api.schema import Alarm, ClusterStatus
+from hbcore.api.client.public import evaluate_health, format_quorum
+from hbcore.api.schema import Alarm, ClusterStatus, GroupStatus
 from hbcore.messages import format_message, text_width
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_datetime, format_time
-from hbtui.data.store import STALE_AFTER_S, StatusSource, sort_alarms
+from hbtui.data.node_views import AlarmEntry
+from hbtui.data.store import STALE_AFTER_S, StatusSource
 from hbtui.views import formatting
-from hbtui.views.glyphs import PROTECTION_TONES, Glyphs
+from hbtui.views.glyphs import Glyphs
 from hbtui.views.rows import Cell
 from hbtui.views.sparkline import TextRun
 
 _HEALTH_TONES = {"ok": "ok", "warning": "warn", "critical": "bad", "unknown": "warn"}
+_BADGE_TONES = {"ok": "ok-badge", "warning": "warn-badge", "critical": "alarm", "unknown": "muted-badge"}
+MAINTENANCE_CODES = ("maintenance-running", "health-maintenance")  # what the maintenance banner reports instead
 SHOW_AGE_AFTER_S = 1.2
 MIN_GAP_WIDTH = 2  # minimum cells between the left and right parts of the top line
 
 
-def describe_health(source: StatusSource, now: float, split_brain_alarms: Sequence[Alarm] = ()) -> TextRun:
-    """Return the cluster's health for the header, as (text, style name).
+def _evaluate_state(source: StatusSource, now: float, alarms: Sequence[Alarm]) -> str:
+    if source.status is None:
+        return "unknown"
+    status = replace(source.status, alarms=[*alarms, *source.status.alarms])
+    return evaluate_health(status, stale=not source.is_fresh(now)).state
 
-    It is evaluated from the status of the connection `source`, plus the alarms found by comparing the nodes' statuses.
+
+def describe_health(source: StatusSource, now: float, alarms: Sequence[Alarm] = ()) -> TextRun:
+    """Return the verdict as (text, style name).
+
+    It is evaluated from the status of the connection `source`, plus the `alarms` that are known from other nodes.
     """
-    status, state = source.status, "unknown"
-    if status is not None:
-        state = evaluate_health(
-            replace(status, alarms=[*split_brain_alarms, *status.alarms]), stale=not source.is_fresh(now)
-        ).state
+    state = _evaluate_state(source, now, alarms)
     return format_message(f"tui-health-{state}"), _HEALTH_TONES[state]
 
 
@@ -76,6 +83,20 @@ def _describe_phase(source: StatusSource, now: float) -> TextRun:
     return format_message("tui-connecting"), "warn"
 
 
+def truncate(text: str, width: int, glyphs: Glyphs) -> str:
+    """Shorten a text to `width` cells, at the end of a word if possible, and mark the omission with an ellipsis."""
+    if text_width.display_width(text) <= width:
+        return text
+    line = text_width.wrap_text(text[: 2 * width], width - 1)[0]
+    if not width // 2 <= text_width.display_width(line) < width:  # a very long word
+        line = set_cell_size(text, max(0, width - 1))
+    return line.rstrip(" .,:;") + glyphs.ellipsis
+
+
+def _justify(left: Cell, right: Cell, width: int) -> Cell:
+    return (*left, (" " * max(1, width - line_width(left) - line_width(right)), "text"), *right)
+
+
 def render_top_line(
     sources: list[StatusSource],
     current: StatusSource,
@@ -83,9 +104,9 @@ def render_top_line(
     wall_time: float,
     glyphs: Glyphs,
     width: int,
-    split_brain_alarms: Sequence[Alarm] = (),
+    alarms: Sequence[Alarm] = (),
 ) -> Cell:
-    """Return the top line: cluster, other connections, role, current connection, data age, health and clock.
+    """Return the top line: verdict, cluster, counts and quorum, then the data's age, role, connected node and clock.
 
     Args:
         sources: All sources, including the displayed one.
@@ -94,43 +115,61 @@ def render_top_line(
         wall_time: The current time, in Unix seconds.
         glyphs: The glyph set.
         width: The available width, in cells.
-        split_brain_alarms: The alarms from comparing the nodes, which affect the health.
+        alarms: The alarms of all nodes, which affect the verdict.
     """
-    separator: TextRun = (f" {glyphs.bar} ", "muted")
     status = current.status
     if current.phase == "history" and status is not None:
         return render_history_line(sources, status, now, wall_time, width)
-    runs: list[TextRun] = [(f" {status.cluster if status else 'hbtui'} ", "badge")]
-    role: list[TextRun] = (
-        [(format_message(f"tui-role-{current.role}"), "calm")] if current.phase != "connecting" else []
-    )
-    short_names = formatting.build_short_names([node.name for node in status.nodes]) if status else {}
-    connection = f"{current.transport} {short_names.get(current.name, current.name)}".strip()
-    parts: list[list[TextRun]] = [role, [(connection, "text")], [describe_freshness(current, now)]]
+    state, fresh = _evaluate_state(current, now, alarms), current.is_fresh(now)
+    # Each part has a priority, and the highest number is dropped first. Those with 0 are always kept.
+    left: list[tuple[int, Cell]] = [(0, ((f" {format_message(f'tui-health-{state}')} ", _BADGE_TONES[state]),))]
+    right: list[tuple[int, Cell]] = []
+    if not fresh or current.age(now) >= SHOW_AGE_AFTER_S:
+        text, tone = describe_freshness(current, now)
+        right.append((5, ((text, "muted"), ("  ", "text"))) if fresh else (0, ((text, tone), (" ", "text"))))
     if status is not None:
-        health_label, tone = describe_health(current, now, split_brain_alarms)
-        parts.append([(health_label, tone)])
-    parts.append([(format_time(wall_time) if width >= 100 else format_time(wall_time)[:5], "muted")])
-    tail: list[TextRun] = []
-    for part in parts:
-        tail += [separator, *part] if tail and part else part
-    spare_width = width - line_width(tuple(runs)) - line_width(tuple(tail)) - 1
-    others = [
-        (short_names.get(other.name, other.name), _describe_phase(other, now), other.is_fresh(now))
-        for other in sources
-        if other is not current
+        left.append((1, ((" " + truncate(status.cluster, max(12, width // 5), glyphs), "strong"),)))
+        left += zip((3, 4, 2 if fresh else 6), _render_counts(status, fresh=fresh), strict=True)
+        node = formatting.build_short_names([node.name for node in status.nodes]).get(current.name, current.name)
+        if current.role != "admin":
+            right.append((2, ((format_message(f"tui-role-{current.role}") + "  ", "calm"),)))
+        right.append((2, ((format_message("tui-via", node=node) + " ", "muted"),)))
+    right.append((7, ((f" {format_time(wall_time)[:5]} ", "muted"),)))
+    for __, part in sorted((item for item in (*left, *right) if item[0]), key=lambda item: -item[0]):
+        if sum(line_width(runs) for __, runs in (*left, *right)) + MIN_GAP_WIDTH <= width:
+            break
+        left, right = ([item for item in side if item[1] is not part] for side in (left, right))
+    left_runs, right_runs = (tuple(run for __, runs in side for run in runs) for side in (left, right))
+    return _justify(left_runs, right_runs, width)
+
+
+def _is_up(group: GroupStatus) -> bool:
+    """True if the group is started, or is in maintenance with all of its resources running."""
+    return group.state == "started" or (
+        group.state == "maintenance" and all(resource.state == "started" for resource in group.resources)
+    )
+
+
+def _render_counts(status: ClusterStatus, *, fresh: bool) -> list[Cell]:
+    """Return the parts of the top line for nodes, groups and quorum. Without `fresh` data, they show "?"."""
+    online, up = sum(node.state == "online" for node in status.nodes), sum(map(_is_up, status.groups))
+    missing = any(
+        group.target_state == "started" and group.state not in ("started", "maintenance") for group in status.groups
+    )
+    group_tone = "bad" if any(group.is_down for group in status.groups) else "warn" if missing else "text"
+    quorum = status.quorum
+    quorum_tone = "bad" if not quorum.quorate else "text" if quorum.has_majority else "warn"
+    counts = (
+        (_("nodes"), online, len(status.nodes), "text" if online == len(status.nodes) else "warn"),
+        (_("groups"), up, len(status.groups), group_tone),
+    )
+    return [
+        *(
+            ((f"   {label} ", "muted"), (f"{count}/{total}", tone) if fresh else (f"?/{total}", "muted"))
+            for label, count, total, tone in counts
+        ),
+        ((f"   {format_quorum(status)}", quorum_tone) if fresh else (f"   {_('quorum')} ?", "muted"),),
     ]
-    other_runs: list[TextRun] = []
-    for name, (text, __), fresh in others:
-        other_runs += [("  ", "text"), (f"{name} ", "muted"), (text, "muted" if fresh else "warn")]
-    if line_width(tuple(other_runs)) > spare_width - MIN_GAP_WIDTH:
-        other_runs = [("  " + name, "muted" if fresh else "warn") for name, __, fresh in others]
-    if line_width(tuple(other_runs)) > spare_width - MIN_GAP_WIDTH:
-        other_runs = []
-    runs += other_runs
-    if spare_width < 0:  # too narrow: keep only the cluster name and the data age
-        return (*runs, (" ", "text"), describe_freshness(current, now))
-    return (*runs, (" " * (spare_width - line_width(tuple(other_runs))), "text"), *tail)
 
 
 def render_history_line(
@@ -151,108 +190,88 @@ def render_history_line(
     return ((text + (" " * spare_width + return_hint if spare_width > 1 else ""), "alarm"),)
 
 
-def render_tiny_line(source: StatusSource, now: float, split_brain_alarms: Sequence[Alarm] = ()) -> Cell:
+def render_tiny_line(source: StatusSource, now: float, alarms: Sequence[Alarm] = ()) -> Cell:
     """Return a one-line summary of health and problems, for a terminal that is too small for panes."""
     status = source.status
     if status is None:
         return ((source.target, "text"), (" ", "text"), describe_freshness(source, now))
-    health_label, tone = describe_health(source, now, split_brain_alarms)
-    runs: list[TextRun] = [(status.cluster + " ", "strong"), (health_label, tone)]
+    health_label, tone = describe_health(source, now, alarms)
+    runs: list[TextRun] = [(health_label, tone), (" " + status.cluster, "strong")]
     if source.phase == "history":
         runs = [(f"{_('HISTORY')} {format_time(status.at)} ", "alarm"), *runs]
     if not source.is_fresh(now):
         runs += [(" ", "text"), describe_freshness(source, now)]
     for group in status.groups:
         if group.state != "started":
-            runs.append((f" {group.display_name} {_(group.state)}", "bad"))
+            runs.append((f" {group.display_name} {_(group.state)}", "bad" if group.is_down else "text"))
     return (*runs, (f" {format_message('tui-help-key')}", "muted"))
 
 
-def render_status_line(status: ClusterStatus, glyphs: Glyphs, width: int) -> Cell:
-    """Return the summary of quorum, protection, links, ping nodes, groups and pending operations.
+def render_tabs(tabs: Sequence[tuple[str, str]], current: int, width: int, *, covered: bool) -> list[Cell]:
+    """Return the text of each tab, given as (key, label). In a narrow terminal, only the current one has its label.
 
-    The parts are ordered by importance and dropped from the right until the line fits.
+    `current` is an index into `tabs`, and `covered` is True while a page covers that tab.
     """
-    separator: TextRun = (f" {glyphs.bar} ", "muted")
-    quorum = status.quorum
-    ok, bad = glyphs.ok, glyphs.bad
-    parts: list[list[TextRun]] = []
-    glyph, tone = (ok, "ok") if quorum.quorate else (bad, "bad")
-    if quorum.quorate and not quorum.has_majority:
-        glyph, tone = glyphs.warn, "warn"
-    parts.append([(f"{_('quorum')} ", "muted"), (glyph, tone), (f" {quorum.votes}/{quorum.expected}", tone)])
-    protection_tone = PROTECTION_TONES.get(status.protection.level, "warn")
-    parts.append([(f"{_('protection')} ", "muted"), (describe_protection(status), protection_tone)])
-    parts.append(_render_counts(_("links"), [link.state == "up" for link in status.links], glyphs))
-    if status.pings:
-        parts.append(_render_counts(_("ping"), [ping.state == "up" for ping in status.pings], glyphs))
-    parts.append(_render_counts(_("groups"), [group.state == "started" for group in status.groups], glyphs))
-    pending: list[TextRun] = [
-        (f"{_('pending')} ", "muted"),
-        (str(status.pending), "busy" if status.pending else "muted"),
+    natural_width = sum(text_width.display_width(f" {key} {label}") for key, label in tabs)
+    gap = " " if natural_width + len(tabs) - 1 <= width else ""
+    return [
+        ((" ", "text"), (f"{key} {label}", "title" if covered else "tab"), (gap, "text"))
+        if index == current
+        else ((f" {key}", "muted"), (f" {label}{gap}" if natural_width <= width else " ", "text"))
+        for index, (key, label) in enumerate(tabs)
     ]
-    parts.insert(0 if status.pending else len(parts), pending)
-    if status.coordinator:
-        parts.append(
-            [
-                (f"{_('coordinator')} ", "muted"),
-                (
-                    formatting.build_short_names([n.name for n in status.nodes]).get(
-                        status.coordinator, status.coordinator
-                    ),
-                    "text",
-                ),
-            ]
-        )
-    for setting in status.settings:
-        if setting.option == "deadtime":
-            default_label = f" {_('default')}" if setting.source == "default" else ""
-            parts.append([("deadtime ", "muted"), (setting.value, "text"), (default_label, "muted")])
-    while len(parts) > 1 and sum(line_width(tuple(p)) + 3 for p in parts) - 1 > width:
-        parts.pop()
-    runs: list[TextRun] = [(" ", "text")]
-    for index, part in enumerate(parts):
-        runs += [separator, *part] if index else part
-    return tuple(runs)
 
 
-def describe_protection(status: ClusterStatus) -> str:
-    """Return the split-brain protection level, followed by the number of gaps in that protection, if any."""
-    gap_count, level = len(status.protection.gaps), format_level(status.protection.level)
-    return format_message("tui-gaps", level=level, count=gap_count) if gap_count else level
+def _render_notice(glyph: str, text: str, tone: str, suffix: Cell, glyphs: Glyphs, width: int) -> Cell:
+    """Return a line whose `text` is shortened as necessary to keep `suffix` at its right end."""
+    available = max(8, width - line_width(suffix) - 3 - MIN_GAP_WIDTH)
+    return _justify(((f" {glyph} {truncate(text, available, glyphs)}", tone),), suffix, width)
 
 
-def format_level(level: str) -> str:
-    return format_message(f"tui-protection-{level}")
+def render_alarm_line(
+    status: ClusterStatus, entries: Sequence[AlarmEntry], key: str, glyphs: Glyphs, lag: float, width: int
+) -> Cell:
+    """Return the most severe alarm with the number of others or, without one, what else explains the verdict.
 
+    The result is empty if there is nothing to report. Split brain and maintenance have their own banners.
 
-def _render_counts(name: str, states: list[bool], glyphs: Glyphs) -> list[TextRun]:
-    ok_count, failed_count = sum(states), len(states) - sum(states)
-    runs: list[TextRun] = [(name + " ", "muted")]
-    if ok_count or not failed_count:
-        runs.append((f"{glyphs.ok}{ok_count}", "ok" if ok_count else "muted"))
-    if failed_count:
-        runs.append((f"{' ' if ok_count else ''}{glyphs.bad}{failed_count}", "bad"))
-    return runs
-
-
-def render_alarm_lines(status: ClusterStatus, glyphs: Glyphs, lag: float, max_lines: int, width: int = 0) -> list[Cell]:
-    """Return up to `max_lines` alarms, critical and newest first. The last line counts those omitted.
-
-    Lines are padded to `width`, so that a critical alarm's highlight fills its line. `lag` is the age of `status`, in
-    seconds.
+    Args:
+        status: The displayed status.
+        entries: The alarms of all nodes, most severe first.
+        key: The display name of the key that opens the alarms page.
+        glyphs: The glyph set.
+        lag: The age of `status`, in seconds.
+        width: The available width, in cells.
     """
-    ranked = sort_alarms(status.all_alarms)
-    lines: list[Cell] = []
+    alarms = [item.alarm for item in entries if not item.from_comparison and item.alarm.code not in MAINTENANCE_CODES]
+    suffix: Cell = ()
+    if alarms:
+        text, critical = alarms[0].text, alarms[0].severity == "critical"
+        age = formatting.format_uptime(status.at + lag - alarms[0].since)
+        more = f"  {format_message('tui-alarms-more', count=len(alarms) - 1)}" if len(alarms) > 1 else ""
+        suffix = ((f"{age}{more}  ", "muted"), (key, "key"), (f" {_('Details')} ", "text"))
+    else:
+        maintained = {group.name for group in status.groups if group.state == "maintenance"}
+        problems = evaluate_health(status).problems
+        problem = next((p for p in problems if p.code not in MAINTENANCE_CODES and p.subject not in maintained), None)
+        if problem is None:
+            return ()
+        text, critical = problem.text, problem.state == "critical"
+    text = formatting.shorten_node_names(text, formatting.build_short_names([node.name for node in status.nodes]))
+    glyph, tone = (glyphs.bad, "bad") if critical else (glyphs.warn, "warn")
+    return _render_notice(glyph, text, tone, suffix, glyphs, width)
+
+
+def render_maintenance_line(status: ClusterStatus, key: str, glyphs: Glyphs, width: int) -> Cell:
+    """Return the banner that names the nodes and groups in maintenance; empty if there are none.
+
+    `key` is the display name of the key that opens the overrides page.
+    """
     short_names = formatting.build_short_names([node.name for node in status.nodes])
-    for alarm in ranked[:max_lines]:
-        tone = "alarm" if alarm.severity == "critical" else "warn"
-        age = formatting.format_duration(status.at + lag - alarm.since)
-        text = format_message("tui-alarm", text=formatting.shorten_node_names(alarm.text, short_names), since=age)
-        lines.append(((f" {glyphs.banner} ", "bad" if tone == "alarm" else tone), (f" {text} ", tone)))
-    if len(ranked) > max_lines and lines:
-        lines[-1] = (
-            *lines[-1],
-            (f" {format_message('tui-alarms-more', count=len(ranked) - max_lines)} ", lines[-1][-1][1]),
-        )
-    return [(*line, (" " * (width - line_width(line)), line[-1][1])) for line in lines]
+    names = [short_names[node.name] for node in status.nodes if node.state == "maintenance"]
+    groups = [group.display_name for group in status.groups if group.state == "maintenance"]
+    names += [_("all groups")] if len(groups) == len(status.groups) > 1 else groups
+    if not names:
+        return ()
+    text = format_message("tui-maintenance-banner", names=", ".join(names))
+    return _render_notice(glyphs.pause, text, "calm", ((key, "key"), (f" {_('Overrides')} ", "text")), glyphs, width)

@@ -17,6 +17,14 @@ from hbcore.api.analysis.split_brain_advice import (
     recommend_survivor,
 )
 from hbcore.api.analysis.status_delta import replay_records
+from hbcore.api.analysis.summary import (
+    count_links,
+    format_quorum,
+    get_check_state,
+    get_fencing_state,
+    list_addresses,
+    list_links,
+)
 from hbcore.api.client.changes import apply_and_follow, build_apply_params
 from hbcore.api.client.connection import RELOAD_TIMEOUT_S, ApiClient, EventUpdate, Notification, StatusUpdate, connect
 from hbcore.api.client.peer_sessions import PeerPollState, PeerStatusPoller, add_split_brain_alarms, resolve_node_target
@@ -58,6 +66,7 @@ __all__ = [
     "build_split_brain_alarms",
     "build_sudo_argv",
     "connect",
+    "count_links",
     "describe_acceptance",
     "describe_risk",
     "evaluate_health",
@@ -66,7 +75,12 @@ __all__ = [
     "find_partitions",
     "find_secrets",
     "format_acknowledgment",
+    "format_quorum",
+    "get_check_state",
+    "get_fencing_state",
     "is_secret_name",
+    "list_addresses",
+    "list_links",
     "list_open_risks",
     "list_recovery_options",
     "list_risks",

@@ -2,9 +2,9 @@
 
 MESSAGES: dict[str, str] = {
     # Status and events
-    "help-status": "Show the health of the cluster, its groups and nodes. The first line is the verdict: OK, WARNING, "
-    "CRITICAL or UNKNOWN. Alarms and failures follow. The exit code is 0 in any state; scripts can use `hbctl "
-    "health`.",
+    "help-status": "Show the health of the cluster, its groups and nodes. The first line is the verdict: HEALTHY, "
+    "DEGRADED, CRITICAL or UNKNOWN. Alarms and failures follow. The exit code is 0 in any state; scripts can use "
+    "`hbctl health`.",
     "example-status": "hbctl status\nhbctl status --wide\nhbctl status --watch --host admin@node1",
     "help-wide": "also show every resource, link, check, protection gap and default",
     "help-status-watch": "refresh the status until interrupted",

@@ -1,6 +1,6 @@
 """Serve a fake cluster from a separate process.
 
-python -m tests.support.tui.node_process SOCKET [healthy|troubled|hostile|big]
+python -m tests.support.tui.node_process SOCKET [healthy|troubled|hostile|shop|big]
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from hbcore.api.schema import ClusterStatus
 from tests.support.tui.memory_cluster import FakeCluster, degraded_status, healthy_status, large_status, serving
+from tests.support.tui.shop import shop_status
 from tests.support.tui.untrusted_status import hostile_status
 
 
@@ -35,7 +36,8 @@ class ChurningCluster(FakeCluster):
 
 
 SCENARIOS: dict[str, Callable[[], ClusterStatus]] = {
-    "big": lambda: large_status(64, 400, 5),
+    "big": lambda: large_status(32, 400, 5),
+    "shop": shop_status,
     "healthy": healthy_status,
     "troubled": degraded_status,
     "hostile": lambda: hostile_status("\x1b]0;owned\x07\x1b[31m[/x]\x9b2J"),

@@ -143,7 +143,7 @@ def test_status_output_includes_optional_fields() -> None:
 
 def test_summary_has_the_verdict_then_groups_then_nodes_then_one_line_of_risks() -> None:
     verdict, groups, nodes, risks = "\n".join(format_status(sample_status(), PLAIN, 0.0)).split("\n\n")
-    assert verdict.startswith("Cluster web: OK") and "\n" not in verdict + risks and risks.startswith("1 risk")
+    assert verdict.startswith("Cluster web: HEALTHY") and "\n" not in verdict + risks and risks.startswith("1 risk")
     assert [line.split() for line in groups.splitlines()[:2]] == [
         ["GROUP", "STATE", "NODE", "VIP"],
         ["vip", "started", "node1.xiaofei.com", "192.168.100.100"],

@@ -1,0 +1,57 @@
+"""Derive the summary values that `hbctl status` and the TUI's overview show for the cluster, a node or a group."""
+
+from __future__ import annotations
+
+from hbcore.api.schema import CheckState, ClusterStatus, FenceDeviceStatus, GroupStatus, LinkStatus, NodeStatus
+from hbcore.messages import format_message
+
+_CHECK_STATES_WORST_FIRST: tuple[CheckState, ...] = ("failing", "unknown", "passing")
+
+
+def format_quorum(status: ClusterStatus) -> str:
+    """Return "quorum yes", "quorum NO", or what makes the node quorate without a majority."""
+    quorum = status.quorum
+    if quorum.quorate and not quorum.has_majority:
+        return format_message("show-quorum-forced" if quorum.forced else "show-quorum-presumed")
+    return format_message("show-quorum-yes" if quorum.quorate else "show-quorum-no")
+
+
+def list_addresses(group: GroupStatus) -> list[str]:
+    """Return the group's virtual IP addresses."""
+    return [resource.name for resource in group.resources if resource.agent == "address"]
+
+
+def get_check_state(status: ClusterStatus, group: GroupStatus, resource: str | None = None) -> str:
+    """Return the worst state of the health checks of a group, or of one resource, where it runs; "" if it has none."""
+    states = {
+        check.state
+        for check in status.list_group_checks(group)
+        if check.node in group.nodes and resource in (None, check.resource)
+    }
+    return next((state for state in _CHECK_STATES_WORST_FIRST if state in states), "")
+
+
+def list_links(status: ClusterStatus, node: NodeStatus) -> list[LinkStatus]:
+    """Return the links to a node. For the responding node, those are the links to all peers."""
+    return [link for link in status.links if node.name in (link.peer, status.node)]
+
+
+def count_links(status: ClusterStatus, node: NodeStatus) -> tuple[int, int]:
+    """Return the number of links to a node as (up, all). A link of the responding node is up if it reaches any peer."""
+    links = list_links(status, node)
+    return len({link.name for link in links if link.state == "up"}), len({link.name for link in links})
+
+
+def list_fence_devices(status: ClusterStatus, node: NodeStatus) -> list[FenceDeviceStatus]:
+    """Return the devices that fence a node."""
+    return [device for device in status.fence_devices if device.node == node.name]
+
+
+def get_fencing_state(status: ClusterStatus, node: NodeStatus) -> str:
+    """Return "ok", "failed", "unknown" or "none" for a node's fence devices, or "" if no node has any."""
+    devices = list_fence_devices(status, node)
+    if not devices:
+        return "none" if status.fence_devices else ""
+    if any(device.error for device in devices):
+        return "failed"
+    return "ok" if all(device.checked_at for device in devices) else "unknown"

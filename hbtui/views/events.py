@@ -1,0 +1,92 @@
+"""Select events, and build their rows for the overview and the events tab."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import lru_cache
+
+from rich.cells import cell_len
+
+from hbcore.api.schema import ClusterEvent, ClusterStatus
+from hbcore.messages.time_format import format_datetime, format_time
+from hbtui.views import formatting
+from hbtui.views.glyphs import SEVERITY_STYLES, get_state_style
+from hbtui.views.rows import Cell, Column, Row, cell
+
+DATE_MIN_WIDTH = 110  # the events tab shows the date from this width
+BRIEF_COLUMNS = (Column("TIME", 8), Column("LEVEL", 5), Column("EVENT", 0))
+
+
+def event_key(event: ClusterEvent) -> str:
+    return f"event:{event.node}/{event.id}/{event.at:.6f}"
+
+
+def actor_name(event: ClusterEvent) -> str:
+    """Return the user and tool that caused an event, or "" if the cluster acted on its own."""
+    actor = event.actor
+    if actor is None:
+        return ""
+    name = actor.name or (f"uid {actor.uid}" if actor.uid is not None else "?")
+    return f"{name}, {actor.tool}" if actor.tool else name
+
+
+def build_fields(event: ClusterEvent) -> dict[str, str]:
+    """Return the fields of an event that the row filter matches against."""
+    name = f"{event.text} {event.subject} {event.code} {actor_name(event)}"
+    return {"name": name, "state": event.severity, "node": event.node, "kind": event.kind}
+
+
+def get_object_name(status: ClusterStatus, key: str) -> str:
+    """Return the display name of the node, group or resource with this row key."""
+    kind, __, name = key.partition(":")
+    if kind == "node":
+        return formatting.build_short_names([node.name for node in status.nodes]).get(name, name)
+    return name.partition("/")[2] if kind == "resource" else status.display_names.get(name, name)
+
+
+def select_related(events: Iterable[ClusterEvent], status: ClusterStatus, key: str) -> Iterator[ClusterEvent]:
+    """Yield the events that have the object with this row key as their subject, or name it in their text.
+
+    An event without a subject concerns the node on which it occurred.
+    """
+    kind, __, name = key.partition(":")
+    label = get_object_name(status, key)
+    name = label if kind == "resource" else name
+    mention = re.compile(rf"(?<![\w.-])(?:{re.escape(name)}|{re.escape(label)})(?![\w-]|\.\w)", re.ASCII)
+    for event in events:
+        text = event.text
+        if (event.subject or event.node) == name or ((name in text or label in text) and mention.search(text)):
+            yield event
+
+
+def build_columns(width: int, nodes: Sequence[str]) -> tuple[Column, ...]:
+    """Return the columns of the events tab."""
+    node_width = min(16, max([5, *map(cell_len, formatting.build_short_names(nodes).values())]))
+    time_width = 19 if width >= DATE_MIN_WIDTH else 8
+    return Column("TIME", time_width), Column("LEVEL", 5), Column("NODE", node_width), Column("EVENT", 0)
+
+
+def build_rows(events: Iterable[ClusterEvent], nodes: Sequence[str], width: int | None = None) -> list[Row]:
+    """Return a row for each event, with the `build_columns` for this `width`, or with `BRIEF_COLUMNS` if it is None."""
+    names, with_date = tuple(nodes), width is not None and width >= DATE_MIN_WIDTH
+    return [_build_row(event, names, brief=width is None, with_date=with_date) for event in events]
+
+
+@lru_cache(maxsize=4096)  # twice the number of events that are kept
+def _build_row(event: ClusterEvent, nodes: tuple[str, ...], *, brief: bool, with_date: bool) -> Row:
+    short_names, style = _build_short_names(nodes), get_state_style(SEVERITY_STYLES, event.severity)
+    time_cell = cell(format_datetime(event.at) if with_date else format_time(event.at), "muted")
+    node_cells = () if brief else (cell(short_names.get(event.node, event.node), "muted"),)
+    return Row(event_key(event), (time_cell, cell(style.label, style.tone), *node_cells, describe(event, short_names)))
+
+
+_build_short_names = lru_cache(maxsize=4)(formatting.build_short_names)
+
+
+def describe(event: ClusterEvent, short_names: Mapping[str, str]) -> Cell:
+    """Return an event's text, followed by the user who caused it and their reason."""
+    actor = actor_name(event)
+    reason = f' "{event.actor.reason}"' if event.actor and event.actor.reason else ""
+    text = formatting.shorten_node_names(event.text, short_names)
+    return (text, "text"), (f"{reason} ({actor})" if actor else "", "muted")

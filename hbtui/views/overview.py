@@ -1,0 +1,311 @@
+"""Build the tables of the overview: one row per node and per group, with a group's resources as a tree below it.
+
+Cells hold values; explanations are left to the alarm line and the detail pane. The width of a column depends only on
+the names in the cluster, so that columns do not move when a state changes or a group is expanded.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Mapping, Sequence
+
+from rich.cells import cell_len
+
+from hbcore.api.client.public import count_links, get_check_state, get_fencing_state, list_addresses, list_links
+from hbcore.api.schema import ClusterStatus, GroupStatus, NodeStatus, ResourceStatus
+from hbcore.messages import format_message
+from hbcore.messages.i18n import _
+from hbtui.data.filter import RowFilter
+from hbtui.views import formatting
+from hbtui.views.glyphs import CHECK_STYLES, FENCING_STYLES, GROUP_STYLES, StateStyle, get_node_style, get_state_style
+from hbtui.views.rows import (
+    EMPTY_CELL,
+    Cell,
+    Column,
+    Row,
+    ViewContext,
+    best_link,
+    cell,
+    get_thresholds,
+    is_displaced,
+    seconds_since,
+)
+
+NO_VALUE = cell("-", "muted")
+STATE_WIDTH = 11  # "maintenance", "unreachable"
+MIN_NAME_WIDTH, MAX_NAME_WIDTH = 12, 32
+NOTE_WIDTH = 8
+ALL_COLUMNS_MIN_WIDTH = 70  # narrower tables omit the less important columns
+MIN_EVENTS_HEIGHT = 2  # the rule and one line
+
+
+def split_height(height: int, node_count: int, group_count: int, failover_lines: int) -> tuple[int, int]:
+    """Return the height of the nodes pane and the most that the groups pane may take. The events pane gets the rest.
+
+    Showing every node and group has priority over showing events. If they cannot all be shown anyway, the nodes get
+    about a third of the space.
+
+    Args:
+        height: The number of lines for all three panes.
+        node_count: The number of rows of nodes.
+        group_count: The number of rows of groups, without their resources.
+        failover_lines: The number of lines that describe a failover, at the top of the events pane.
+    """
+    nodes, groups = 1 + node_count, 2 + max(1, group_count)  # with their headers and the rule
+    events = 1 + max(2, failover_lines)
+    if nodes + groups <= height:
+        events = max(min(events, height - nodes - groups), MIN_EVENTS_HEIGHT if failover_lines else 0)
+    tables = height - min(events, height // 3)
+    nodes = min(nodes, max(tables - groups, tables // 3, 2))
+    return nodes, max(0, tables - nodes)
+
+
+def _state_cell(styles: Mapping[str, StateStyle], state: str) -> Cell:
+    if not state:
+        return NO_VALUE
+    style = get_state_style(styles, state)
+    return cell(style.label, style.tone)
+
+
+# -- Nodes -------------------------------------------------------------------------------------------------------------
+
+
+def build_node_table(status: ClusterStatus, view: ViewContext) -> tuple[tuple[Column, ...], list[Row]]:
+    """Return the columns of the nodes pane, and a row for each node that matches the row filter."""
+    short_names = formatting.build_short_names([node.name for node in status.nodes])
+    name_width = max([MIN_NAME_WIDTH, *(2 + cell_len(name) for name in short_names.values())])
+    columns = (
+        Column("NODE", min(name_width, MAX_NAME_WIDTH, view.width // 3)),
+        Column("STATE", STATE_WIDTH),
+        Column("LINKS", 5),
+        Column("RTT", 7),
+        Column("FENCING", 8),
+        Column("GROUPS", 0),
+    )
+    groups_by_node: dict[str, list[str]] = {}
+    for group in status.groups:
+        for name in group.nodes:
+            groups_by_node.setdefault(name, []).append(group.display_name)
+    warntime_ms = get_thresholds(status)[0]
+    kept = range(len(columns)) if view.width >= ALL_COLUMNS_MIN_WIDTH else (0, 1, 5)
+    rows = []
+    for node in status.nodes:
+        if view.row_filter is not None and not view.row_filter(_build_node_fields(node)):
+            continue
+        style, (links_up, links) = get_node_style(node), count_links(status, node)
+        link = best_link(list_links(status, node)) if node.name != status.node else None
+        rtt_ms = link.rtt_ms if link is not None else None
+        cells = (
+            ((view.glyphs[style.glyph] + " ", style.tone), (short_names[node.name], "strong")),
+            cell(style.label, style.tone),
+            cell(f"{links_up}/{links}", "text" if links_up == links else "warn") if links else NO_VALUE,
+            cell(formatting.format_latency(rtt_ms), "warn" if (rtt_ms or 0) >= warntime_ms else "muted"),
+            _state_cell(FENCING_STYLES, get_fencing_state(status, node)),
+            cell(" ".join(groups_by_node[node.name])) if node.name in groups_by_node else NO_VALUE,
+        )
+        rows.append(Row(f"node:{node.name}", tuple(cells[index] for index in kept)))
+    return tuple(columns[index] for index in kept), rows
+
+
+def _build_node_fields(node: NodeStatus) -> dict[str, str]:
+    state = f"{node.state} {get_node_style(node).label} {node.contact}"
+    return {"name": node.name, "node": node.name, "state": state, "kind": "node"}
+
+
+# -- Groups and resources ----------------------------------------------------------------------------------------------
+
+
+def has_failed(group: GroupStatus) -> bool:
+    """True if the group or one of its resources is failed or blocked."""
+    return not {"failed", "blocked"}.isdisjoint([group.state, *(item.state for item in group.resources)])
+
+
+def select_expanded(
+    groups: Sequence[GroupStatus], choices: Mapping[str, bool], spare_lines: int, *, expand_all: bool
+) -> set[str]:
+    """Return the names of the groups whose resources are shown.
+
+    Args:
+        groups: The listed groups.
+        choices: Whether a group is expanded, for the groups that the user has expanded or collapsed.
+        spare_lines: The lines that are left with one row per group; negative if the table scrolls anyway. A failed
+            group is expanded unless that would push another group out of view.
+        expand_all: Expand every group that the user has not collapsed.
+    """
+    expanded = {group.name for group in groups if choices.get(group.name, expand_all)}
+    remaining = spare_lines - sum(len(group.resources) for group in groups if group.name in expanded)
+    for group in groups:
+        fits = spare_lines < 0 or len(group.resources) <= remaining
+        if fits and group.name not in choices and group.name not in expanded and has_failed(group):
+            expanded.add(group.name)
+            remaining -= len(group.resources)
+    return expanded
+
+
+def filter_groups(groups: Sequence[GroupStatus], row_filter: RowFilter | None) -> dict[str, list[ResourceStatus]]:
+    """Return the matching groups by name. One that matches only through its resources has a list of those."""
+    matches: dict[str, list[ResourceStatus]] = {}
+    for group in groups:
+        if row_filter is None or row_filter(fields := _build_group_fields(group)):
+            matches[group.name] = []
+        elif resources := [
+            item for item in group.resources if row_filter(fields | _build_resource_fields(group, item))
+        ]:
+            matches[group.name] = resources
+    return matches
+
+
+def _build_group_fields(group: GroupStatus) -> dict[str, str]:
+    return {
+        "name": " ".join([group.title, group.name, *list_addresses(group)]).strip(),
+        "state": f"{group.state} {_(group.state)}",
+        "node": " ".join(group.nodes),
+        "prefer": group.prefer[0] if group.prefer else "",
+        "moved": "yes" if is_displaced(group) else "no",
+        "kind": "group",
+    }
+
+
+def _build_resource_fields(group: GroupStatus, resource: ResourceStatus) -> dict[str, str]:
+    # The group's name is included, so that "!web" also excludes the resources of that group.
+    name = f"{resource.name} {resource.agent} {group.title} {group.name}"
+    return {"name": name, "state": resource.state, "node": resource.node or "", "kind": "resource"}
+
+
+def _get_resource_label(resource: ResourceStatus) -> str:
+    return "vip" if resource.agent == "address" else resource.name
+
+
+def _format_addresses(group: GroupStatus) -> str:
+    addresses = list_addresses(group)
+    return f"{addresses[0]} +{len(addresses) - 1}" if len(addresses) > 1 else "".join(addresses)
+
+
+class GroupTable:
+    """Builds the groups pane. It reuses the rows of unchanged groups, since a cluster may have thousands."""
+
+    def __init__(self) -> None:
+        self._layout_key: object = None
+        self._columns: tuple[Column, ...] = ()
+        self._kept: Sequence[int] = ()  # the indexes of the columns that fit
+        self._short_names: dict[str, str] = {}
+        self._cache: dict[str, tuple[object, list[Row]]] = {}
+
+    def build(
+        self,
+        status: ClusterStatus,
+        view: ViewContext,
+        matches: Mapping[str, Sequence[ResourceStatus]],
+        expanded: Container[str],
+    ) -> tuple[tuple[Column, ...], list[Row]]:
+        """Return the columns and rows. `matches` comes from `filter_groups`, and `expanded` from `select_expanded`."""
+        self._update_layout(status, view)
+        overrides = {override.group: override.kind for override in status.location_overrides}
+        checked = {check.group for check in status.checks}
+        rows: list[Row] = []
+        for group in status.groups:
+            if group.name not in matches:
+                continue
+            resources = matches[group.name] or (group.resources if group.name in expanded else ())
+            has_checks = group.name in checked or bool(group.health)
+            check = get_check_state(status, group) if has_checks else ""
+            uptime, override = _format_uptime(status, view, group), overrides.get(group.name, "")
+            members = [
+                (item, get_check_state(status, group, item.name) if check else "", _format_uptime(status, view, item))
+                for item in resources
+            ]
+            inputs = (group, check, uptime, override, members)
+            cached = self._cache.get(group.name)
+            if cached is None or cached[0] != inputs:
+                built = [self._build_group_row(view, group, check, uptime, override, expanded=bool(members))]
+                built += [self._build_resource_row(view, group, *item, last=item is members[-1]) for item in members]
+                cached = self._cache[group.name] = inputs, built
+            rows += cached[1]
+        return self._columns, rows
+
+    def _update_layout(self, status: ClusterStatus, view: ViewContext) -> None:
+        nodes = [node.name for node in status.nodes]
+        names = [(group.display_name, [item.name for item in group.resources]) for group in status.groups]
+        has_clones = any(group.placements for group in status.groups)  # shown as "3 nodes"
+        if (key := (view.width, view.glyphs, nodes, names, has_clones)) == self._layout_key:
+            return
+        self._layout_key = key
+        self._cache.clear()
+        self._short_names = formatting.build_short_names(nodes)
+        node_width = min(16, max([7 if has_clones else 5, *map(cell_len, self._short_names.values())]))
+        vip_width = min(max(18, view.width // 4), max([8, *(cell_len(_format_addresses(g)) for g in status.groups)]))
+        columns = [
+            Column("STATE", STATE_WIDTH),
+            Column("NODE", node_width),
+            Column("VIP", vip_width),
+            Column("CHECK", 7),
+            Column("UPTIME", 8 if cell_len(_("UPTIME")) > 6 else 6),
+        ]
+        if view.width < ALL_COLUMNS_MIN_WIDTH:
+            self._columns, self._kept = (Column("GROUP", 0), *columns[:2]), range(3)
+            return
+        # The names of groups get the space that they need, then the note, then the names of resources.
+        available = view.width - sum(column.width + 1 for column in columns)
+        gaps = len(columns) + 1  # the table widens each of them by a cell if there is room
+        group_width = max([MIN_NAME_WIDTH, *(2 + cell_len(name) for name, __ in names)])
+        resource_width = max(
+            (4 + cell_len(_get_resource_label(item)) for group in status.groups for item in group.resources), default=0
+        )
+        name_width = min(MAX_NAME_WIDTH, max(group_width, min(resource_width, available - NOTE_WIDTH - 1 - gaps)))
+        if available - name_width < 7:  # no room for a note
+            self._columns = (Column("GROUP", 0), *columns)
+        else:
+            spare = available - name_width - 1
+            note_width = spare - gaps if spare - gaps >= NOTE_WIDTH else spare
+            self._columns = (Column("GROUP", name_width), *columns, Column("", note_width))
+        self._kept = range(len(self._columns))
+
+    def _build_group_row(
+        self, view: ViewContext, group: GroupStatus, check: str, uptime: str, override: str, *, expanded: bool
+    ) -> Row:
+        nodes, addresses = group.nodes, _format_addresses(group)
+        if len(nodes) > 1:
+            location = cell(format_message("tui-nodes", count=len(nodes)))
+        else:
+            location = cell(self._short_names.get(nodes[0], nodes[0])) if nodes else NO_VALUE
+        note = _build_failures_cell(sum(resource.failcount for resource in group.resources))
+        if not note and override:
+            note = cell(_("pinned") if override == "pin" else _("banned"), "calm")
+        elif not note and is_displaced(group):
+            note = cell(f"{view.glyphs.moved} {self._short_names.get(group.prefer[0], group.prefer[0])}", "calm")
+        arrow = view.glyphs.expanded if expanded else view.glyphs.collapsed
+        cells = (
+            ((f"{arrow} ", "muted"), (group.display_name, "strong")),
+            cell(_("stopped"), "bad")
+            if group.is_down and group.state == "stopped"
+            else _state_cell(GROUP_STYLES, group.state),
+            location,
+            cell(addresses) if addresses else NO_VALUE,
+            _state_cell(CHECK_STYLES, check),
+            cell(uptime, "muted"),
+            note,
+        )
+        return Row(f"group:{group.name}", tuple(cells[index] for index in self._kept))
+
+    def _build_resource_row(
+        self, view: ViewContext, group: GroupStatus, resource: ResourceStatus, check: str, uptime: str, *, last: bool
+    ) -> Row:
+        branch = view.glyphs.last_branch if last else view.glyphs.branch
+        node = resource.node if resource.node and resource.node != group.node else ""
+        cells = (
+            ((f"  {branch} ", "muted"), (_get_resource_label(resource), "text")),
+            _state_cell(GROUP_STYLES, resource.state),
+            cell(self._short_names.get(node, node), "muted"),
+            cell(resource.name if resource.agent == "address" else "", "muted"),
+            _state_cell(CHECK_STYLES, check) if check else EMPTY_CELL,
+            cell(uptime, "muted"),
+            _build_failures_cell(resource.failcount),
+        )
+        return Row(f"resource:{group.name}/{resource.name}", tuple(cells[index] for index in self._kept))
+
+
+def _build_failures_cell(count: int) -> Cell:
+    return cell(format_message("tui-failures", count=count), "warn") if count else EMPTY_CELL
+
+
+def _format_uptime(status: ClusterStatus, view: ViewContext, item: GroupStatus | ResourceStatus) -> str:
+    return formatting.format_uptime(seconds_since(status, view, item.since) if item.state == "started" else None)
