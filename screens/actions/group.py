@@ -1,20 +1,35 @@
-"""The actions that operate a group or resource."""
+"""The actions that operate a group or resource.
+
+A blocker rules out only what the status makes certain. The daemon's plan decides everything else.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 
-from hbcore.api.schema import HOOKS_RESOURCE, Action
+from hbcore.api.schema import HOOKS_RESOURCE, Action, GroupStatus
+from hbcore.messages import format_message
+from screens.actions.node import confirm_on_node
 from screens.base import BaseApp, UiAction
 from screens.pages.output import OutputPage
 
 GROUP = ("group", "resource")
+
+GroupTest = Callable[[GroupStatus], bool]
 
 
 def confirm_on_group(verb: str, app: BaseApp) -> None:
     if (group := app.model.selected_group()) is not None:
         resource = app.model.selected_resource() if verb in ("group-restart", "cleanup") else None
         app.confirm(Action(verb=verb, group=group.name, resource=resource))
+
+
+def confirm_placement(verb: str, app: BaseApp) -> None:
+    """Preview a move, ban or promotion for the most likely node. The dialog offers the others."""
+    group = app.model.selected_group()
+    if group is not None and (nodes := app.model.list_destinations(verb, group.name)):
+        app.confirm(Action(verb=verb, group=group.name, node=nodes[0]))
 
 
 def open_output(app: BaseApp) -> None:
@@ -24,10 +39,98 @@ def open_output(app: BaseApp) -> None:
         app.open_page(OutputPage(app.model, group.name, names))
 
 
+# -- Conditions --------------------------------------------------------------------------------------------------------
+
+
+def is_unmanaged(group: GroupStatus) -> bool:
+    return any(reason.code == "pcmk-group-unmanaged" for reason in group.reasons)
+
+
+def is_in_maintenance(group: GroupStatus) -> bool:
+    """True if the group is in maintenance. Pacemaker reports that as unmanaged."""
+    return group.maintenance in ("pending", "on") or is_unmanaged(group)
+
+
+def has_failed(group: GroupStatus) -> bool:
+    return group.state in ("failed", "blocked") or any(resource.failcount for resource in group.resources)
+
+
+def when(test: GroupTest) -> Callable[[BaseApp], bool]:
+    """Return a condition that is true if the selected group passes `test`."""
+    return lambda app: (group := app.model.selected_group()) is not None and test(group)
+
+
+def require(test: GroupTest, code: str) -> Callable[[BaseApp], str | None]:
+    """Return a blocker for a group that is in maintenance, or that fails `test`, for which `code` is the message."""
+
+    def find_blocker(app: BaseApp) -> str | None:
+        group = app.model.selected_group()
+        if group is not None and group.maintenance != "off":
+            return format_message("tui-blocked-maintenance", group=group.display_name)
+        return None if group is None or test(group) else format_message(code, group=group.display_name)
+
+    return find_blocker
+
+
+def find_move_blocker(app: BaseApp) -> str | None:
+    return require(lambda group: bool(app.model.list_destinations("group-move", group.name)), "tui-no-other-node")(app)
+
+
+def find_failback_blocker(app: BaseApp) -> str | None:
+    def can_fail_back(group: GroupStatus) -> bool:
+        return app.model.is_pinned(group.name) or (bool(group.prefer) and group.node not in (None, group.prefer[0]))
+
+    return require(can_fail_back, "tui-blocked-not-displaced")(app)
+
+
+def find_standby_blocker(app: BaseApp) -> str | None:
+    group = app.model.selected_group()
+    if group is None or app.model.selected_node() is not None:
+        return None
+    return format_message("tui-blocked-no-single-node", group=group.display_name)
+
+
 ACTIONS = (
+    UiAction("group.move", "m", "Move", partial(confirm_placement, "group-move"), "Move the group to another node",
+             "groups", GROUP, mutates=True, requires="group-move", footer=2, blocker=find_move_blocker,
+             suggested=when(lambda group: group.target_state == "started")),
     UiAction("group.restart", "R", "Restart", partial(confirm_on_group, "group-restart"),
-             "Restart the group or resource in place", "groups", GROUP,
-             mutates=True, requires="group-restart", footer=2),
+             "Restart the group or resource in place", "groups", GROUP, mutates=True, requires="group-restart",
+             footer=2, blocker=require(lambda group: group.state == "started", "tui-blocked-not-running")),
+    UiAction("group.maintenance", "M", "Maintenance", partial(confirm_on_group, "maintenance-on"),
+             "Leave the group running, unmanaged", "groups", GROUP, mutates=True, requires="maintenance-on",
+             footer=3, when=when(lambda group: not is_in_maintenance(group))),
+    UiAction("group.maintenance_off", "M", "End maintenance", partial(confirm_on_group, "maintenance-off"),
+             "Manage the group again", "groups", GROUP, mutates=True, requires="maintenance-off",
+             footer=1, when=when(is_in_maintenance)),
+    UiAction("group.start", "S", "Start", partial(confirm_on_group, "group-start"), "Start the group",
+             "groups", GROUP, mutates=True, requires="group-start", footer=1,
+             suggested=when(lambda group: group.target_state == "stopped" or group.state == "stopped"),
+             blocker=require(lambda group: group.target_state == "stopped" or group.state != "started",
+                             "tui-blocked-running")),
+    UiAction("group.stop", "X", "Stop", partial(confirm_on_group, "group-stop"), "Stop the group until it is started",
+             "groups", GROUP, mutates=True, requires="group-stop", footer=8,
+             blocker=require(lambda group: group.target_state == "started", "tui-blocked-stopped")),
+    UiAction("group.failback", "H", "Failback", partial(confirm_on_group, "group-clear"),
+             "Unpin the group and return it to its preferred node", "groups", GROUP,
+             mutates=True, requires="group-clear", footer=1, blocker=find_failback_blocker),
+    UiAction("group.cleanup", "c", "Cleanup", partial(confirm_on_group, "cleanup"),
+             "Clear the failures of the group or resource", "groups", GROUP,
+             mutates=True, requires="cleanup", footer=1, suggested=when(has_failed)),
     UiAction("ui.output", "l", "Logs", open_output, "Script output from all nodes", "groups", GROUP,
              requires="output", footer=5),
+    UiAction("group.standby", "s", "Standby its node", partial(confirm_on_node, "standby"),
+             "Move all groups off the node that runs this one", "groups", GROUP,
+             mutates=True, requires="standby", blocker=find_standby_blocker),
+    UiAction("group.ban", "B", "Ban", partial(confirm_placement, "group-ban"), "Keep the group off a node",
+             "groups", GROUP, mutates=True, requires="group-ban"),
+    UiAction("group.promote", "p", "Promote", partial(confirm_placement, "group-promote"),
+             "Promote the instance on a node", "groups", GROUP, mutates=True, requires="group-promote", footer=1,
+             blocker=require(lambda group: group.kind == "promotable", "tui-blocked-not-promotable")),
+    UiAction("group.unmanage", "U", "Unmanage", partial(confirm_on_group, "group-unmanage"),
+             "Keep monitoring the group, but never start or stop it", "groups", GROUP,
+             mutates=True, requires="group-unmanage", when=when(lambda group: not is_unmanaged(group))),
+    UiAction("group.manage", "U", "Manage", partial(confirm_on_group, "group-manage"),
+             "Let the cluster start and stop the group again", "groups", GROUP,
+             mutates=True, requires="group-manage", footer=1, when=when(is_unmanaged)),
 )  # fmt: skip

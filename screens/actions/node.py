@@ -1,10 +1,11 @@
-"""The actions on a node."""
+"""The actions on a node, and the maintenance of the whole cluster."""
 
 from __future__ import annotations
 
 from functools import partial
 
 from hbcore.api.schema import Action
+from hbcore.messages import format_message
 from screens.base import BaseApp, UiAction
 from screens.pages.what_if import WhatIfPage
 
@@ -18,9 +19,32 @@ def confirm_on_node(verb: str, app: BaseApp) -> None:
         app.confirm(Action(verb=verb, node=node.name, confirm_off=verb == "fence" and unreachable))
 
 
-def is_in_standby(app: BaseApp) -> bool:
+def is_in_state(state: str, app: BaseApp) -> bool:
     node = app.model.selected_node()
-    return node is not None and node.state == "standby"
+    return node is not None and node.state == state
+
+
+def is_not_in_state(state: str, app: BaseApp) -> bool:
+    return not is_in_state(state, app)
+
+
+def is_lost(app: BaseApp) -> bool:
+    node = app.model.selected_node()
+    return node is not None and (node.state == "unclean" or node.contact == "lost")
+
+
+def find_takeover_blocker(app: BaseApp) -> str | None:
+    node = app.model.selected_node()
+    if node is None or node.state == "online":
+        return None
+    return format_message("tui-blocked-not-online", node=app.model.short_name(node.name))
+
+
+def find_fence_blocker(app: BaseApp) -> str | None:
+    node, status = app.model.selected_node(), app.model.status
+    if node is None or status is None or node.name != status.node:
+        return None
+    return format_message("tui-blocked-own-node", node=app.model.short_name(node.name))
 
 
 def open_what_if(app: BaseApp) -> None:
@@ -30,13 +54,24 @@ def open_what_if(app: BaseApp) -> None:
 
 ACTIONS = (
     UiAction("node.standby", "s", "Standby", partial(confirm_on_node, "standby"), "Move all groups off the node",
-             "nodes", NODE, mutates=True, requires="standby", footer=1, when=lambda app: not is_in_standby(app)),
+             "nodes", NODE, mutates=True, requires="standby", footer=1, when=partial(is_not_in_state, "standby")),
     UiAction("node.online", "s", "Online", partial(confirm_on_node, "online"), "Let the node run groups again",
-             "nodes", NODE, mutates=True, requires="online", footer=1, when=is_in_standby),
+             "nodes", NODE, mutates=True, requires="online", footer=1, when=partial(is_in_state, "standby")),
     UiAction("node.takeover", "t", "Takeover", partial(confirm_on_node, "takeover"), "Move groups to the node",
-             "nodes", NODE, mutates=True, requires="takeover", footer=2),
+             "nodes", NODE, mutates=True, requires="takeover", footer=2, blocker=find_takeover_blocker),
+    UiAction("node.maintenance", "M", "Maintenance", partial(confirm_on_node, "maintenance-on"),
+             "Leave the node's groups running, unmanaged", "nodes", NODE,
+             mutates=True, requires="maintenance-on", footer=3, when=partial(is_not_in_state, "maintenance")),
+    UiAction("node.maintenance_off", "M", "End maintenance", partial(confirm_on_node, "maintenance-off"),
+             "Manage the node's groups again", "nodes", NODE,
+             mutates=True, requires="maintenance-off", footer=1, when=partial(is_in_state, "maintenance")),
     UiAction("node.fence", "F", "Fence", partial(confirm_on_node, "fence"), "Fence the node, or confirm that it is off",
-             "nodes", NODE, mutates=True, requires="fence"),
+             "nodes", NODE, mutates=True, requires="fence", footer=1, suggested=is_lost, blocker=find_fence_blocker),
     UiAction("node.whatif", "D", "What if", open_what_if, "Preview the impact of a node failure", "nodes", NODE,
-             requires="if-off"),
+             requires="if-off", footer=4),
+    UiAction("cluster.maintenance", "", "Cluster maintenance", lambda app: app.confirm(Action(verb="maintenance-on")),
+             "Leave all groups running, unmanaged", "cluster", mutates=True, requires="maintenance-on"),
+    UiAction("cluster.maintenance_off", "", "End all maintenance",
+             lambda app: app.confirm(Action(verb="maintenance-off")),
+             "Manage all groups again", "cluster", mutates=True, requires="maintenance-off"),
 )  # fmt: skip
