@@ -138,7 +138,8 @@ class HbApp(BaseApp):
     def action_command_palette(self) -> None:
         """Open Textual's command palette with a translated placeholder."""
         if not isinstance(self.screen, CommandPalette):
-            self.push_screen(CommandPalette(placeholder=_("Search for commands…"), id="--command-palette"))
+            palette = CommandPalette(placeholder=format_message("tui-palette-search"), id="--command-palette")
+            self.push_screen(palette.set_class(self.model.glyphs.ascii, "-ascii"))
 
     # -- Startup and shutdown ------------------------------------------------------------------------------------------
 
@@ -158,8 +159,12 @@ class HbApp(BaseApp):
         self.set_interval(IDLE_REPAINT_S / 3, self.repaint_if_idle)
         self.set_timer(SPLIT_BRAIN_CHECK_S, self.check_split_brain)
 
+    def load_settings(self) -> TuiSettings:
+        """Read the settings file, and check the action IDs in it."""
+        return settings.load(settings.default_path(), [action.id for action in self.all_actions])
+
     def reload_settings(self) -> TuiSettings:
-        self.apply_settings(settings.load(settings.default_path(), [action.id for action in self.all_actions]))
+        self.apply_settings(self.load_settings())
         return self.settings
 
     def apply_settings(self, user_settings: TuiSettings) -> None:
@@ -246,6 +251,9 @@ class HbApp(BaseApp):
         self.model.selection = self.view.selection
         return [action for action in (*self.view.ACTIONS, *self.global_actions) if action.is_offered(self)]
 
+    def find_view(self, action: UiAction) -> type[View] | None:
+        return next((view for view in (*TABS, *PAGES) if action in view.ACTIONS), None)
+
     def bind_actions(self) -> None:
         """Route the keys of all actions to `action_press`, which selects the action that applies at that moment."""
         keys = {key for action in self.all_actions for key in self.get_keys(action)}
@@ -268,8 +276,15 @@ class HbApp(BaseApp):
                 self.perform(action)
                 return
 
+    def on_live_table_menu_requested(self) -> None:
+        if self.screen is self.dashboard:
+            self.action_perform("ui.menu")
+
     def perform(self, action: UiAction) -> None:
-        if (blocker := action.find_blocker(self)) is not None:
+        self.model.selection = self.view.selection
+        if not action.is_offered(self):  # the selection has changed since the footer or a list showed it
+            self.notify(format_message("tui-action-not-offered"), severity="warning", markup=False)
+        elif (blocker := action.find_blocker(self)) is not None:
             self.notify(blocker, severity="warning", markup=False)
         else:
             action.run(self)
@@ -303,6 +318,9 @@ class HbApp(BaseApp):
     def switch_cluster(self, targets: Sequence[str]) -> None:
         """Connect to another cluster in the background, canceling any switch that is still in progress."""
         self.run_worker(self.connect_to_cluster(targets), group="turn", exclusive=True, exit_on_error=False)
+
+    def reconnect_now(self) -> None:
+        self.feed.reconnect_now()
 
     async def connect_to_cluster(self, targets: Sequence[str]) -> None:
         self.leave_history()
@@ -443,5 +461,6 @@ def run(
     app = HbApp(
         targets, glyphs=glyphs, demo=lab, role=role, no_color=no_color, welcome=welcome, user_settings=user_settings
     )
+    app.settings = app.load_settings()  # only the app knows the valid action IDs
     app.run()
     return app.return_code or 0

@@ -28,6 +28,7 @@ DIRECTIVES = ("theme", "glyphs", "key", "cluster")
 # Former directives and key IDs. They are rejected, and the error names the replacement.
 _RENAMED = {
     "colours": "theme",
+    "group.takeover": "node.takeover",
     "ui.rules": "ui.overrides",
     "ui.ran": "ui.log",
     "ui.fleet": "ui.clusters",

@@ -14,6 +14,8 @@ from hbcore.api.client.public import ApiClient, ControlError
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.schema import Action
 from hbcore.messages import format_message
+from hbcore.messages.i18n import _
+from hbtui.keymap import format_keys
 from hbtui.state.command_log import CommandLogEntry
 from hbtui.state.model import AppModel
 from hbtui.terminal.typeahead import TypeaheadApp
@@ -48,6 +50,8 @@ class UiAction(Struct, frozen=True):
         footer: Its position in the footer; 0 omits it there.
         when: Returns whether it is offered now, for example to show either "Standby" or "Online".
         blocker: Returns the reason why it is disabled now, or None if it is enabled.
+        suggested: Returns whether the footer shows it now. By default it does whenever the action is enabled.
+        live_label: Returns a translated label that replaces `label`, if that depends on the state.
     """
 
     id: str
@@ -62,13 +66,26 @@ class UiAction(Struct, frozen=True):
     footer: int = 0
     when: Callable[[BaseApp], bool] | None = None
     blocker: Callable[[BaseApp], str | None] | None = None
+    suggested: Callable[[BaseApp], bool] | None = None
+    live_label: Callable[[BaseApp], str] | None = None
+
+    def format_label(self, app: BaseApp) -> str:
+        return _(self.label) if self.live_label is None else self.live_label(app)
+
+    def format_key(self, app: BaseApp) -> str:
+        """Return the display name of the primary key after remapping, or "" if there is none."""
+        return next(iter(format_keys(self.id, self.keys, app.model.keymap)), "")
+
+    def is_in_footer(self, app: BaseApp) -> bool:
+        """True if the footer shows this offered action now."""
+        return bool(self.footer) and (self.suggested is None or self.suggested(app)) and self.find_blocker(app) is None
 
     def is_offered(self, app: BaseApp) -> bool:
         """True if the action applies to the backend and the current selection, even if it is disabled."""
         model = app.model
         return (
-            model.source.supports(self.requires)
-            and (not self.kinds or model.selection.partition(":")[0] in self.kinds)
+            (not self.kinds or model.selection.partition(":")[0] in self.kinds)
+            and (not self.requires or model.live_source.supports(self.requires))
             and (self.when is None or self.when(app))
         )
 
@@ -104,6 +121,10 @@ class BaseApp(TypeaheadApp):
 
     def list_offered_actions(self) -> list[UiAction]:
         """Return the actions that apply to the current view and selection, in order of precedence."""
+        raise NotImplementedError
+
+    def find_view(self, action: UiAction) -> type[View] | None:
+        """Return the class of the view that declares an action, or None for a global action."""
         raise NotImplementedError
 
     def perform(self, action: UiAction) -> None:
@@ -170,6 +191,14 @@ class BaseApp(TypeaheadApp):
 
     def switch_cluster(self, targets: Sequence[str]) -> None:
         """Connect to another cluster in the background, canceling any switch that is still in progress."""
+        raise NotImplementedError
+
+    def reconnect_now(self) -> None:
+        """Retry all lost connections without waiting for their backoff."""
+        raise NotImplementedError
+
+    def action_suspend(self) -> None:
+        """Suspend the TUI and return to the shell, if there is one."""
         raise NotImplementedError
 
     def launch_demo(self) -> None:

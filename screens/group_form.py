@@ -402,10 +402,4 @@ class GroupForm(ModalScreen[bool]):
 
     def open_picker(self, title: str, options: Sequence[tuple[str, str]], on_pick: PickCallback) -> None:
         rows = [Row(name, (cell(title or name),)) for name, title in options]
-        hint = (
-            (" Enter", "key"),
-            (f" {_('select')}", "muted"),
-            ("   Esc", "key"),
-            (f" {_('back')}", "muted"),
-        )
-        self.app.push_screen(PickerDialog(title, (Column("", 0),), rows, self.model.glyphs, hint), on_pick)
+        self.app.push_screen(PickerDialog(title, (Column("", 0),), rows, self.model.glyphs), on_pick)

@@ -223,6 +223,15 @@ class AppModel(Struct):
 
     # -- Selection -----------------------------------------------------------------------------------------------------
 
+    @property
+    def selection_name(self) -> str:
+        """The display name of the selected node, group or resource; "" for any other selection."""
+        kind, _, name = self.selection.partition(":")
+        if kind == "group":
+            group = self.selected_group()
+            return group.display_name if group is not None else ""
+        return self.short_name(name) if kind == "node" else self.selected_resource() or ""
+
     def selected_group(self) -> GroupStatus | None:
         """Return the selected group or the selected resource's group, defaulting to the cluster's only group."""
         kind, _, name = self.selection.partition(":")

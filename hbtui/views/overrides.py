@@ -53,7 +53,7 @@ def _iter_location_overrides(status: ClusterStatus) -> Iterator[OverrideEntry]:
             f"tui-override-{override.kind}", group=_group_display_name(status, override), node=override.node
         )
         clear_action = Action(verb="group-clear", group=override.group)
-        key = f"rule:{override.kind}/{override.group}/{override.node}"
+        key = f"override:{override.kind}/{override.group}/{override.node}"
         yield OverrideEntry(
             key, text, override.by, override.at, override.expires or "", override.reason or "", clear_action
         )
@@ -73,7 +73,7 @@ def _iter_state_overrides(status: ClusterStatus) -> Iterator[OverrideEntry]:
     def make_entry(kind: str, name: str, display_name: str, clear_action: Action) -> OverrideEntry:
         override = by_subject.get((kind, name)) or StateOverride(kind=kind, subject=name)
         return OverrideEntry(
-            f"{kind}:{name}",
+            f"override:{kind}/{name}",
             format_message(f"tui-override-{kind}", name=display_name),
             override.by,
             override.at,

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Sequence
 from functools import partial
 
+from hbcore.api.action_commands import format_action
 from hbcore.api.schema import Action
 from hbcore.messages import format_message
 from hbtui import settings
@@ -23,14 +25,46 @@ def build_tab_actions(tabs: Sequence[View]) -> Iterator[UiAction]:
     def show(tab: View, app: BaseApp) -> None:
         app.show_tab(tab.ID)
 
+    def get_label(tab: View, app: BaseApp) -> str:
+        return tab.get_label()
+
     for number, tab in enumerate(tabs, 1):
-        label = tab.get_label()
-        yield UiAction(
-            f"tab.{tab.ID}", str(number), label, partial(show, tab), label, "navigation", requires=tab.REQUIRES
-        )
+        yield UiAction(f"tab.{tab.ID}", str(number), tab.ID, partial(show, tab), "Show this tab", "navigation",
+                       requires=tab.REQUIRES, live_label=partial(get_label, tab))  # fmt: skip
+
+
+def open_menu(app: BaseApp) -> None:
+    from screens.dialogs.action_lists import ActionMenu  # not needed for the first screen
+
+    app.push_screen(ActionMenu(app))
+
+
+def open_help(app: BaseApp) -> None:
+    from screens.dialogs.action_lists import HelpDialog
+
+    app.push_screen(HelpDialog(app))
+
+
+def copy_selection(app: BaseApp) -> None:
+    """Copy the hbctl command of a node's or group's primary action, with --dry-run, or else the view's own text."""
+    model = app.model
+    kind, node, group = model.selection.partition(":")[0], model.selected_node(), model.selected_group()
+    if kind == "node" and node is not None:
+        action = Action(verb="online" if node.state == "standby" else "standby", node=node.name)
+    elif kind in ("group", "resource") and group is not None:
+        destination = next(iter(model.list_destinations("group-move", group.name)), None)
+        action = Action(verb="group-move" if destination else "group-stop", group=group.name, node=destination)
+    else:
+        copy_to_clipboard(app, app.view.clipboard_text())
+        return
+    source = model.source
+    connection = ["--host" if source.transport == "ssh" else "--socket", source.target] if source.target else []
+    program, *arguments = shlex.split(format_action(action, model.display_names))
+    copy_to_clipboard(app, shlex.join([program, *connection, *arguments, "--dry-run"]))
 
 
 def go_back(app: BaseApp) -> None:
+    app.reconnect_now()
     view = app.view
     if not view.go_back():
         app.close_page()
@@ -60,8 +94,16 @@ ACTIONS = (
     UiAction("ui.settings", "comma", "Settings",
              lambda app: app.open_page(SettingsPage(app.model, settings.default_path())),
              "Theme, glyphs and keys", "session"),
-    UiAction("ui.copy", "y", "Copy", lambda app: copy_to_clipboard(app, app.view.clipboard_text()),
-             "Copy the selection's hbctl command (OSC 52)", "session"),
-    UiAction("ui.back", "escape", "Back", go_back, "Clear the filter, or go back", "navigation"),
-    UiAction("ui.quit", "q,ctrl+q", "Quit", lambda app: app.exit(), "Quit; running commands continue", "session"),
+    UiAction("ui.copy", "y", "Copy", copy_selection, "Copy the selection's hbctl command (OSC 52)", "session"),
+    UiAction("ui.back", "escape", "Back", go_back, "Clear the filter, go back, or reconnect now", "navigation",
+             footer=90, suggested=lambda app: not app.view.ID),
+    UiAction("ui.menu", "space", "Actions", open_menu, "List the actions for the selected row", "navigation",
+             footer=91),
+    UiAction("ui.help", "question_mark,f1", "Help", open_help, "List and search all keys", "session", footer=92),
+    UiAction("ui.command", "colon,ctrl+p", "Commands", lambda app: app.action_command_palette(),
+             "Search all actions, nodes and groups", "session", footer=93),
+    UiAction("ui.suspend", "ctrl+z", "Shell", lambda app: app.action_suspend(), "Suspend to shell; `fg` resumes",
+             "session"),
+    UiAction("ui.quit", "q,ctrl+q", "Quit", lambda app: app.exit(), "Quit; running commands continue", "session",
+             footer=94),
 )  # fmt: skip

@@ -5,34 +5,43 @@ Entries use the same app actions and permission checks as the key bindings.
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Iterator
 from functools import partial
+from itertools import islice
 from typing import Any, cast
 
 from textual.command import DiscoveryHit, Hit, Hits, Provider
 from textual.content import Content
 
 from hbcore.api.schema import Action, ClusterStatus
+from hbcore.messages import format_message
 from hbcore.messages.i18n import _
-from hbtui.keymap import format_keys
+from hbcore.messages.time_format import format_datetime, parse_timestamp
 from screens.base import BaseApp
+
+MAX_SUGGESTIONS = 30
 
 PaletteEntry = tuple[str, str, Callable[[], Any]]
 
 
-def iter_commands(app: BaseApp) -> Iterator[PaletteEntry]:
+def iter_commands(app: BaseApp, query: str = "") -> Iterator[PaletteEntry]:
     """Yield the name, help text and callback of each palette entry."""
     model = app.model
     status = model.status
     for item in app.list_offered_actions():
+        if item.id == "ui.command":
+            continue
         # Match both the translated and the English label.
-        label = " ".join(dict.fromkeys((_(item.label).lower(), item.label.lower())))
-        name = f"{label}  ({', '.join(format_keys(item.id, item.keys, model.keymap))})"
-        yield name, _(item.help), partial(app.perform, item)
+        labels = [item.format_label(app), *([] if item.live_label else [item.label])]
+        name = " ".join(dict.fromkeys(label.lower() for label in labels))
+        name += f" {model.selection_name}".rstrip() if item.kinds else ""
+        name += f"  ({key})" if (key := item.format_key(app)) else ""
+        yield name, item.find_blocker(app) or _(item.help), partial(app.perform, item)
     if status is None:
         return
     if model.read_only_reason() is None:
-        for name, action in _iter_actions(status):
+        for name, action in _iter_actions(status, query):
             if model.source.supports(action.verb):
                 yield name, _("shows the plan first"), partial(app.confirm, action)
     for node in status.nodes:
@@ -41,7 +50,7 @@ def iter_commands(app: BaseApp) -> Iterator[PaletteEntry]:
         yield f"{_('group')} {group.display_name}", _("go to"), partial(app.show_object, f"group:{group.name}")
 
 
-def _iter_actions(status: ClusterStatus) -> Iterator[tuple[str, Action]]:
+def _iter_actions(status: ClusterStatus, query: str) -> Iterator[tuple[str, Action]]:
     for node in status.nodes:
         verb = "online" if node.state == "standby" else "standby"
         yield f"{verb} {node.name}", Action(verb=verb, node=node.name)
@@ -54,13 +63,16 @@ def _iter_actions(status: ClusterStatus) -> Iterator[tuple[str, Action]]:
         name = group.display_name
         for mode in ("on", "off"):
             yield f"maintenance {mode} {name}", Action(verb=f"maintenance-{mode}", group=group.name)
-        for verb in ("start", "stop", "clear", "restart", "unmanage", "manage"):
+        yield f"cleanup {name}", Action(verb="cleanup", group=group.name)
+        for verb in ("unpin", "start", "stop", "clear", "restart", "unmanage", "manage"):
             yield f"{verb} {name}", Action(verb=f"group-{verb}", group=group.name)
-        for node in status.nodes:
-            if node.name != group.node:
-                yield f"move {name} {node.name}", Action(verb="group-move", group=group.name, node=node.name)
-                yield f"promote {name} {node.name}", Action(verb="group-promote", group=group.name, node=node.name)
-            yield f"ban {name} {node.name}", Action(verb="group-ban", group=group.name, node=node.name)
+        # There is an entry for each group and node, so only the verb that the query starts with is expanded.
+        for verb in (
+            verb for verb in ("move", "promote", "ban") if query and verb.startswith(query.lower().split()[0])
+        ):
+            for node in status.nodes:
+                if verb == "ban" or node.name != group.node:
+                    yield f"{verb} {name} {node.name}", Action(verb=f"group-{verb}", group=group.name, node=node.name)
 
 
 class PaletteProvider(Provider):
@@ -71,12 +83,16 @@ class PaletteProvider(Provider):
         return cast(BaseApp, self.app)
 
     async def discover(self) -> Hits:
-        for name, text, run in list(iter_commands(self._host))[:30]:
+        for name, text, run in islice(iter_commands(self._host), MAX_SUGGESTIONS):
             yield DiscoveryHit(Content(name), run, text=name, help=text)
 
     async def search(self, query: str) -> Hits:
+        at = parse_timestamp(query, time.time())
+        if at is not None and self._host.model.source.supports("history"):
+            name, text = format_message("tui-history-go-to", at=format_datetime(at)), format_message("tui-history-help")
+            yield Hit(1.0, Content(name), partial(self._host.show_history, at), text=name, help=text)
         matcher = self.matcher(query)
-        for name, text, run in iter_commands(self._host):
+        for name, text, run in iter_commands(self._host, query.strip()):
             score = matcher.match(name)
             if score > 0:
                 yield Hit(score, matcher.highlight(name), run, text=name, help=text)

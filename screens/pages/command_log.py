@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from hbcore.api.client.public import ApiClient
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_time
 from hbtui.state import command_log
@@ -12,20 +11,10 @@ from screens.view_types import TableView
 
 
 class CommandLogPage(TableView):
-    POLL_INTERVAL_S = 1.0
     COLUMNS = (Column("TIME", 8), Column("COMMAND", 0))
 
     def __init__(self, model: AppModel) -> None:
         super().__init__(model, format_message("tui-command-log"), "tui-command-log-empty")
-
-    async def fetch(self, client: ApiClient) -> None:
-        """Fetch the results of commands whose dialog was closed before they finished.
-
-        Only the node that received a command knows its result.
-        """
-        for entry in self.model.log.entries:
-            if entry.in_progress and entry.target in self.model.store.sources:
-                entry.result = await self.model.get_client(entry.target).wait_settled(entry.command_id, 0.0)
 
     def build_rows(self, view: ViewContext) -> list[Row]:
         """Return the rows of the log, newest first."""

@@ -16,7 +16,8 @@ class OutputPage(TextView):
     POLL_INTERVAL_S = 2.0
 
     def __init__(self, model: AppModel, group: str, resources: Sequence[str]) -> None:
-        super().__init__(model, f"output {group}/{resources[0]}" if len(resources) == 1 else f"output {group}")
+        name = resources[0] if len(resources) == 1 else model.display_names.get(group, group)
+        super().__init__(model, format_message("tui-output-title", name=name))
         self.group, self.resources = group, resources
         self.output_lines: detail.Lines = [((format_message("tui-output-loading"), "muted"),)]
 

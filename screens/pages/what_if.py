@@ -5,8 +5,6 @@ It only requests plans, so it is also available to viewers.
 
 from __future__ import annotations
 
-from textual.binding import Binding
-
 from hbcore.api.client.public import ApiClient
 from hbcore.api.schema import Action, ActionPlan
 from hbcore.messages import format_message
@@ -16,13 +14,17 @@ from hbtui.views.glyphs import NODE_STYLES, get_state_style
 from hbtui.views.rows import Cell, Column, Row, ViewContext, cell
 from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.live_table import LiveTable
+from screens.base import UiAction
 from screens.view_types import TableDetailView
 
 
 class WhatIfPage(TableDetailView):
     POLL_INTERVAL_S = 3.0  # keeps the forecast current as the cluster changes
-    BINDINGS = [Binding("space", "mark", "Also fail", id="whatif.mark")]
-    COLUMNS = (Column("FAILED NODE", 0), Column("STATE", 8), Column("RUNS NOW", 40))
+    ACTIONS = (
+        UiAction("whatif.mark", "enter,x", "Also fail", lambda app: app.get_view(WhatIfPage).toggle_mark(),
+                 "What if: keep this node failed, to combine failures", "nodes", ("failure",), footer=1),
+    )  # fmt: skip
+    COLUMNS = (Column("FAILED NODE", 0), Column("STATE", 11), Column("RUNS NOW", 40))
 
     def __init__(self, model: AppModel, node: str) -> None:
         super().__init__(model, format_message("tui-whatif"), "tui-whatif-loading", format_message("tui-whatif-impact"))
@@ -38,12 +40,13 @@ class WhatIfPage(TableDetailView):
         selected = self.table.cursor_key.partition(":")[2] or self.initial_node
         return [selected, *sorted(self.marked - {selected})]
 
-    def action_mark(self) -> None:
+    def toggle_mark(self) -> None:
         self.marked ^= {self.failed_nodes[0]}
+        self.plan = None
         self.start_polling()
 
     def on_live_table_opened(self, message: LiveTable.Opened) -> None:
-        self.action_mark()
+        self.toggle_mark()
 
     def on_live_table_highlighted(self, message: LiveTable.Highlighted) -> None:
         self.plan = None
@@ -57,8 +60,8 @@ class WhatIfPage(TableDetailView):
 
     def update_content(self) -> None:
         super().update_content()
-        if self.initial_node:  # it can be selected only now that the rows exist
-            self.table.select(f"node:{self.initial_node}")
+        if self.initial_node and self.table.rows:  # it can be selected only now that the rows exist
+            self.table.select(f"failure:{self.initial_node}")
             self.initial_node = ""
 
     def build_columns(self, view: ViewContext) -> tuple[Column, ...]:
@@ -73,12 +76,13 @@ class WhatIfPage(TableDetailView):
             groups = (
                 " ".join(group.display_name for group in status.groups if node.name in group.nodes) if status else ""
             )
+            kept = f"  {format_message('tui-whatif-marked')}" if node.name in self.marked else ""
             cells: tuple[Cell, ...] = (
-                ((f"{mark} ", "bad"), (self.model.short_name(node.name), "strong")),
+                ((f"{mark} ", "bad"), (self.model.short_name(node.name), "strong"), (kept, "muted")),
                 cell(style.label, style.tone),
                 cell(groups or "-", "text" if groups else "muted"),
             )
-            rows.append(Row(f"node:{node.name}", cells[: len(self.build_columns(view))]))
+            rows.append(Row(f"failure:{node.name}", cells[: len(self.build_columns(view))]))
         return rows
 
     def build_detail(self, view: ViewContext) -> list[Cell]:

@@ -6,326 +6,396 @@ Every change is previewed as a plan, `y` applies exactly that plan, and a viewer
 from __future__ import annotations
 
 import asyncio
-from unittest.mock import patch
+import itertools
+from pathlib import Path
 
-import msgspec
 import pytest
+from msgspec.structs import replace
+from textual.command import CommandPalette
 
 from hbcore.api.client.public import ControlError
-from hbcore.api.schema import Action, ActionPlan, BackendCapabilities, ClusterStatus, Message
-from hbtui.keymap import KEYS
+from hbcore.api.schema import Action, ActionPlan, BackendCapabilities, ClusterStatus, Message, SettleResult
+from hbcore.pacemaker.backend import ABILITIES as PACEMAKER_ABILITIES
+from hbtui.app import TABS, HbApp
+from hbtui.widgets.live_table import LiveTable
+from screens.dialogs.action_lists import ActionMenu, HelpDialog
+from screens.dialogs.confirm import CONFIRM_DELAY_S
 from screens.dialogs.palette import iter_commands
-from screens.dialogs.plan import CONFIRM_DELAY_S, PlanDialog
-from screens.dialogs.review_change import ReviewDialog
-from tests.support.tui.memory_cluster import NODE1, NODE2, healthy_status
+from screens.pages.settings import find_key_conflict
+from tests.support.tui.memory_cluster import (
+    NODE1,
+    NODE2,
+    FakeCluster,
+    degraded_status,
+    healthy_status,
+    large_status,
+    serving,
+)
 from tests.support.tui.pilot import NARROW, WIDE, TuiDriver, running_tui
 
-SCREEN_KEYS = ("b", "D", "r", "at")  # open the screens that have their own key bindings
+GROUP = "192.168.100.100"
+GROUP_ROW, NODE1_ROW, NODE2_ROW = f"group:{GROUP}", f"node:{NODE1}", f"node:{NODE2}"
+INTERCEPTED_KEYS = {"ctrl+a", "ctrl+b", "ctrl+d", "ctrl+k", "ctrl+s", "ctrl+space", "ctrl+o", "f10", "f11"}
+
+
+def executed(tui: TuiDriver) -> list[Action]:
+    return [action for action, _ in tui.cluster.actions]
 
 
 def executed_verbs(tui: TuiDriver) -> list[str]:
-    return [action.verb for action, _ in tui.cluster.actions]
+    return [action.verb for action in executed(tui)]
 
 
-async def test_standby_shows_effects_first_and_y_applies_that_plan() -> None:
-    for size in (WIDE, NARROW):
-        async with running_tui(size) as tui:
-            await tui.press("s")
-            await tui.shows("Standby node1", "(web)", "node1 > node2", "about 1 s", "hbctl standby", "undo", "(*) all")
-            assert tui.cluster.actions == []
-            generation = tui.cluster.current_status.generation
-            await tui.press("y")
-            await tui.shows("Done after")
-            (action, actor), *rest = tui.cluster.actions
-            assert not rest
-            assert (action.verb, action.node, action.generation) == ("standby", NODE1, generation)
-            assert actor.tool == "hbtui" and actor.uid is not None
-            assert tui.cluster.current_status.groups[0].node == NODE2
-            assert "✔ move" in tui.text
-            await tui.press("escape")
-            await tui.shows("standby", "WARNING")
-            await tui.press("f5")
-            await tui.shows("Online node1")
-            await tui.press("y")
-            await tui.shows("Done after")
-            assert executed_verbs(tui) == ["standby", "online"]
+def offered_ids(tui: TuiDriver) -> set[str]:
+    return {action.id for action in tui.app.list_offered_actions()}
 
 
-async def test_action_right_after_a_cursor_move_uses_the_new_row() -> None:
-    async with running_tui(WIDE) as tui:
-        await tui.shows("1 Nodes")
-        nodes = tui.app.dashboard.tables["nodes"]
-        nodes.select(f"node:{NODE2}")  # the key arrives before the selection message
-        assert tui.app.check_action("fence", ()) is True, "node2 is not the connected node, so it can be fenced"
-        tui.app.action_standby()
-        await tui.shows("Standby node2")
+def has_dialog(tui: TuiDriver) -> bool:
+    return len(tui.app.screen_stack) > 1
 
 
-async def test_standby_is_unavailable_for_a_ping_node() -> None:
-    async with running_tui(WIDE) as tui:
-        await tui.shows("1 Nodes")
-        tui.app.dashboard.tables["nodes"].select("ping:192.168.100.254")
+def hold_moves(cluster: FakeCluster) -> asyncio.Event:
+    """Make every move wait until the returned event is set."""
+    proceed, move = asyncio.Event(), cluster.move
+
+    async def blocked_move(name: str, to: str | None) -> None:
+        await proceed.wait()
+        await move(name, to)
+
+    cluster.move = blocked_move  # type: ignore[method-assign]
+    return proceed
+
+
+# -- The confirmation dialog -------------------------------------------------------------------------------------------
+
+
+async def test_standby_shows_the_impact_first_and_y_applies_that_plan() -> None:
+    async with running_tui(NARROW) as tui:
+        await tui.select(NODE1_ROW)
         await tui.press("s")
-        await tui.pilot.pause(0.3)
-        assert not isinstance(tui.app.screen, PlanDialog)
+        await tui.shows("Standby node1", "node1 > node2", "only node", "$ hbctl standby", "y Apply")
+        positions = [tui.text.index(text) for text in ("about 1 s", "node1 > node2", "only node", "$ hbctl")]
+        assert positions == sorted(positions) and executed(tui) == []
+        generation = tui.cluster.current_status.generation
+        await tui.press("r", *"kernel", "enter")
+        await tui.confirm()
+        ((action, actor),) = tui.cluster.actions
+        assert (action.verb, action.node, action.generation, action.reason) == ("standby", NODE1, generation, "kernel")
+        assert actor.tool == "hbtui" and tui.cluster.current_status.groups[0].node == NODE2
+        await tui.shows("u Undo", "s Online")
+        assert "? Help" in tui.lines[-1], "the toast must not cover the footer"
+        await tui.click("u Undo")
+        await tui.confirm()
+        assert executed_verbs(tui) == ["standby", "online"]
 
 
 async def test_enter_and_escape_do_not_apply_a_plan() -> None:
     async with running_tui(WIDE) as tui:
-        for key in ("enter", "escape"):
+        await tui.select(NODE1_ROW)
+        for keys in (["enter"], ["escape"], ["r", "x", "enter", "enter"]):
             await tui.press("s")
-            await tui.shows("Apply")
-            await tui.press(key)
-            await tui.hides("Apply")
-        await tui.press("s")
-        await tui.shows("Apply")
-        await tui.press("r", "x", "enter", "enter")
-        await tui.hides("Apply")
-        await asyncio.sleep(0.2)
-        assert tui.cluster.actions == []
+            await tui.wait_for_preview()
+            await tui.press(*keys)
+            await tui.until(lambda: not has_dialog(tui))
+        assert executed(tui) == []
 
 
-async def test_action_continues_after_its_progress_dialog_is_closed() -> None:
+async def test_command_left_running_reports_its_result_in_a_toast() -> None:
     async with running_tui(WIDE) as tui:
-        proceed, move = asyncio.Event(), tui.cluster.move
-
-        async def blocked_move(name: str, to: str | None) -> None:
-            await proceed.wait()
-            await move(name, to)
-
-        tui.cluster.move = blocked_move  # type: ignore[method-assign]
-        await tui.press("s")
-        await tui.shows("Apply")
-        await tui.press("y")
+        proceed = hold_moves(tui.cluster)
+        await tui.select(NODE1_ROW)
+        await tui.press("s", "y")
         await tui.shows("Running for", "⟳ move")
         await tui.press("escape")
-        await tui.shows("pending 1")
+        await tui.until(lambda: not has_dialog(tui))
         proceed.set()
-        await tui.until(lambda: tui.cluster.current_status.groups[0].node == NODE2)
-        await tui.shows("pending 0")
+        await tui.shows("Done after", "u Undo")
+        assert not tui.app.model.log.entries[-1].in_progress
+
+
+async def test_failure_and_refusal_stay_open_with_their_reasons() -> None:
+    async with running_tui(WIDE) as tui:
+
+        async def fail(command_id: int, timeout_s: float) -> SettleResult:
+            return SettleResult(done=True, ok=False, messages=[Message(code="failed", text="[b]httpd-crashed")])
+
+        tui.cluster.wait_settled = fail  # type: ignore[method-assign]
+        await tui.select(NODE2_ROW)
+        await tui.press("t", "y")
+        await tui.shows("[b]httpd-crashed")
+        assert has_dialog(tui)
+        await tui.press("y", "escape")
+        original = tui.cluster.plan_action
+
+        async def refuse(action: Action) -> ActionPlan:
+            return replace(await original(action), refusal=Message(code="peer-standby", text="nobody-left"))
+
+        tui.cluster.plan_action = refuse  # type: ignore[method-assign]
+        await tui.press("s")
+        await tui.shows("nobody-left")
+        await tui.press("y", "enter")
+        await tui.until(lambda: not has_dialog(tui))
+        assert executed_verbs(tui) == ["takeover"]
 
 
 async def test_stale_plan_is_shown_again_instead_of_applied() -> None:
     async with running_tui(WIDE) as tui:
+        await tui.select(NODE1_ROW)
         await tui.press("s")
-        await tui.shows("Apply")
+        await tui.wait_for_preview()
         tui.cluster.set_node(NODE2, failures=1)  # the state changes while the dialog is open
         await tui.press("y")
-        await tui.shows("The cluster state changed", "Apply")
-        assert tui.cluster.actions == []
-        await tui.press("y")
-        await tui.shows("Done after")
+        await tui.shows("The cluster state changed", "y Apply")
+        assert executed(tui) == []
+        await tui.confirm()
         assert executed_verbs(tui) == ["standby"]
 
 
-async def test_takeover_move_and_return_to_preferred_node() -> None:
-    async with running_tui(WIDE) as tui:
-        await tui.press("j", "t")
-        await tui.shows("Takeover by node2", "node1 > node2")
-        await tui.press("o")
-        await tui.shows("(*) local")
-        await tui.press("y")
-        await tui.shows("Done after")
-        assert (tui.cluster.actions[0][0].scope, tui.cluster.actions[0][0].node) == ("local", NODE2)
-        await tui.press("escape", "2", "H")
-        await tui.shows("Fail back", "node2 > node1")
-        await tui.press("y")
-        await tui.shows("Done after")
-        await tui.press("escape", "m")
-        await tui.shows("Move 192.168.100.100 to node2")
-        await tui.press("y")
-        await tui.shows("Done after")
-        assert executed_verbs(tui) == ["takeover", "group-clear", "group-move"]
+async def test_scope_destination_and_duration_are_sent_as_chosen() -> None:
+    status = large_status(3, 1, 2)
+    first, second, third = (node.name for node in status.nodes)
+    async with running_tui(NARROW, status) as tui:
+        await tui.select("group:group-000")
+        await tui.press("m")
+        await tui.shows(f"move group-000 {second}")
+        await tui.press("n", "f", *"soon", "enter", "y")
+        await tui.shows('"soon"')
+        assert executed(tui) == [], "an invalid duration must block the plan"
+        await tui.press("f", "f", *"30m", "enter")
+        await tui.shows("--for 30m")
+        await tui.confirm()
+        await tui.select(f"node:{first}")
+        await tui.press("t")
+        await tui.click("local")
+        await tui.shows(f"takeover {first} local")
+        await tui.confirm()
+        assert [(action.verb, action.node, action.scope, action.duration_s) for action in executed(tui)] == [
+            ("group-move", third, "all", 1800),
+            ("takeover", first, "local", 0),
+        ]
 
 
-async def test_stop_requires_typing_the_group_name_and_start_does_not() -> None:
-    async with running_tui(NARROW) as tui:
-        await tui.press("2", "X")
-        await tui.shows("Stop 192.168.100.100", "Type 192.168.100.100 to confirm")
-        field = tui.app.screen.query_one("#typed")
-        await tui.until(lambda: field.has_focus)
-        await tui.press("y")
-        await asyncio.sleep(0.2)
-        assert tui.cluster.actions == []
-        await tui.press("backspace", *"192.168.100.10", "enter", "y")
-        await asyncio.sleep(0.2)
-        assert tui.cluster.actions == [], "a partial name must not confirm"
-        assert field.has_focus, "a typo can be corrected at once"
-        await tui.press("backspace", "0", "enter", "y")
-        await tui.shows("Done after")
-        assert executed_verbs(tui) == ["group-stop"]
-        await tui.press("escape")
-        await tui.shows("stopped")
-        await tui.press("S")
-        await tui.shows("Start 192.168.100.100")
-        await tui.press("y")
+async def test_stop_requires_the_display_name_and_start_does_not() -> None:
+    status = healthy_status()
+    async with running_tui(NARROW, replace(status, groups=[replace(status.groups[0], title="shop")])) as tui:
+        await tui.select(GROUP_ROW)
+        await tui.press("X")
+        dialog = await tui.wait_for_preview()
+        await tui.shows("Stop shop", "Type shop to confirm")
+        await tui.press(*"sho", "enter", "y")
+        assert dialog.sent_at is None, "a partial name must not confirm"
+        assert dialog.name_input.has_focus, "a typo can be corrected at once"
+        await tui.press("backspace", "p", "enter", "y")
+        await tui.shows("Done after", "S Start")
+        await tui.press("S", "y")
         await tui.until(lambda: executed_verbs(tui) == ["group-stop", "group-start"])
-
-
-async def test_review_can_be_retried_after_a_failed_request() -> None:
-    async with running_tui(NARROW) as tui:  # this cluster has no configuration files, so each request fails
-        await tui.press("2", "delete")
-        await tui.shows("Delete 192.168.100.100", "r retry")
-        assert "type the name here" not in tui.text
-        dialog = tui.app.screen
-        assert isinstance(dialog, ReviewDialog)
-        failure = dialog.note
-        await tui.press("r")
-        await tui.until(lambda: dialog.draft_failed and dialog.note is not failure)
 
 
 def status_with_lost_peer() -> ClusterStatus:
     """Return a status in which node2 is lost."""
     status = healthy_status()
-    nodes = [msgspec.structs.replace(node, contact="lost") if node.contact != "self" else node for node in status.nodes]
-    return msgspec.structs.replace(status, nodes=nodes)
+    return replace(status, nodes=[status.nodes[0], replace(status.nodes[1], contact="lost")])
 
 
-async def test_reachable_node_is_offered_fencing_instead_of_manual_confirmation() -> None:
+async def test_reachable_node_is_offered_fencing_and_cannot_be_confirmed_off() -> None:
     async with running_tui(WIDE) as tui:
-        await tui.press("j", "F")
-        await tui.shows("Fence node2")
+        await tui.select(NODE1_ROW)
+        await tui.press("F")
+        assert not has_dialog(tui), "a node does not fence itself"
+        tui.app.confirm(Action(verb="fence", node=NODE1, confirm_off=True))
+        assert not has_dialog(tui), "the node responds to the TUI"
+        await tui.select(NODE2_ROW)
+        await tui.press("F")
+        assert (await tui.wait_for_preview()).operation.command == Action(verb="fence", node=NODE2)
 
 
 async def test_manual_fence_confirmation_requires_the_name_and_a_delay() -> None:
-    async with running_tui(WIDE, status_with_lost_peer()) as tui:
+    async with running_tui(NARROW, status_with_lost_peer()) as tui:
+        await tui.select(NODE2_ROW)
         await tui.press("F")
-        await asyncio.sleep(0.1)
-        assert not isinstance(tui.app.screen, PlanDialog), "a node does not fence itself"
-        await tui.press("j", "F")
-        await tui.shows("Confirm that node2 is off", "verified that node2 is powered off")
-        await tui.press("shift+tab")
-        field = tui.app.screen.query_one("#typed")
-        field.focus()
-        now = tui.app.model.clock()
+        await tui.shows("Confirm that node2 is off", "verified that node2 is powered off", "Type node2", "Esc Cancel")
+        dialog, now = await tui.wait_for_preview(), tui.app.model.clock()
         tui.app.model.clock = lambda: now  # freeze the countdown, in case the host is slow
         await tui.press(*"node2", "enter", "y")
         await tui.shows("y is enabled in 3")
-        await asyncio.sleep(0.3)
-        assert tui.cluster.actions == []
+        assert dialog.sent_at is None
         tui.app.model.clock = lambda: now + CONFIRM_DELAY_S
-        await tui.hides("y is enabled in")
-        tui.app.screen.query_one("#apply").focus()
-        await tui.press("y")
-        await tui.until(lambda: executed_verbs(tui) == ["fence"])
-        assert tui.cluster.actions[0][0].confirm_off
+        await tui.confirm()
+        assert [(action.verb, action.confirm_off) for action in executed(tui)] == [("fence", True)]
 
 
-async def test_refused_plan_shows_the_reason_and_cannot_be_applied() -> None:
+async def test_plan_is_not_applied_after_the_connection_is_lost() -> None:
     async with running_tui(WIDE) as tui:
-        refusal = Message(code="peer-standby", text="node2 is in standby: nobody could take over")
-        original = tui.cluster.plan_action
-
-        async def refusing_plan(action: Action) -> ActionPlan:
-            return msgspec.structs.replace(await original(action), refusal=refusal)
-
-        tui.cluster.plan_action = refusing_plan  # type: ignore[method-assign]
+        await tui.select(NODE1_ROW)
         await tui.press("s")
-        await tui.shows("Refused: node2 is in standby")
-        await tui.press("y", "enter")
-        assert tui.cluster.actions == []
+        dialog = await tui.wait_for_preview()
+        assert tui.cluster.server is not None
+        await tui.cluster.server.close()
+        await tui.until(lambda: tui.app.model.source.phase == "lost")
+        await tui.press("y")
+        await tui.shows("Not connected", "r Retry")
+        assert executed(tui) == [] and not dialog.operation.accepted
 
 
-async def test_keys_are_remapped_by_id() -> None:
-    async with running_tui(WIDE, keys={"node.standby": "f5,B", "ui.quit": "Q"}) as tui:
+@pytest.mark.parametrize("is_sent", [False, True])
+async def test_dialog_continues_through_another_node(tmp_path: Path, is_sent: bool) -> None:
+    status = healthy_status()
+    clusters = [FakeCluster(replace(status, node=node), 0.01) for node in (NODE1, NODE2)]
+    sockets = [tmp_path / "1", tmp_path / "2"]
+    app = HbApp([str(socket) for socket in sockets])
+    async with (
+        serving(clusters[0], sockets[0]) as server,
+        serving(clusters[1], sockets[1]),
+        app.run_test(size=NARROW, notifications=True) as pilot,
+    ):
+        tui, proceed = TuiDriver(app, pilot, clusters[0], sockets[0]), hold_moves(clusters[0])
+        await tui.until(lambda: all(source.status is not None for source in app.model.store.sources.values()))
+        app.confirm(Action(verb="group-move", group=GROUP, node=NODE2))
+        operation = (await tui.wait_for_preview()).operation
+        old, new = clusters if operation.target == str(sockets[0]) else clusters[::-1]
+        if is_sent:
+            await tui.press("y")
+            await tui.until(lambda: operation.accepted)
+        await (old.server or server).close()
+        if is_sent:
+            await new.move(GROUP, NODE2)
+            await tui.shows("Done after")
+        else:
+            await tui.shows("Now connected through")
+            await tui.confirm()
+        assert (len(old.actions), len(new.actions)) == (is_sent, not is_sent)
+        proceed.set()
+
+
+# -- The table of actions ----------------------------------------------------------------------------------------------
+
+
+async def test_standby_on_a_group_concerns_only_the_node_that_runs_it() -> None:
+    async with running_tui(WIDE, degraded_status()) as tui:  # connected to node1, while the group runs on node2
+        await tui.select(GROUP_ROW)
         await tui.press("s")
-        await asyncio.sleep(0.1)
-        assert not isinstance(tui.app.screen, PlanDialog)
-        assert "F5 Standby" in tui.lines[-1] and "Q Quit" in tui.lines[-1]
-        await tui.press("B")
+        assert (await tui.wait_for_preview()).operation.command == Action(verb="standby", node=NODE2)
+        await tui.press("escape")
+        tui.cluster.place_group(GROUP, None, "stopped")
+        await tui.until(lambda: tui.app.model.selected_node() is None)
+        await tui.press("s")
+        assert not has_dialog(tui)
+
+
+async def test_footer_menu_and_palette_follow_the_selection_and_work_by_mouse() -> None:
+    async with running_tui(NARROW) as tui:
+        await tui.select(GROUP_ROW)
+        await tui.until(lambda: "m Move" in tui.lines[-1] and "Standby" not in tui.lines[-1])
+        await tui.click("Space Actions")
+        await tui.shows("is already running")
+        await tui.click("Start  ")
+        assert isinstance(tui.app.screen, ActionMenu), "a disabled entry does nothing"
+        await tui.click("Maintenance")
+        assert (await tui.wait_for_preview()).operation.command == Action(verb="maintenance-on", group=GROUP)
+        await tui.click("Esc Cancel")
+        await tui.click("node2 ", button=3)
+        await tui.click("Takeover")
+        await tui.click("y Apply")
+        await tui.shows("Done after")
+        assert [(action.verb, action.node) for action in executed(tui)] == [("takeover", NODE2)]
+        await tui.press("space", "colon")
+        await tui.until(lambda: isinstance(tui.app.screen, CommandPalette))
+
+
+async def test_help_finds_the_actions_of_other_views_and_runs_an_offered_one() -> None:
+    async with running_tui(NARROW) as tui:
+        await tui.select(NODE2_ROW)
+        await tui.press("question_mark", *"combine")
+        dialog = tui.app.screen
+        assert isinstance(dialog, HelpDialog)
+        assert [row.key for row in dialog.table.rows if not row.is_note] == ["whatif.mark"]
+        await tui.press("enter")
+        assert tui.app.screen is dialog
+        await tui.press("ctrl+u", *"takeover", "enter")
+        assert (await tui.wait_for_preview()).operation.command == Action(verb="takeover", node=NODE2)
+
+
+async def test_no_key_is_ambiguous_for_any_view_and_kind_of_row() -> None:
+    async with running_tui(WIDE, degraded_status()) as tui:
+        app = tui.app
+        assert len({action.id for action in app.all_actions}) == len(app.all_actions)
+        assert not INTERCEPTED_KEYS & {key for action in app.all_actions for key in app.get_keys(action)}
+        assert not [a.id for a in app.all_actions if a.mutates and "ctrl" in a.keys]
+        for first, second in itertools.combinations(app.all_actions, 2):  # also covers rows that are not on screen
+            views = {app.find_view(first), app.find_view(second)} - {None}
+            is_same_row = set(first.kinds) & set(second.kinds) or not (first.kinds or second.kinds)
+            if len(views) < 2 and is_same_row and not (first.when or second.when):
+                assert not set(app.get_keys(first)) & set(app.get_keys(second)), (first.id, second.id)
+        app.model.source.capabilities = None  # offers the actions of both backends
+        for view_key in (*map(str, range(1, len(TABS) + 1)), "r", "comma", "exclamation_mark"):
+            await tui.press(view_key)
+            await tui.until(lambda: app.view.is_mounted)
+            rows = [row for table in app.view.query(LiveTable) for row in table.rows if not row.is_note]
+            for selection in ("", *{row.key.partition(":")[0]: row.key for row in rows}.values()):
+                app.model.selection = selection
+                offered = [action for action in (*app.view.ACTIONS, *app.global_actions) if action.is_offered(app)]
+                keys = [key for action in offered for key in app.get_keys(action)]
+                assert [key for key in keys if keys.count(key) > 1] == [], (view_key, selection)
+
+
+async def test_keys_are_remapped_by_id_and_conflicts_respect_the_kind_of_row() -> None:
+    async with running_tui(WIDE, keys={"node.standby": "f5,W"}) as tui:
+        await tui.select(NODE1_ROW)
+        await tui.press("s")
+        assert not has_dialog(tui) and "F5 Standby" in tui.lines[-1]
+        await tui.press("W")
         await tui.shows("Standby node1")
+        standby = next(action for action in tui.app.all_actions if action.id == "node.standby")
+        conflicts = {key for key in ("t", "q", "j", "s", "R") if find_key_conflict(tui.app, standby, key)}
+        assert conflicts == {"t", "q", "j"}, "s belongs to its counterpart, and R to groups"
 
 
 @pytest.mark.system
-async def test_viewer_cannot_change_anything_with_any_key() -> None:
-    async with running_tui(WIDE, role="viewer") as tui:
-        await tui.shows("VIEWER")
-        assert "Standby" not in tui.lines[-1] and "? Help" in tui.lines[-1]
-        planned: list[str] = []
-        original = tui.cluster.plan_action
+async def test_viewer_cannot_change_anything_with_any_action() -> None:
+    async with running_tui(WIDE, degraded_status(), role="viewer") as tui:
+        app, planned, original = tui.app, list[str](), tui.cluster.plan_action
 
         async def recording_plan(action: Action) -> ActionPlan:
             planned.append(action.verb)
             return await original(action)
 
         tui.cluster.plan_action = recording_plan  # type: ignore[method-assign]
-        keys = {key for binding in KEYS if binding.id != "ui.quit" for key in binding.keys.split(",")}
-        keys |= {*"abcdefghijklmnoprstuvwxyzABCDEFGHIJKLMNOPRSTUVWXYZ", "enter", "delete", "f8"}
-        mutating_keys = {key for binding in KEYS if binding.mutates for key in binding.keys.split(",")}
-        screen_actions = {"a", "c", "d", "u", "delete", "enter", "space"}
-        contexts = [(["1", "j"], keys), (["2"], mutating_keys), (["2", "enter"], mutating_keys)]
-        for navigation, pressed in [*contexts, *(([screen_key], screen_actions) for screen_key in SCREEN_KEYS)]:
-            await tui.press("escape", "escape", *navigation)
-            for key in sorted(pressed):
+        for view_key, row in (("1", NODE2_ROW), ("1", GROUP_ROW), ("r", f"override:pin/{GROUP}/{NODE2}")):
+            await tui.press(view_key)
+            await tui.select(row)
+            assert "Standby" not in tui.lines[-1] and "? Help" in tui.lines[-1]
+            for key in {key for action in app.list_offered_actions() if action.mutates for key in app.get_keys(action)}:
                 await tui.press(key)
-                if len(tui.app.screen_stack) > 1:
-                    await tui.press("y", "escape")
-        await asyncio.sleep(0.2)
-        assert tui.cluster.actions == []
-        assert set(planned) == {"if-off"}, "a viewer may request only what-if plans"
-        target = tui.app.model.source.target
-        try:
-            await tui.app.model.act(target, Action(verb="standby", node=NODE1))
-        except ControlError as error:
-            assert error.code == "tui-viewer"
-        else:
-            raise AssertionError("a viewer was allowed to act")
-        for name, _, _ in iter_commands(tui.app):
-            assert not name.startswith(("standby", "takeover", "stop ", "start ", "move ", "fence"))
+                assert not has_dialog(tui), key
+        app.confirm(Action(verb="standby", node=NODE1))
+        assert not has_dialog(tui) and executed(tui) == [] and planned == []
+        with pytest.raises(ControlError) as raised:
+            await app.model.act(app.model.source.target, Action(verb="standby", node=NODE1))
+        assert raised.value.code == "tui-viewer"
+        assert not [name for name, *_ in iter_commands(app, "move") if name.startswith(("standby", "stop ", "move "))]
 
 
 async def test_copy_yields_a_quoted_dry_run_command() -> None:
     async with running_tui(WIDE) as tui:
+        await tui.select(NODE1_ROW)
         await tui.press("y")
-        await tui.pilot.pause()
         assert tui.app.clipboard == f"hbctl --socket {tui.socket} standby {NODE1} --dry-run"
-        await tui.press("2", "y")
-        await tui.pilot.pause()
-        assert tui.app.clipboard.endswith(f"group move 192.168.100.100 {NODE2} --dry-run")
-        tui.cluster.update_status(
-            groups=[msgspec.structs.replace(tui.cluster.current_status.groups[0], name="a; touch /tmp/x")]
-        )
-        await tui.shows("a; touch")
+        tui.cluster.update_status(groups=[replace(tui.cluster.current_status.groups[0], name="a; touch x")])
+        await tui.select("group:a; touch x")
         await tui.press("y")
-        await tui.pilot.pause()
-        assert "'a; touch /tmp/x'" in tui.app.clipboard, "names must be shell-quoted"
+        assert tui.app.clipboard.endswith(f"group move 'a; touch x' {NODE2} --dry-run")
 
 
-async def test_fence_dialog_fits_the_narrow_layout() -> None:
-    async with running_tui(NARROW, status_with_lost_peer()) as tui:
-        await tui.press("j", "F")
-        await tui.shows(
-            "Confirm that node2 is off", "type the name here", "reason", "Cancel", "y Apply", "Esc cancel", "Type node2"
-        )
-
-
-async def test_plan_is_not_applied_after_the_connection_is_lost() -> None:
-    async with running_tui(WIDE, healthy_status()) as tui:
-        await tui.press("s")
-        await tui.shows("Apply")
-        assert tui.cluster.server is not None
-        await tui.cluster.server.close()
-        await tui.until(lambda: tui.app.model.source.phase == "lost")
-        await tui.press("y")
-        await tui.shows("Not connected")
-        assert tui.cluster.actions == []
-
-
-async def test_actions_unsupported_by_the_backend_are_hidden() -> None:
+async def test_only_the_actions_of_the_backend_are_offered() -> None:
     async with running_tui(WIDE) as tui:
-        assert tui.app.check_action("takeover", ()) is True and tui.app.check_action("add_group", ()) is True
+        await tui.select(GROUP_ROW)
+        pacemaker_only = {"group.ban", "group.promote", "group.unmanage"}
+        assert "ui.output" in offered_ids(tui) and not pacemaker_only & offered_ids(tui)
+        assert [name for name, *_ in iter_commands(tui.app, "move") if name.startswith(f"move {GROUP} {NODE2}")]
+        tui.app.model.source.capabilities = PACEMAKER_ABILITIES
+        assert "ui.output" not in offered_ids(tui) and pacemaker_only <= offered_ids(tui)
+        await tui.press("B")
+        assert (await tui.wait_for_preview()).operation.command == Action(verb="group-ban", group=GROUP, node=NODE1)
+        await tui.press("escape")
         tui.app.model.source.capabilities = BackendCapabilities(engine="other", verbs=["standby", "online"])
-        assert [tui.app.check_action(action, ()) for action in ("takeover", "add_group", "output")] == [False] * 3
-        assert tui.app.check_action("standby", ()) is True
-        tui.app.repaint()
-        await tui.until(lambda: "Takeover" not in tui.text and "Standby" in tui.text)
-        assert not [title for title, *_ in iter_commands(tui.app) if title.startswith(("takeover", "move"))]
-
-
-async def test_move_without_a_destination_names_the_group() -> None:
-    async with running_tui(WIDE, healthy_status()) as tui:
-        group = tui.app.model.selected_group()
-        assert group is not None
-        with patch.object(tui.app, "_move_destinations", return_value=[]), patch.object(tui.app, "notify") as notify:
-            tui.app.action_move()
-        assert group.display_name in notify.call_args.args[0]
+        assert not [name for name, *_ in iter_commands(tui.app, "move") if name.startswith(("takeover", "move"))]

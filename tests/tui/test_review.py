@@ -8,9 +8,18 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.group import EditGroup
 from hbcore.api.schema import ApiStruct, ApplyResult, DraftResult, JobStatus, Message, PlannedEffect
 from hbtui.views import validation
-from screens.dialogs.review_change import ReviewDialog
+from screens.dialogs.confirm import ConfirmDialog
 from tests.support.tui.memory_cluster import NODE1, NODE2
-from tests.support.tui.pilot import running_tui
+from tests.support.tui.pilot import NARROW, TuiDriver, running_tui
+
+
+def confirm_in_advance(tui: TuiDriver) -> ConfirmDialog:
+    """Open the dialog for a change, and press `y` before its preview has arrived."""
+    tui.app.confirm(EditGroup(group="web"), "Review")
+    dialog = tui.app.screen
+    assert isinstance(dialog, ConfirmDialog)
+    dialog.action_apply()
+    return dialog
 
 
 async def test_move_is_shown_above_the_diff_and_is_not_confirmed_in_advance(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -20,10 +29,11 @@ async def test_move_is_shown_above_the_diff_and_is_not_confirmed_in_advance(monk
 
     async with running_tui() as tui:
         monkeypatch.setattr(tui.cluster, "handle_config_request", answer)
-        dialog = ReviewDialog(tui.app.model, "Review", EditGroup(group="web"))
-        dialog.confirmed_early = True
-        await tui.app.push_screen(dialog)
-        await tui.shows("moving-group", "+new-line")
+        dialog = confirm_in_advance(tui)
+        await tui.shows("moving-group", "haresources +1 -0")
+        assert "+new-line" not in tui.text
+        await tui.press("d")
+        await tui.shows("+new-line")
         assert tui.text.index("moving-group") < tui.text.index("+new-line")
         assert dialog.sent_at is None
 
@@ -43,9 +53,7 @@ async def test_result_names_the_node_that_missed_the_change(monkeypatch: pytest.
     async with running_tui() as tui:
         monkeypatch.setattr(tui.cluster, "handle_config_request", answer)
         monkeypatch.setattr("hbtui.state.model.apply_and_follow", apply)
-        dialog = ReviewDialog(tui.app.model, "Review", EditGroup(group="web"))
-        dialog.confirmed_early = True
-        await tui.app.push_screen(dialog)
+        confirm_in_advance(tui)
         await tui.shows("missed-it")
         assert "routine" not in tui.text
 
@@ -60,8 +68,23 @@ async def test_unknown_outcome_is_logged_and_stays_visible(monkeypatch: pytest.M
 
     async with running_tui() as tui:
         monkeypatch.setattr(tui.cluster, "handle_config_request", answer)
-        dialog = ReviewDialog(tui.app.model, "Review", EditGroup(group="web"))
-        dialog.confirmed_early = True
-        await tui.app.push_screen(dialog)
-        await tui.shows("outcome-unknown", "retry")
+        confirm_in_advance(tui)
+        await tui.shows("outcome-unknown", "r Retry")
         assert [entry.refusal for entry in tui.app.model.log.entries] == ["outcome-unknown"]
+
+
+async def test_long_diff_scrolls_while_the_buttons_stay_and_a_failed_preview_is_retried(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    async def answer(method: str, params: ApiStruct) -> ApiStruct:
+        return DraftResult(command="hbctl", files={"haresources": [f"+line-{number}." for number in range(60)]})
+
+    async with running_tui(NARROW) as tui:  # this cluster has no configuration files, so the first request fails
+        tui.app.confirm(EditGroup(group="web"), "Review", confirm_name="web")
+        dialog = await tui.wait_for_preview()
+        assert not dialog.name_row.display
+        monkeypatch.setattr(tui.cluster, "handle_config_request", answer)
+        await tui.press("r", *"web", "enter", "d")
+        await tui.shows("+line-0.", "y Apply")
+        await tui.press("end")
+        await tui.shows("+line-59.", "y Apply")

@@ -18,9 +18,10 @@ from textual.widgets import Input
 from hbcore.api.client.public import UnknownHostKey
 from hbtui.terminal.typeahead import TypeaheadApp
 from screens.dashboard import Dashboard
+from screens.dialogs.action_lists import HelpDialog
+from screens.dialogs.confirm import ConfirmDialog
 from screens.dialogs.host_key import HostKeyDialog
-from screens.dialogs.picker import PickerDialog
-from screens.dialogs.plan import PlanDialog
+from tests.support.tui.memory_cluster import NODE1
 from tests.support.tui.pilot import WIDE, TuiDriver, running_tui
 
 pytestmark = pytest.mark.system
@@ -47,10 +48,11 @@ async def test_typeahead_reaches_the_filter() -> None:
         for steps in STEPS:
             await type_in_parts(tui, "/", "standbyqX", steps)
             assert tui.app.screen is tui.app.dashboard
-            assert tui.app.dashboard.filter_input.value == "standbyqX" == tui.app.model.filter_text
+            field = tui.app.focused
+            assert isinstance(field, Input) and field.value == "standbyqX"
             tui.type("escape")
             await wait_until_idle(tui)
-            assert not tui.app.dashboard.filter_input.display
+            assert not field.has_focus
         assert tui.cluster.actions == []
 
 
@@ -75,21 +77,22 @@ async def test_typeahead_does_not_pass_through_the_help_dialog() -> None:
     async with running_tui(WIDE) as tui:
         for steps in STEPS:
             await type_in_parts(tui, "?", "sjjj", steps)
-            assert [type(screen) for screen in tui.app.screen_stack] == [Dashboard, PickerDialog]
-            await type_in_parts(tui, "q", "q", steps)
-            assert tui.app.is_running and tui.app.screen is tui.app.dashboard, "the second q must not quit the TUI"
+            assert [type(screen) for screen in tui.app.screen_stack] == [Dashboard, HelpDialog]
+            await type_in_parts(tui, "?", "q", steps)
+            assert tui.app.is_running and tui.app.screen is tui.app.dashboard, "the q must not quit the TUI"
 
 
 @pytest.mark.parametrize("steps", [0, 5])
 async def test_typeahead_neither_confirms_nor_closes_an_unseen_plan(steps: int) -> None:
     async with running_tui(WIDE) as tui:
+        await tui.select(f"node:{NODE1}")
         tui.type("s")
         for _ in range(steps):
             await asyncio.sleep(0)
         tui.type("enter", "y", "escape", "y")
         await tui.shows("Standby node1", "Apply")
         await wait_until_idle(tui)
-        assert isinstance(tui.app.screen, PlanDialog) and len(tui.app.screen_stack) == 2
+        assert isinstance(tui.app.screen, ConfirmDialog) and len(tui.app.screen_stack) == 2
         assert tui.cluster.actions == []
         await tui.press("y")
         await tui.shows("Done after")
@@ -98,7 +101,7 @@ async def test_typeahead_neither_confirms_nor_closes_an_unseen_plan(steps: int) 
 
 async def test_typeahead_does_not_fill_in_the_confirmation_name() -> None:
     async with running_tui(WIDE) as tui:
-        await tui.press("2")
+        await tui.select("group:192.168.100.100")
         tui.type("X", "tab", "192.168.100.100", "enter", "y")
         await tui.shows("Type 192.168.100.100 to confirm")
         await wait_until_idle(tui)
@@ -108,6 +111,7 @@ async def test_typeahead_does_not_fill_in_the_confirmation_name() -> None:
 
 async def test_typeahead_for_a_closing_dialog_does_not_reach_the_dashboard() -> None:
     async with running_tui(WIDE) as tui:
+        await tui.select(f"node:{NODE1}")
         await tui.press("s")
         await tui.shows("Apply")
         await wait_until_idle(tui)
