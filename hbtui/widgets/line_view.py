@@ -46,12 +46,12 @@ class LineView(ScrollView, can_focus=True):
 
     def __init__(self, title: str, glyphs: Glyphs = UNICODE, *, id: str | None = None) -> None:
         super().__init__(id=id)
-        self._title = ""
-        self.set_title(title)
         self.glyphs = glyphs
         self.stale = False
         self.lines_painted = 0  # read by tests and the benchmark
         self._tone_styles: dict[tuple[str, bool], RichStyle] = {}
+        self._title = ""
+        self.set_title(title)
 
     @property
     def text_width(self) -> int:

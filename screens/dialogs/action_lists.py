@@ -104,7 +104,7 @@ class HelpDialog(ActionList):
     HelpDialog #search { background: $panel; padding: 0 1; }
     """
     BINDINGS = [
-        Binding("question_mark,f1", "leave", show=False, priority=True),
+        Binding("f1", "leave", show=False),
         Binding("up", "move(-1)", show=False),
         Binding("down", "move(1)", show=False),
         Binding("pageup", "page(-1)", show=False),
@@ -169,6 +169,9 @@ class HelpDialog(ActionList):
         return [Row(f"basic:{b}", (cell(a, "key"), cell(b, "strong"), cell(c))) for a, b, c in basics]
 
     def on_input_changed(self, event: Input.Changed) -> None:
+        if "?" in event.value:  # the key that opened the help also closes it
+            self.action_leave()
+            return
         self.table.show(self.columns, self.build_rows(self.app, event.value))
         self.table.action_move(-len(self.table.rows))
         self.table.scroll_home(animate=False)

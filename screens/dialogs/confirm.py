@@ -300,7 +300,11 @@ class ConfirmDialog(ModalScreen[bool]):
             self.options.display = not is_sent
         self.name_row.display = self.is_confirmable and bool(self.accepted_names)
         self.reason_row.display = self.is_confirmable and self.shows_reason
-        notes = [self.render_progress()] if is_sent else [self.note, ((blocker, "warn"),) if blocker else ()]
+        notes = (
+            [self.render_progress()]
+            if is_sent
+            else [self.note if preview else (), ((blocker, "warn"),) if blocker else ()]
+        )
         self.note_bar.show([line for note in notes if note for line in wrap_runs(note, width)[:4]])
         self.apply_button.display = self.is_confirmable
         self.apply_button.disabled = blocker is not None
@@ -312,7 +316,11 @@ class ConfirmDialog(ModalScreen[bool]):
         model, preview, command = self.model, self.operation.preview, self.operation.command
         if preview is None:
             code = "tui-plan-loading" if isinstance(command, Action) else "tui-change-validating"
-            return [((format_message(code, node=model.source.name), "muted"),)] if self.is_loading else []
+            return (
+                [((format_message(code, node=model.source.name), "muted"),)]
+                if self.is_loading
+                else wrap_runs(self.note, width)
+            )
         if preview.refusal is not None:
             text = format_message("tui-plan-refused", reason=model.shorten_names(preview.refusal.text))
             return wrap_runs(((text, "bad"),), width)

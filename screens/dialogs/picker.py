@@ -79,7 +79,7 @@ class PickerDialog(ModalScreen[str]):
             self.dismiss(key)
 
     def on_click(self, event: events.Click) -> None:
-        if event.widget is self and event.chain == 1:
+        if event.chain == 1 and not self.frame.region.contains_point(event.screen_offset):
             self.action_leave()
 
     def action_leave(self) -> None:

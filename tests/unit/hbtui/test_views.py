@@ -12,6 +12,7 @@ from rich.cells import cell_len
 
 from hbcore.api.client.public import PeerPollState, build_node_view
 from hbcore.api.schema import ClusterStatus, GroupStatus, Message, PlannedEffect
+from hbtui import keymap
 from hbtui.data import filter
 from hbtui.data.latency_history import BUCKET_S, LOST_SAMPLE, MAX_BUCKETS, SampleSeries
 from hbtui.data.node_views import NodeViewSet
@@ -333,6 +334,21 @@ def test_effects_are_done_when_the_status_shows_them() -> None:
     unknown = msgspec.structs.replace(status, groups=[msgspec.structs.replace(group, state="unknown", node=NODE2)])
     assert is_effect_done(move, unknown) is False, "unknown is not started"
     assert is_effect_done(PlannedEffect(kind="override", subject=group.name), status) is None
+
+
+# -- keymap ------------------------------------------------------------------------------------------------------------
+
+INTERCEPTED_KEYS = {"ctrl+a", "ctrl+b", "ctrl+d", "ctrl+k", "ctrl+s", "ctrl+space", "ctrl+o", "f10", "f11"}
+
+
+def test_keymap_has_no_duplicate_ids_or_keys_and_no_intercepted_keys() -> None:
+    assert len(keymap.BY_ID) == len(keymap.KEYS)
+    keys = [key for binding in keymap.KEYS for key in binding.keys.split(",")]
+    assert len(keys) == len(set(keys))
+    assert not INTERCEPTED_KEYS & set(keys)
+    mutating = [binding for binding in keymap.KEYS if binding.mutates]
+    assert {binding.id for binding in mutating} >= {"node.standby", "group.takeover", "group.move", "node.fence"}
+    assert not any(key.startswith("ctrl") for binding in mutating for key in binding.keys.split(","))
 
 
 def test_stale_status_is_unknown_and_the_history_bar_uses_a_live_source() -> None:
