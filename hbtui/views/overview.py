@@ -171,7 +171,7 @@ def _build_resource_fields(group: GroupStatus, resource: ResourceStatus) -> dict
     return {"name": name, "state": resource.state, "node": resource.node or "", "kind": "resource"}
 
 
-def _get_resource_label(resource: ResourceStatus) -> str:
+def get_resource_label(resource: ResourceStatus) -> str:
     return "vip" if resource.agent == "address" else resource.name
 
 
@@ -248,7 +248,7 @@ class GroupTable:
         gaps = len(columns) + 1  # the table widens each of them by a cell if there is room
         group_width = max([MIN_NAME_WIDTH, *(2 + cell_len(name) for name, __ in names)])
         resource_width = max(
-            (4 + cell_len(_get_resource_label(item)) for group in status.groups for item in group.resources), default=0
+            (4 + cell_len(get_resource_label(item)) for group in status.groups for item in group.resources), default=0
         )
         name_width = min(MAX_NAME_WIDTH, max(group_width, min(resource_width, available - NOTE_WIDTH - 1 - gaps)))
         if available - name_width < 7:  # no room for a note
@@ -292,7 +292,7 @@ class GroupTable:
         branch = view.glyphs.last_branch if last else view.glyphs.branch
         node = resource.node if resource.node and resource.node != group.node else ""
         cells = (
-            ((f"  {branch} ", "muted"), (_get_resource_label(resource), "text")),
+            ((f"  {branch} ", "muted"), (get_resource_label(resource), "text")),
             _state_cell(GROUP_STYLES, resource.state),
             cell(self._short_names.get(node, node), "muted"),
             cell(resource.name if resource.agent == "address" else "", "muted"),

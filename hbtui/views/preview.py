@@ -10,6 +10,7 @@ from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
 from hbcore.messages.time_format import format_estimate
 from hbtui.views import impact, validation
+from hbtui.views.overview import get_resource_label
 from hbtui.views.rows import Cell
 from hbtui.views.wrap import wrap_runs
 
@@ -77,7 +78,9 @@ def render_steps(
 
 def _render_move_order(effect: PlannedEffect, model: impact.NameSource, width: int) -> list[Cell]:
     groups = model.status.groups if model.status else ()
-    names = [resource.name for group in groups if group.name == effect.subject for resource in group.resources]
+    names = [
+        get_resource_label(resource) for group in groups if group.name == effect.subject for resource in group.resources
+    ]
     if len(names) < 2 or not effect.node or effect.to in (None, effect.node):
         return []
     text = format_message(
