@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Iterator, Sequence
 from functools import partial
 
-from hbcore.api.action_commands import format_action
+from hbcore.api.client.public import format_action
 from hbcore.api.schema import Action
 from hbcore.messages import format_message
 from hbtui import settings

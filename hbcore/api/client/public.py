@@ -3,6 +3,7 @@
 `hbtui` and `screens` may import only this module and `schema` from `hbcore.api`.
 """
 
+from hbcore.api.action_commands import format_action
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.risks import Risk, describe_acceptance, describe_risk, list_open_risks, list_risks
 from hbcore.api.analysis.split_brain import Contradiction, NodeView, build_node_view, find_contradictions
@@ -75,6 +76,7 @@ __all__ = [
     "find_partitions",
     "find_secrets",
     "format_acknowledgment",
+    "format_action",
     "format_quorum",
     "get_check_state",
     "get_fencing_state",

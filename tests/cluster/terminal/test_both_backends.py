@@ -19,7 +19,7 @@ from tests.support.cluster.queries import until, wait_events_shared
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
 from tests.support.tui.group_form import ADD_GROUP_KEYS, SECOND_VIP, open_last_group, open_templates
 from tests.support.tui.switchover import assert_switchover
-from tests.support.tui.tmux import WIDE, Tmux
+from tests.support.tui.tmux import NARROW, WIDE, Tmux, get_selected_rows, has_dialog
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
 PACEMAKER = pytest.param(
@@ -71,26 +71,69 @@ def owner(c: Cluster, name: str) -> str:
     return str(node).partition(".")[0]
 
 
-def test_same_keys_move_stop_start_add_and_delete_groups_on_each_backend(engine: Engine) -> None:
-    c, site, new = engine.c, engine.site, engine.new
+def test_standby_and_takeover_take_three_keys_or_only_the_mouse(engine: Engine) -> None:
+    c, site = engine.c, engine.site
     node = owner(c, site)
     other = "node2" if node == "node1" else "node1"
-    with Tmux([c.socket("node1")], WIDE) as tmux:
-        tmux.shows("live", "httpd")
-        assert_switchover(c, tmux, other, ("1", "s", f"Standby {node}"), f"{node} > {other}")
-        tmux.open_plan("1", "s", f"Online {node}")
+    has_takeover = site != "website"  # Pacemaker moves one group at a time
+
+    def press_action_key(row: str, key: str) -> None:
+        """Press the first two keys: an arrow unless the row is selected, and the action's key."""
+        if row not in get_selected_rows(tmux.screen())[0].split():
+            tmux.press_until("Up" if row == "node1" else "Down", lambda s: row in get_selected_rows(s)[0].split())
+        tmux.press_until(key, has_dialog)
+
+    def wait_for_owner(name: str) -> None:
+        c.wait_served(by=name, timeout=40)
+        until(lambda: (groups(c)[site], owner(c, site)) == ("started", name), 20)
+
+    def use_menu(row: str, entry: str) -> None:
+        tmux.click(row, button="right")
+        tmux.click(entry)
+        tmux.confirm(by_mouse=True)
+
+    with Tmux([c.socket("node1")], NARROW) as tmux:
+        tmux.shows("s Standby", site)
+        press_action_key(node, "s")
+        tmux.shows(f"Standby {node}", f"{node} > {other}")
         tmux.confirm()
-        if owner(c, site) != node:  # hbcored fails back automatically
-            assert_switchover(c, tmux, node, ("2", "m", f"Move {site} to {node}"), f"{other} > {node}")
+        wait_for_owner(other)
+        tmux.click("u Undo")
+        tmux.confirm(by_mouse=True)
+        if has_takeover:
+            wait_for_owner(node)  # hbcored fails back
+            press_action_key(other, "t")
+            tmux.confirm()
+            wait_for_owner(other)
+            use_menu(f"{node} ", "Takeover")
+        else:
+            until(lambda: groups(c)[site] == "started", 20)
+            node, other = (other, node) if owner(c, site) == node else (node, other)
+            use_menu(f"▾ {site}", "Move")
+        wait_for_owner(node)
+        tmux.click(f"✔ {node} ")
+        tmux.shows(f"{node}: s Standby")
+        tmux.click("s Standby")
+        tmux.confirm(by_mouse=True)
+        wait_for_owner(other)
+
+
+@pytest.mark.slow
+def test_same_keys_move_stop_start_add_and_delete_groups_on_each_backend(engine: Engine) -> None:
+    c, site, new = engine.c, engine.site, engine.new
+    other = owner(c, site)
+    node = "node2" if other == "node1" else "node1"
+    with Tmux([c.socket("node1")], WIDE) as tmux:
+        tmux.shows("httpd")
+        assert_switchover(c, tmux, node, (site, "m", f"Move {site} to {node}"), f"{other} > {node}")
 
         # a plan is refused if the group's state changes after it was made
         until(lambda: groups(c)[site] == "started", 20)
-        tmux.open_plan("2", "X", f"Stop {site}")
+        tmux.open_plan(site, "X", f"Stop {site}")
         tmux.type_name(site)
-        tmux.press("Enter")
-        until(lambda: groups(c)[site] == "stopped", 20)
-        tmux.close_dialog()
-        tmux.open_plan("2", "S", f"Start {site}")
+        tmux.confirm()
+        assert groups(c)[site] == "stopped"
+        tmux.open_plan(site, "S", f"Start {site}")
         tmux.confirm()
         c.wait_served(by=node)
 

@@ -32,7 +32,7 @@ def test_full_disk_is_named_in_the_alarm_and_cleanup_restarts_the_database(
         tmux.key_count, started_at = 0, time.monotonic()
         result = c.run("node1", "sh", "-c", "mount /etc/ha.d/disk /mnt && rm /mnt/backup; umount /mnt")
         assert result.code == 0, result
-        assert f"start    {VIP}" in tmux.open_plan("2", "c", f"Clean up {VIP}")
+        assert f"start    {VIP}" in tmux.open_plan(VIP, "c", f"Clean up {VIP}")
         tmux.confirm(60)
         until(lambda: bool(site_owner(c)), DATABASE_TIMEOUT_S)
         tmux.shows("OK")

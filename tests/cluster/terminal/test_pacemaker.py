@@ -20,7 +20,7 @@ from tests.support.cluster.pacemaker import NODES, START_TIMEOUT_S, crm_mon, onl
 from tests.support.cluster.queries import until
 from tests.support.cluster.shared_disk import SharedDisk
 from tests.support.cluster.tutorial_setups import DATA_DIR, copy_with_strong_key, init_database
-from tests.support.tui.group_form import ADD_SITE_KEYS, DISK, MAKE_APACHE_DIRS, open_last_group
+from tests.support.tui.group_form import ADD_SITE_KEYS, DISK, MAKE_APACHE_DIRS
 from tests.support.tui.tmux import WIDE, Tmux
 
 pytestmark = [
@@ -77,7 +77,7 @@ def page(c: Cluster) -> str:
 @pytest.mark.slow
 def test_tutorial_site_is_created_moved_and_cleaned_up_by_keyboard(c: Cluster) -> None:
     with Tmux([c.socket("node1")], WIDE) as tmux:
-        tmux.until(lambda screen: "live" in screen)
+        tmux.shows("s Standby")
         for key in ADD_SITE_KEYS[:-1]:
             tmux.press(key)
             time.sleep(0.15)
@@ -86,21 +86,19 @@ def test_tutorial_site_is_created_moved_and_cleaned_up_by_keyboard(c: Cluster) -
         first = site_owner(c)
         assert first and "<title>0 posts</title>" in page(c)
 
-        open_last_group(tmux, "m", "Move apache2 to")
-        tmux.press("Enter")  # once: a second one would cancel the plan
-        tmux.shows("Move apache2 to node")
+        tmux.open_plan("apache2", "m", "Move apache2 to node")
         tmux.confirm(90)
         second = site_owner(c)
         assert second not in ("", first) and "<title>" in page(c)
 
-        tmux.open_plan("1", "s", f"Standby {second}")
+        tmux.open_plan(second, "s", f"Standby {second}")
         tmux.confirm(90)
         assert site_owner(c) not in ("", second) and "<title>" in page(c)
-        tmux.open_plan("1", "s", f"Online {second}")
+        tmux.open_plan(second, "s", f"Online {second}")
         tmux.confirm(90)
 
         assert c.run(site_owner(c), "pkill", "-KILL", "maria|mysql").code == 0
         until(lambda: 'fail-count="1"' in crm_mon(c) and site_owner(c), 90, 0.5)
-        open_last_group(tmux, "c", "Clean up apache2")
+        tmux.open_plan("apache2", "c", "Clean up apache2")
         tmux.confirm()
         assert "fail-count" not in crm_mon(c) and "<title>" in page(c)

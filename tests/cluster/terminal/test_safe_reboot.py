@@ -23,25 +23,26 @@ def test_standby_reboot_and_online_cause_only_planned_move_outages(capsys: pytes
     with Cluster() as c, Tmux([c.socket("node1"), c.socket("node2")], NARROW) as tmux:
         c.start()
         c.wait_served(by="node1", timeout=40)
-        tmux.shows("live", "OK", "httpd")
+        tmux.shows("HEALTHY", "httpd")
         tmux.key_count, started_at = 0, time.monotonic()
 
-        assert "node1 > node2" in tmux.open_plan("1", "s", "Standby node1")
+        assert "node1 > node2" in tmux.open_plan("node1", "s", "Standby node1")
         tmux.confirm()
         c.wait_served(by="node2")
-        tmux.press_until("Enter", lambda screen: "2 Groups" not in screen)
+        tmux.press_until("Enter", lambda screen: "Esc Back" in screen)
         tmux.shows(HARMLESS)
-        tmux.press_until("Escape", lambda screen: "2 Groups" in screen)
+        tmux.press_until("Escape", lambda screen: "Esc Back" not in screen)
         c.power_off("node1")
-        tmux.shows("LOST")
+        tmux.shows("nodes 1/2")
         c.power_on("node1")
-        tmux.shows("standby by root", "two-way")  # still in standby, so the administrator can check it first
+        tmux.select("node1")
+        tmux.shows("nodes 2/2", "s Online")  # still in standby, so the administrator can check it first
         assert c.wait_served(by="node2")
 
-        tmux.open_plan("1", "s", "Online node1")
+        tmux.open_plan("node1", "s", "Online node1")
         tmux.confirm()
         c.wait_served(by="node1")
-        tmux.shows("OK")
+        tmux.shows("HEALTHY")
         with capsys.disabled():
             print(f"\nreboot a node safely: {tmux.key_count} keys, {time.monotonic() - started_at:.0f} s")
         assert net_outage_ms(c, c.report(started_at)["page"]) < 1000, "each way is a planned move"

@@ -19,27 +19,27 @@ def test_tui_shows_who_pinned_a_group_clears_the_pin_and_undoes_a_takeover() -> 
     with Cluster() as c, Tmux([c.socket("node2")], NARROW) as tmux:
         c.start()
         c.wait_served(by="node1", timeout=40)
-        tmux.shows("live", "OK", "httpd")
+        tmux.shows("HEALTHY", "httpd")
 
         tmux.press("D")
         tmux.shows("What if a node fails", "✖ node1", "node1 > node2", "takes about")
         tmux.press("Down")
         tmux.shows("✖ node2", "No group would move")
         tmux.press("Escape")
-        tmux.shows("2 Groups")
+        tmux.hides("Esc Back")
 
         result = c.hbctl("node1", "group", "move", GROUP, "node2", "--reason", "kernel update", "--yes")
         assert result.code == 0, result
         c.wait_served(by="node2")
-        tmux.press_until("r", lambda screen: "2 Groups" not in screen)
+        tmux.press_until("r", lambda screen: "Esc Back" in screen)
         tmux.shows(f"{GROUP} pinned to node2", "root", "kernel update")
         tmux.press_until("c", lambda screen: f"Fail back {GROUP}" in screen)
         tmux.confirm()
         c.wait_served(by="node1")
         tmux.shows("No overrides: no group")
-        tmux.press_until("Escape", lambda screen: "2 Groups" in screen)
+        tmux.press_until("Escape", lambda screen: "Esc Back" not in screen)
 
-        tmux.open_plan("1", "t", "Takeover by node2")
+        tmux.open_plan("node2", "t", "Takeover by node2")
         tmux.confirm()
         c.wait_served(by="node2")
         tmux.press_until("u", lambda screen: f"Unpin {GROUP}" in screen)

@@ -11,7 +11,7 @@ MOVE_TIMEOUT_S = 15.0  # from the key press until the new owner serves the page,
 def assert_switchover(c: Cluster, tmux: Tmux, to: str, plan: tuple[str, str, str], expected_text: str) -> None:
     """Confirm a plan in the TUI, and assert that the service moves to the node `to`.
 
-    `plan` is (pane, key, title) for `Tmux.open_plan`. The dialog must show `expected_text` before the confirmation.
+    `plan` is (row, key, title) for `Tmux.open_plan`. The dialog must show `expected_text` before the confirmation.
     """
     dialog = tmux.open_plan(*plan)
     assert expected_text in dialog, f"not in the plan: {expected_text}\n{dialog}"

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from hbtui import settings
+from hbtui.app import HbApp
 from tests.support.tui.terminal import fake_node
 from tests.support.tui.tmux import NARROW, Tmux
 
@@ -44,7 +45,7 @@ def test_saving_a_setting_rewrites_only_its_line(path: Path) -> None:
 def test_former_name_is_rejected_with_its_replacement(path: Path, line: str, replacement: str) -> None:
     path.parent.mkdir()
     path.write_text(line)
-    loaded = settings.load(path)
+    loaded = HbApp().load_settings()
     assert (loaded.theme, loaded.keys) == ("", {})
     assert [error.rpartition("; ")[2] for error in loaded.errors] == [f"did you mean {replacement}?"]
 
@@ -52,7 +53,7 @@ def test_former_name_is_rejected_with_its_replacement(path: Path, line: str, rep
 def test_invalid_lines_are_reported_and_valid_ones_apply(path: Path) -> None:
     path.parent.mkdir()
     path.write_text('glyph ascii\nkey node.stanby f5\nglyphs red\nkey node.standby\n"\ntheme hbtui-light\n')
-    loaded = settings.load(path)
+    loaded = HbApp().load_settings()
     assert loaded.theme == "hbtui-light"
     expected = (
         ":1: unknown name glyph; did you mean glyphs?",
@@ -72,16 +73,28 @@ def test_settings_changed_in_the_tui_persist_across_restarts(path: Path) -> None
             tmux.shows("httpd", "s Standby")
             tmux.press(",")
             tmux.shows("Settings", "hbtui-dark", "Saved in")
-            tmux.press("Down")
-            tmux.press_until("Enter", lambda screen: "+- Settings" in screen)
-            tmux.press("Down")
+            tmux.select("Glyphs")
+            tmux.press_until("Enter", lambda screen: screen.isascii())
+            tmux.select("Standby")
             tmux.press_until("Enter", lambda screen: "Press the new key for: Standby" in screen)
             tmux.press("t")
             tmux.shows("t is already bound to Takeover")
             tmux.press_until("Enter", lambda screen: "Press the new key for: Standby" in screen)
-            tmux.press("w")
-            tmux.shows("|w ")
-            tmux.press_until("Escape", lambda screen: "w Standby" in screen)
+            tmux.press("R")  # taken only for groups
+            tmux.shows("R *")
+            tmux.press_until("Escape", lambda screen: "R Standby" in screen)
+        saved = path.read_text()
+        path.write_text(f"{saved}key node.stanby f5\n")
         with Tmux([str(socket)], NARROW) as tmux:
-            tmux.shows("httpd", "w Standby", "+- 1 Nodes")
-    assert settings.load(path) == settings.TuiSettings(glyphs="ascii", keys={"node.standby": "w"})
+            tmux.shows("httpd", "R Standby", "node.standby?")
+            for key, text in (
+                ("Space", "Actions for"),
+                ("?", "Type to search"),
+                (":", "Search actions"),
+                ("R", "Apply"),
+            ):
+                tmux.press_until(key, lambda screen: text in screen)  # noqa: B023
+                assert tmux.screen().isascii(), tmux.screen()
+                tmux.press_until("Escape", lambda screen: text not in screen)  # noqa: B023
+        path.write_text(saved)
+    assert settings.load(path) == settings.TuiSettings(glyphs="ascii", keys={"node.standby": "R"})
