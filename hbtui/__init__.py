@@ -9,5 +9,5 @@ turn the model into rows and styled text, and the screens (in the top-level `scr
 plan, and the model sends the command once the user has confirmed it.
 
 `wizard` holds the data of the group form, `terminal` the terminal handling that Textual lacks, `settings` and `theme`
-the user's preferences, and `demo` the client of the demo lab.
+the user's preferences, and `demo` the client of the demo lab, whose hints come from `demo_tour`.
 """

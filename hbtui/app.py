@@ -403,7 +403,8 @@ class HbApp(BaseApp):
 
     def launch_demo(self, demo: Demo | None = None) -> None:
         self.demo = demo = demo or Demo()
-        demo.on_change, demo.on_ready = self.schedule_repaint, self.connect_to_demo
+        demo.on_change, demo.on_ready = self.dashboard.demo_bar.paint, self.connect_to_demo
+        demo.on_error = lambda text: self.notify(text, severity="error", markup=False)
         self.show_tab(OverviewTab.ID)
         self.repaint()
         self.run_worker(self.start_demo(demo), exit_on_error=False)

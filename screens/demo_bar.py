@@ -1,19 +1,129 @@
-"""The bar above the footer that shows what the demo's client sees, and the keys that inject faults."""
+"""The demo's two lines above the footer: what its client sees beside the fault keys, and what to try next."""
 
 from __future__ import annotations
 
-from textual import getters
+from functools import partial
 
+from textual import events, getters
+from textual.app import ComposeResult
+from textual.containers import Horizontal, Vertical
+
+from hbcore.messages import CATALOG, format_message
+from hbcore.messages.i18n import _
+from hbtui.demo import Demo
+from hbtui.demo_tour import Tour, TourState, TourStep
+from hbtui.keymap import format_keys, resolve_keys
+from hbtui.views.rows import Cell
+from hbtui.views.sparkline import TextRun
 from hbtui.widgets.bar import Bar
-from screens.base import BaseApp
+from hbtui.widgets.key_line import KeyHint, KeyLine
+from screens.actions.demo import ACTIONS
+from screens.base import BaseApp, UiAction
+
+KEY_MARK = "\0"  # stands for the key in a hint, which is styled separately
 
 
-class DemoBar(Bar):
+def format_outage(ms: float) -> str:
+    return f"{ms:.0f} ms" if ms < 1000 else f"{ms / 1000:.1f} s"
+
+
+def render_client(demo: Demo) -> Cell:
+    """Return the progress of the start or, after that, whether the client gets the web page."""
+    stats, gap = demo.client_stats, demo.client_stats.page_gap
+    runs: list[TextRun] = [(f" {_('DEMO')} ", "badge"), (" ", "text")]
+    if demo.exit_reason is not None:
+        runs.append((format_message("tui-demo-ended"), "bad"))
+    elif not demo.booted:
+        started, total = demo.boot_progress
+        code = "tui-demo-starting-nodes" if total else "tui-demo-starting"
+        runs.append((format_message(code, started=started, total=total), "busy"))
+    elif stats.two_owners:
+        runs.append((format_message("tui-demo-two-owners"), "alarm"))
+    elif gap is not None and gap.open and gap.is_outage:
+        runs.append((format_message("tui-demo-down", duration=format_outage(gap.ms)), "bad"))
+    elif stats.page is None:
+        runs.append((format_message("tui-demo-no-page"), "muted"))
+    else:
+        runs.append((format_message("tui-demo-served", node=stats.page), "ok"))
+        if demo.last_outage_ms is not None:
+            runs.append((f"  {format_message('tui-demo-outage', duration=format_outage(demo.last_outage_ms))}", "text"))
+    return tuple(runs)
+
+
+class DemoBar(Vertical):
+    """The bar, which is hidden outside the demo. Clicking the hint does what it suggests."""
+
+    DEFAULT_CSS = """
+    DemoBar { display: none; height: 2; background: $surface; }
+    DemoBar Horizontal, DemoBar Bar { height: 1; text-wrap: nowrap; text-overflow: clip; }
+    DemoBar #demo-client { width: 42; }
+    """
+
     app = getters.app(BaseApp)
 
     def __init__(self) -> None:
-        super().__init__(id="demo")
+        super().__init__()
+        self.client_line, self.keys, self.hint_line = Bar(id="demo-client"), KeyLine(), Bar(id="demo-hint")
+        self.tour = Tour()
+        self.suggestion: tuple[UiAction, str] | None = None  # the action that the hint names, and the row it needs
+
+    def compose(self) -> ComposeResult:
+        yield Horizontal(self.client_line, self.keys)
+        yield self.hint_line
 
     def paint(self) -> None:
-        if self.app.demo is not None:
-            self.show(self.app.demo.render_bar(self.app.size.width))
+        if (demo := self.app.demo) is None:
+            return
+        self.display = True
+        self.client_line.show([render_client(demo)])
+        self.keys.show([self.build_key_hint(action) for action in ACTIONS if action.is_offered(self.app)])
+        self.hint_line.show([((" ", "text"), *self.render_hint(demo))])
+
+    def format_key(self, action: UiAction) -> str:
+        return next(iter(format_keys(action.id, action.keys, self.app.model.keymap)), "")
+
+    def build_key_hint(self, action: UiAction) -> KeyHint:
+        enabled = action.find_blocker(self.app) is None
+        essential = action.id == "demo.heal"
+        return KeyHint(self.format_key(action), _(action.label), partial(self.app.perform, action), enabled, essential)
+
+    def render_hint(self, demo: Demo) -> Cell:
+        model, tab = self.app.model, self.app.view.ID
+        self.suggestion = None
+        if demo.exit_reason is not None:
+            return ((demo.exit_reason, "bad"),)
+        if model.status is None:
+            return ((format_message("tui-demo-about"), "muted"),)
+        state = TourState(demo, model.status, tab, model.history_point is not None)
+        actions = {
+            action.id: action
+            for action in self.app.all_actions
+            if model.source.supports(action.requires) and resolve_keys(action.id, action.keys, model.keymap)
+        }
+        step = self.tour.advance(state, actions)
+        if (tip := f"tui-demo-tip-{tab}") in CATALOG and state.is_hbcore:
+            return ((format_message("tui-demo-tip"), "title"), (format_message(tip), "text"))
+        return () if step is None else self.render_step(step, actions[step.action_id], step.find_row(state))
+
+    def render_step(self, step: TourStep, action: UiAction, row: str) -> Cell:
+        self.suggestion = action, row
+        name = row.partition(":")[2]
+        name = self.app.model.display_names.get(name, name)
+        before, __, after = format_message(f"tui-demo-try-{step.name}", key=KEY_MARK, name=name).partition(KEY_MARK)
+        return (
+            (format_message("tui-demo-try"), "title"),
+            (before, "text"),
+            (self.format_key(action), "key"),
+            (after, "text"),
+        )
+
+    def on_click(self, event: events.Click) -> None:
+        if event.widget is self.hint_line and self.suggestion is not None:
+            action, row = self.suggestion
+            if row:
+                self.app.show_object(row)
+            self.call_after_refresh(self.perform_if_offered, action)
+
+    def perform_if_offered(self, action: UiAction) -> None:
+        if action in self.app.list_offered_actions():
+            self.app.perform(action)

@@ -77,12 +77,11 @@ Events have no id:
     {"event": "lab", "heartbeats_cut": [{"from", "to"}], "ping": bool, "foreign": bool, "capture": bool,
      "nodes": {"node1": {"power": "on|off", "frozen": null|"hbcore"|"node", "link": "up|down|silent"}}}
         Sent after each fault command, and when the power switch turns a node on or off.
-    {"event": "client", "t", "node", "page", "replies_per_s", "pages_per_s", "owners", "silent_ms", "mark",
+    {"event": "client", "t", "node", "page", "replies_per_s", "pages_per_s", "owners", "silent_ms", "page_gap", "mark",
      "outage_ms", "page_outage_ms", "two_owners", "sent", "replies", "lost"}
         Sent four times a second. The fields from "node" through "owners" cover the last 350 ms (`ServiceSnapshot`).
-        "silent_ms" is the time since the last echo reply, or null. The last six fields cover the time since the mark.
-    {"event": "alert"}
-        The demo's alert recipient has received a message.
+        "silent_ms" is the time since the last echo reply, or null. "page_gap" is the longest GAP in page fetches during
+        the last two seconds, or null. The last six fields cover the time since the mark.
     {"event": "failed", "text", "text_ref"}
         The lab has hit a fatal error and shuts down.
 """
@@ -105,6 +104,7 @@ from hbcore.lab.errors import LabError
 from hbcore.lab.lab import Lab
 from hbcore.lab.machines import pdu
 from hbcore.lab.machines.switch import NetworkImpairment
+from hbcore.lab.probes.client import gap_to_json
 from hbcore.messages.coded_text import coded, ref_of
 
 STATS_INTERVAL_S = 0.25
@@ -278,6 +278,7 @@ class LabServer:
                 "silent_ms": None
                 if last_reply_at is None
                 else round((client.echo.reported_until - last_reply_at) * 1000, 1),
+                "page_gap": gap_to_json(client.page.find_longest_gap(now - OVERLAP_S, now)),
                 "mark": self.mark,
                 "outage_ms": worst.outage_ms,
                 "page_outage_ms": worst.page_outage_ms,
@@ -317,7 +318,7 @@ class LabServer:
         await self.lab.client.start()
         servers = [await pdu.start_server(self.lab.gateway, self._handle_pdu_request)]
         if self.lab.spec.demo:
-            servers.append(await webhook.start_server(self.lab.gateway, lambda: write_message({"event": "alert"})))
+            servers.append(await webhook.start_server(self.lab.gateway))
         self._emit_ready()
         jobs = [asyncio.create_task(self._read_commands()), asyncio.create_task(self._emit_stats_forever())]
         closing = asyncio.create_task(self._closing.wait())

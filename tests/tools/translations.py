@@ -36,6 +36,7 @@ LABELS = {  # function -> positions of its user-visible arguments
     "Column": (0,),
     "StateStyle": (2,),
     "UiAction": (2, 4),
+    "define_fault": (2, 4),
     "WizardResourceKind": (1,),
     "FormField": (1, 2),
     "GroupTemplate": (1, 2),

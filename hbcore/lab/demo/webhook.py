@@ -1,10 +1,9 @@
-"""The recipient of the demo's alerts: an HTTP server on the gateway that accepts a JSON POST to any path."""
+"""The recipient of the demo's alerts: an HTTP server on the gateway that accepts and discards any request."""
 
 from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Callable
 from contextlib import closing, suppress
 
 from hbcore.lab.machines.namespace import LabContainer
@@ -15,8 +14,8 @@ MAX_BODY_BYTES = 1 << 20
 CONTENT_LENGTH = re.compile(rb"^content-length: *(\d{1,9})", re.IGNORECASE | re.MULTILINE)
 
 
-async def start_server(container: LabContainer, on_alert: Callable[[], None]) -> asyncio.Server:
-    """Start the server in the network of `container`. `on_alert` is called for each POST."""
+async def start_server(container: LabContainer) -> asyncio.Server:
+    """Start the server in the network of `container`."""
 
     async def handle_client(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with closing(writer), suppress(OSError, EOFError, asyncio.LimitOverrunError):
@@ -24,8 +23,6 @@ async def start_server(container: LabContainer, on_alert: Callable[[], None]) ->
                 head = await reader.readuntil(b"\r\n\r\n")
                 if length := CONTENT_LENGTH.search(head):
                     await reader.readexactly(min(int(length[1]), MAX_BODY_BYTES))
-            if head.startswith(b"POST "):
-                on_alert()
             writer.write(b"HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n")
 
     return await asyncio.start_server(handle_client, sock=container.listen(PORT))

@@ -28,7 +28,7 @@ ECHO_PORT = 7007
 SPARE_INTERFACE = "eth1"
 SIGSTOP_TIMEOUT_S = 1.0  # a process in a system call may not stop until it returns to user space
 CMDLINE_MARKER = b"hbcore"  # part of the command line of every hbcore process (safety.md 7)
-WEB_SERVER_CMDLINE = re.compile(rb"([^\0]*\0-IS\0)?[^\0]*(lighttpd|apache2)(\0|$)")  # a stand-in is a Python script
+WEB_SERVER_CMDLINE = re.compile(rb"[^\0]*(lighttpd|apache2)(\0|$)|[^\0]*\0-IS\0/usr/sbin/apache2\0")  # or its stand-in
 
 # For each kind of process, a predicate on the NUL-separated command line.
 PROCESS_MATCHERS: Mapping[str, Callable[[bytes], bool]] = {

@@ -75,14 +75,6 @@ MESSAGES: dict[str, str] = {
     "tui-dumb-terminal": "hbtui: TERM={term} is not supported; set TERM (for example xterm-256color) or use --once",
     "tui-background": "hbtui: cannot run in the background; start it without & or use --once",
     "tui-unreachable": "hbtui: {target}: {reason}",
-    # The demo
-    "tui-demo-pacemaker": "The Pacemaker demo requires root and these packages: apt-get install pacemaker "
-    "pacemaker-cli-utils",
-    "tui-demo-starting": "Starting demo ...",
-    "tui-demo-no-answer-yet": "no reply yet",
-    "tui-demo-scenarios": "hbtui: unknown demo scenario {scenario} (available: {known})",
-    "tui-demo-ended": "The lab exited{reason}.",
-    "tui-demo-refused": "Lab command failed: {reason}",
     # Header texts with arguments
     "tui-live": "live {age}",
     "tui-stale": "stale {age}",
@@ -144,15 +136,6 @@ MESSAGES: dict[str, str] = {
     "tui-title-fence": "Fence {node}",
     "tui-title-fence-off": "Confirm that {node} is off",
     "tui-about": "about {name}",
-    # The demo's keys and status line
-    "tui-demo-power-on": "Power on {node}",
-    "tui-demo-power-on-short": "on {node}",
-    "tui-demo-power-off": "Power off {node}",
-    "tui-demo-power-off-short": "off {node}",
-    "tui-demo-cut": "Cut {direction}",
-    "tui-demo-thaw": "Thaw {node}",
-    "tui-demo-freeze": "Freeze {node}",
-    "tui-demo-no-reply": "NO REPLY for {ms} ms",
     # hbtui --help
     "hbtui-about": "Monitor and manage a high-availability cluster. TARGET is a socket path, [USER@]HOST for SSH, or "
     "the name of a saved cluster (key 0); the default is the local node. With several targets from one cluster, the "
@@ -174,7 +157,7 @@ MESSAGES: dict[str, str] = {
     "tui-welcome-ssh": "Connect to a remote cluster over SSH:",
     "tui-welcome-other": "another host ...",
     "tui-welcome-host": "[USER@]HOST ... (separate nodes with spaces)   Enter: connect   Esc: back",
-    "tui-welcome-demo": "Run a two-node demo cluster on this host and inject faults:",
+    "tui-welcome-demo": "Run a three-node demo cluster on this host and inject faults:",
     "tui-welcome-try": "try it",
     "tui-welcome-new": "Create a cluster. You can review the configuration before it is written:",
     "tui-welcome-init": "copy the command",
