@@ -100,4 +100,6 @@ class Tour:
                     self.done.add(step.name)
                 elif state.is_hbcore or not step.hbcore_only:
                     pending.append(step)
-        return min((step for step in pending if step.action_id in action_ids), key=lambda s: not s.reverts, default=None)
+        return min(
+            (step for step in pending if step.action_id in action_ids), key=lambda s: not s.reverts, default=None
+        )

@@ -47,18 +47,31 @@ groups:
   192.168.100.130:
     name: cache
     exclusive: false
+accepted_risks:
+{risks}
 """
+ACCEPTED_RISK = """\
+  {name}:
+    reason: {reason}
+    nodes: [{nodes}]
+    groups: [192.168.100.100, 192.168.100.120, 192.168.100.130]"""
 GROUP_COUNT = len(HARESOURCES.splitlines())
 
 
 def write_config(directory: Path, nodes: Sequence[str]) -> None:
     """Create `directory` with the contents of /etc/ha.d. The groups prefer the nodes in turn, and web the first."""
     devices = "\n".join(f"  {node}: {{agent: fence_lab, port: {node}}}" for node in nodes)
+    reasons = {"paused-vm": "the nodes are not virtual machines"}
+    if len(nodes) == 2:
+        reasons["partition"] = "only stateless services are affected"
+    risks = "\n".join(
+        ACCEPTED_RISK.format(name=name, reason=reason, nodes=", ".join(nodes)) for name, reason in reasons.items()
+    )
     files = {
         "authkeys": f"auth 1\n1 sha256 {secrets.token_hex(32)}\n",
         "ha.cf": HA_CF.format(nodes=" ".join(nodes)),
         "haresources": HARESOURCES.format(*(nodes[index % len(nodes)] for index in range(GROUP_COUNT))),
-        "hbcore.yaml": HBCORE_YAML.format(devices=devices, webhook=WEBHOOK_HOST),
+        "hbcore.yaml": HBCORE_YAML.format(devices=devices, webhook=WEBHOOK_HOST, risks=risks),
     }
     (directory / "resource.d").mkdir(parents=True)
     for name, text in files.items():
