@@ -403,7 +403,7 @@ class HbApp(BaseApp):
 
     def launch_demo(self, demo: Demo | None = None) -> None:
         self.demo = demo = demo or Demo()
-        demo.on_change, demo.on_ready = self.paint_demo_bar, self.connect_to_demo
+        demo.on_ready = self.connect_to_demo
         demo.on_error = lambda text: self.notify(text, severity="error", markup=False)
         self.show_tab(OverviewTab.ID)
         self.repaint()
@@ -412,10 +412,6 @@ class HbApp(BaseApp):
     async def start_demo(self, demo: Demo) -> None:
         await self.feed.disconnect("demo")
         await demo.start()
-
-    def paint_demo_bar(self) -> None:
-        if self.dashboard.is_mounted:
-            self.dashboard.demo_bar.paint()
 
     def connect_to_demo(self, sockets: list[str]) -> None:
         self.switch_cluster(sockets)

@@ -110,8 +110,8 @@ class Demo:
         exit_reason: Why the lab has exited, or None while it runs.
         last_outage_ms: How long the client last went without the page.
         hung_node: The node on which the web server was last hung, even if it has been restarted since.
+        is_hung: Whether the page has not been served since then.
         on_error: Called with the reason why a command failed.
-        on_change: Called after each update.
         on_ready: Called with the paths of the nodes' control sockets once they exist, or after `BOOT_TIMEOUT_S`.
     """
 
@@ -123,7 +123,7 @@ class Demo:
         self.exit_reason: str | None = None
         self.last_outage_ms: float | None = None
         self.hung_node = ""
-        self._is_hung = False
+        self.is_hung = False
         self._stopped_proxies: set[str] = set()
         self._command = command or build_lab_command()
         self._process: asyncio.subprocess.Process | None = None
@@ -133,7 +133,6 @@ class Demo:
         self._stderr: deque[str] = deque(maxlen=20)
         self._closing = False
         self._socket_links = contextlib.ExitStack()
-        self.on_change: Callable[[], None] = lambda: None
         self.on_error: Callable[[str], None] = lambda text: None
         self.on_ready: Callable[[list[str]], None] = lambda sockets: None
 
@@ -153,11 +152,9 @@ class Demo:
             while line := await process.stdout.readline():
                 with contextlib.suppress(msgspec.MsgspecError):
                     self._handle_message(line)
-                self.on_change()
         if not self._closing:
             await asyncio.wait({self._tasks[1]}, timeout=1.0)
             self.exit_reason = self.exit_reason or (self._stderr[-1] if self._stderr else "")
-            self.on_change()
 
     async def _read_stderr(self) -> None:
         process = self._process
@@ -187,7 +184,7 @@ class Demo:
 
     def _record_stats(self, stats: DemoClientStats) -> None:
         if stats.page and not self.client_stats.page:
-            self._is_hung = False
+            self.is_hung = False
         self.client_stats = stats
         if stats.page_gap is not None and stats.page_gap.is_outage:
             self.last_outage_ms = stats.page_gap.ms
@@ -270,7 +267,7 @@ class Demo:
     @property
     def has_faults(self) -> bool:
         network = self.lab_state.heartbeats_cut or not self.lab_state.ping
-        return bool(network or self.powered_off_nodes or self.frozen_nodes or self._is_hung or self._stopped_proxies)
+        return bool(network or self.powered_off_nodes or self.frozen_nodes or self.is_hung or self._stopped_proxies)
 
     async def cut_heartbeats(self, node: str, *, one_way: bool = False) -> None:
         """Drop the heartbeats that a node sends and, unless `one_way`, those that it receives."""
@@ -281,7 +278,7 @@ class Demo:
         """Stop the web server with SIGSTOP. Its process remains, so that its agent still reports it as running."""
         node = self.web_node
         if await self.send_command("kill", node=node, kind="web", signal="STOP"):
-            self.hung_node, self._is_hung = node, True
+            self.hung_node, self.is_hung = node, True
 
     async def stop_proxy(self, node: str) -> None:
         if await self.send_command("run", node=node, argv=[PROXY_SCRIPT, "stop"]):
@@ -294,8 +291,8 @@ class Demo:
             await self.send_command("thaw", node=node)
         if not self.lab_state.ping:
             await self.send_command("ping_on")
-        if self._is_hung:
-            self._is_hung = False
+        if self.is_hung:
+            self.is_hung = False
             await self._request("kill", node=self.hung_node, kind="web", signal="CONT")  # it may be gone by now
         while self._stopped_proxies:
             await self.send_command("run", node=self._stopped_proxies.pop(), argv=[PROXY_SCRIPT, "start"])

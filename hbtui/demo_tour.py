@@ -20,10 +20,7 @@ class TourState(Struct, frozen=True):
     status: ClusterStatus
     tab: str = "overview"
     in_history: bool = False
-
-    @property
-    def is_hbcore(self) -> bool:
-        return self.status.engine != "pacemaker"
+    is_hbcore: bool = True
 
     def find_node(self, state: str) -> str:
         """Return the name of a node in this state, or ""."""
@@ -60,7 +57,7 @@ STEPS = (
     TourStep("power-off", "demo.power_off", lambda s: s.demo.powered_off_nodes, lambda s: f"node:{s.demo.web_node}"),
     TourStep("power-on", "demo.power_on", lambda s: not s.demo.powered_off_nodes,
              lambda s: f"node:{s.demo.powered_off_nodes[0]}", reverts=True),
-    TourStep("hang", "demo.hang", lambda s: s.demo.hung_node, hbcore_only=True),
+    TourStep("hang", "demo.hang", lambda s: s.demo.hung_node and not s.demo.is_hung, hbcore_only=True),
     TourStep("standby", "node.standby", lambda s: s.find_node("standby"), lambda s: f"node:{s.demo.web_node}"),
     TourStep("online", "node.online", lambda s: not s.find_node("standby"),
              lambda s: f"node:{s.find_node('standby')}", reverts=True),

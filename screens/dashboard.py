@@ -238,7 +238,8 @@ class Dashboard(Screen[None]):
         if source.reason:
             return (" ", "text"), (format_message("tui-no-daemon", target=target, reason=source.reason), "warn")
         if demo is not None:
-            return (" ", "text"), demo.notice or (format_message("tui-demo-starting"), "busy")
+            starting = format_message("tui-demo-starting"), "busy"
+            return (" ", "text"), starting if demo.exit_reason is None else (demo.exit_reason, "bad")
         return (" ", "text"), (format_message("tui-waiting", target=target), "muted")
 
     def _ring_for_new_alarms(self, entries: Sequence[AlarmEntry]) -> None:

@@ -55,8 +55,8 @@ class DemoBar(Vertical):
 
     DEFAULT_CSS = """
     DemoBar { display: none; height: 2; background: $surface; }
-    DemoBar Horizontal, DemoBar Bar { height: 1; text-wrap: nowrap; text-overflow: clip; }
-    DemoBar #demo-client { width: 42; }
+    DemoBar Horizontal { height: 1; }
+    DemoBar #demo-client { max-width: 40; }
     """
 
     app = getters.app(BaseApp)
@@ -91,10 +91,11 @@ class DemoBar(Vertical):
         model, tab = self.app.model, self.app.view.ID
         self.suggestion = None
         if demo.exit_reason is not None:
-            return ((demo.exit_reason, "bad"),)
+            return () if model.status is None else ((demo.exit_reason, "bad"),)  # otherwise it is below the tabs
         if model.status is None:
             return ((format_message("tui-demo-about"), "muted"),)
-        state = TourState(demo, model.status, tab, model.history_point is not None)
+        is_hbcore = model.source.capabilities is None or model.source.capabilities.engine != "pacemaker"
+        state = TourState(demo, model.status, tab, model.history_point is not None, is_hbcore)
         actions = {
             action.id: action
             for action in self.app.all_actions

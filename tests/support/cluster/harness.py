@@ -72,6 +72,7 @@ class Cluster:
         source_dir: The directory from which the lab imports hbcore.
         interfaces: The interface names of the first nodes; the others use eth0.
         state_mb: The size of each node's state file system in MiB; 0 for no separate file system.
+        demo: Run the demo's cluster instead of `config`.
     """
 
     def __init__(
@@ -86,6 +87,7 @@ class Cluster:
         source_dir: Path = ROOT,
         interfaces: Sequence[str] = (),
         state_mb: int = 0,
+        demo: bool = False,
     ) -> None:
         argv = [*prefix, python, "-m", "hbcore.lab"]
         argv += ["--command", shlex.join(command)] if command is not None else []
@@ -95,6 +97,7 @@ class Cluster:
         argv += ["--address", address] if address else []
         argv += ["--interfaces", ",".join(interfaces)] if interfaces else []
         argv += ["--state-mb", str(state_mb)] if state_mb else []
+        argv += ["--demo"] if demo else []
         self._argv = argv
         self._source_dir = source_dir
         self._request_id = 0

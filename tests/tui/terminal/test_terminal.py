@@ -193,6 +193,8 @@ def test_a_dumb_terminal_is_refused_with_a_hint() -> None:
 def test_non_interactive_use_reports_usage_and_does_not_import_textual() -> None:
     result = run_piped("--demo", "earthquake")
     assert result.returncode == 2 and "failover" in result.stderr
+    result = run_piped("--demo", "--engine", "pacemaker", "--once")
+    assert result.returncode == 2 and "--once" in result.stderr
     result = run_piped("--help")
     assert result.returncode == 0 and "Exit status" in result.stdout
     code = "import sys; sys.argv = ['hbtui', '--once', '/nowhere/x.sock']; import hbtui.__main__ as m; m.main(); "

@@ -1,0 +1,69 @@
+"""The demo's cluster is healthy as shipped, and everything that it offers works without privileges on the host."""
+
+from __future__ import annotations
+
+import json
+import os
+
+import msgspec
+import pytest
+
+from hbcore.api.analysis.risks import list_risks
+from hbcore.api.schema import ClusterStatus
+from hbcore.lab.demo.software import AGENTS, BOOT_SERVICE, SERVICES
+from hbtui.demo_tour import SHIPPED_GROUP_COUNT
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import until
+
+UNPRIVILEGED = ("unshare", "--map-user=1000", "--map-group=1000") if os.geteuid() == 0 else ()
+WAIT_S = 120.0
+ARGUMENTS = {"Filesystem": "::device=/dev/sdb1::directory=/srv/data", "tomcat": "::catalina_home=/opt/tomcat"}
+
+
+def start_demo(cluster: Cluster, groups: int = SHIPPED_GROUP_COUNT) -> ClusterStatus:
+    """Power on all nodes, and return the status once the cluster is healthy with this many running groups."""
+    cluster.start()
+    until(lambda: cluster.hbctl("node1", "monitor", "health").code == 0, WAIT_S, interval=1.0)
+    status = msgspec.convert(cluster.status("node1", timeout=WAIT_S), ClusterStatus)
+    assert [group.state for group in status.groups] == ["started"] * groups
+    return status
+
+
+def run_hbctl(cluster: Cluster, *arguments: str) -> str:
+    result = cluster.hbctl("node1", *arguments)
+    assert result.code == 0, result
+    return result.out
+
+
+@pytest.mark.system
+def test_two_nodes_have_no_open_risk_and_run_every_stand_in() -> None:
+    with Cluster(demo=True, nodes=("node1", "node2"), prefix=UNPRIVILEGED) as cluster:
+        assert {risk.state for risk in list_risks(start_demo(cluster))} == {"accepted"}
+        assert cluster.run("node1", "sh", "-c", "find -L /dev/* -maxdepth 0 -type b; ls /dev/watchdog").out == ""
+        inventory = cluster.call_api("node1", "inventory", timeout=WAIT_S, local_only=True)
+        assert "/dev/sdb1" in json.dumps(inventory)
+        services = [service.name for service in SERVICES if service.name not in ("apache2", "redis-server", BOOT_SERVICE)]
+        agents = [f"ocf:heartbeat:{agent.name}{ARGUMENTS.get(agent.name, '')}" for agent in AGENTS]
+        run_hbctl(cluster, "group", "add", "192.168.100.101", *agents, *services, "--name", "all", "--yes")
+        start_demo(cluster, SHIPPED_GROUP_COUNT + 1)
+
+
+@pytest.mark.slow
+def test_three_nodes_can_be_fenced_alerted_and_given_a_second_link() -> None:
+    with Cluster(demo=True, nodes=("node1", "node2", "node3"), prefix=UNPRIVILEGED) as cluster:
+        assert {risk.state for risk in list_risks(start_demo(cluster))} == {"accepted"}
+        run_hbctl(cluster, "alert", "test")
+        run_hbctl(cluster, "fence", "test")
+        run_hbctl(cluster, "link", "add", "bcast", "eth1", "--yes")
+        assert cluster.run("node2", "touch", "/srv/db/row").code == 0
+
+        # A node that the user has turned off stays off, although its fence device restores the power.
+        cluster.power_off("node2")
+        until(lambda: cluster.run("node1", "test", "-e", "/srv/db/row").code == 0, WAIT_S, interval=0.5)
+        assert cluster.call_lab("state")["nodes"]["node2"]["power"] == "off"
+        start_demo(cluster)
+
+        echo_server = cluster.pids("node3", "all")[0]
+        run_hbctl(cluster, "node", "fence", "node3", "--yes")
+        until(lambda: cluster.call_lab("state")["nodes"]["node3"]["power"] == "on", WAIT_S)
+        assert echo_server not in cluster.pids("node3", "all")
