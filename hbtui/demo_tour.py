@@ -64,7 +64,7 @@ STEPS = (
     TourStep("add", "group.add", lambda s: len(s.status.groups) > SHIPPED_GROUP_COUNT, hbcore_only=True),
     TourStep("maintenance", "group.maintenance", TourState.find_maintained_group,
              lambda s: next((f"group:{group.name}" for group in s.status.groups), "")),
-    TourStep("maintenance-end", "group.maintenance_end", lambda s: not s.find_maintained_group(),
+    TourStep("maintenance-end", "group.maintenance_off", lambda s: not s.find_maintained_group(),
              lambda s: f"group:{s.find_maintained_group()}", reverts=True),
     TourStep("history", "history.previous", lambda s: s.in_history),
     TourStep("live", "history.live", lambda s: not s.in_history, reverts=True),

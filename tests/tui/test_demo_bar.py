@@ -71,7 +71,7 @@ def test_open_gap_is_an_outage_unless_the_client_itself_stalled(stall_ms: float,
 async def test_fault_keys_exist_only_in_the_demo_and_follow_the_keymap_and_the_selection() -> None:
     async with running_tui(NARROW, keys={"demo.power_off": "K"}) as tui:
         app, (first, second) = tui.app, [node.name for node in healthy_status().nodes[:2]]
-        assert ALL_ACTIONS <= {action.id for action in app.all_actions}
+        assert {action.id for action in app.all_actions} >= ALL_ACTIONS
         assert not [action for action in app.list_offered_actions() if action.section == "demo"]
         app.demo = demo = make_demo(**{first: "on", second: "off"})
         await tui.select(f"node:{first}")

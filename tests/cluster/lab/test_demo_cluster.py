@@ -42,7 +42,9 @@ def test_two_nodes_have_no_open_risk_and_run_every_stand_in() -> None:
         assert cluster.run("node1", "sh", "-c", "find -L /dev/* -maxdepth 0 -type b; ls /dev/watchdog").out == ""
         inventory = cluster.call_api("node1", "inventory", timeout=WAIT_S, local_only=True)
         assert "/dev/sdb1" in json.dumps(inventory)
-        services = [service.name for service in SERVICES if service.name not in ("apache2", "redis-server", BOOT_SERVICE)]
+        services = [
+            service.name for service in SERVICES if service.name not in ("apache2", "redis-server", BOOT_SERVICE)
+        ]
         agents = [f"ocf:heartbeat:{agent.name}{ARGUMENTS.get(agent.name, '')}" for agent in AGENTS]
         run_hbctl(cluster, "group", "add", "192.168.100.101", *agents, *services, "--name", "all", "--yes")
         start_demo(cluster, SHIPPED_GROUP_COUNT + 1)
