@@ -56,6 +56,7 @@ from screens.tabs.risks import RisksTab
 
 FRAME_INTERVAL_S = 0.1  # coalesces a burst of updates into one repaint
 IDLE_REPAINT_S = 1.5  # nodes send their status once a second
+SETTINGS_ERROR_TIMEOUT_S = 20.0
 SPLIT_BRAIN_CHECK_S = 0.25  # FRAME_INTERVAL_S applies instead while a contradiction awaits confirmation
 
 TABS = (OverviewTab, EventsTab, NetworkTab, FencingTab, LoadBalancerTab, ConfigurationTab, RisksTab)
@@ -181,7 +182,7 @@ class HbApp(BaseApp):
             *([] if available else [format_message("tui-settings-unknown-theme", name=theme_name)]),
         ]
         for error in errors:
-            self.notify(error, severity="warning", markup=False)
+            self.notify(error, severity="warning", timeout=SETTINGS_ERROR_TIMEOUT_S, markup=False)
 
     def set_glyphs(self, glyphs: Glyphs) -> None:
         self.model.glyphs = glyphs

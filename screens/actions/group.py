@@ -120,7 +120,7 @@ ACTIONS = (
     UiAction("ui.output", "l", "Logs", open_output, "Script output from all nodes", "groups", GROUP,
              requires="output", footer=5),
     UiAction("group.standby", "s", "Standby its node", partial(confirm_on_node, "standby"),
-             "Move all groups off the node that runs this one", "groups", GROUP,
+             "Move all groups off this group's node", "groups", GROUP,
              mutates=True, requires="standby", blocker=find_standby_blocker),
     UiAction("group.ban", "B", "Ban", partial(confirm_placement, "group-ban"), "Keep the group off a node",
              "groups", GROUP, mutates=True, requires="group-ban"),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from functools import partial
 from typing import get_args
 
 from textual import events, getters
@@ -42,6 +43,8 @@ class ActionList(PickerDialog):
     def __init__(self, app: BaseApp, title: str, rows: list[Row]) -> None:
         super().__init__(title, _build_columns(rows), rows, app.model.glyphs)
         self.frame.styles.width = min(MAX_WIDTH, app.size.width - 2)
+        self.frame.styles.max_height = app.size.height - 2  # the verdict stays visible
+        app.clear_notifications()  # they would cover entries
 
     def list_hints(self) -> Sequence[KeyHint]:
         return KeyHint("Enter", _("Run"), self.table.action_open), KeyHint("Esc", _("Close"), self.action_leave)
@@ -67,7 +70,7 @@ class ActionMenu(ActionList):
         offered = app.list_offered_actions()
         self.actions = [a for a in offered if a.kinds or a.section != "navigation" or a in app.view.ACTIONS]
         subject = app.model.selection_name
-        for_row = sorted((a for a in self.actions if a.kinds), key=lambda action: action.footer or len(offered))
+        for_row = sorted((a for a in self.actions if a.kinds), key=partial(self.rank_action, app))
         for_view = [a for a in self.actions if not a.kinds and a in app.view.ACTIONS]
         general = [a for a in self.actions if not a.kinds and a not in for_view]
         rows = [self.build_row(app, action) for action in (*for_row, *for_view)]
@@ -77,6 +80,12 @@ class ActionMenu(ActionList):
                 rows += [self.build_row(app, action) for action in actions]
         title = format_message("tui-actions-for", name=subject) if subject and for_row else _("Actions")
         super().__init__(app, title, rows)
+
+    @staticmethod
+    def rank_action(app: BaseApp, action: UiAction) -> tuple[bool, bool, int]:
+        """Sort like the footer, followed by the other enabled actions and then the disabled ones."""
+        is_suggested = action.is_in_footer(app)
+        return action.find_blocker(app) is not None, not is_suggested, action.footer if is_suggested else 0
 
     @staticmethod
     def build_row(app: BaseApp, action: UiAction) -> Row:

@@ -166,7 +166,7 @@ async def test_scope_destination_and_duration_are_sent_as_chosen() -> None:
         await tui.confirm()
         await tui.select(f"node:{first}")
         await tui.press("t")
-        await tui.click("local")
+        await tui.click("its own")
         await tui.shows(f"takeover {first} local")
         await tui.confirm()
         assert [(action.verb, action.node, action.scope, action.duration_s) for action in executed(tui)] == [
