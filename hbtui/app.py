@@ -306,6 +306,7 @@ class HbApp(BaseApp):
         if (refusal := self.model.find_refusal(command, target)) is not None:
             self.notify(refusal, severity="warning", markup=False)
             return
+        self.clear_notifications()  # they would cover the buttons, and their undo key is about to be outdated
         dialog = ConfirmDialog(Operation(self.model, command, target, undoes), title, confirm_name)
 
         def on_dismiss(sent: bool | None) -> None:

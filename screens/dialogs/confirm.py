@@ -225,7 +225,6 @@ class ConfirmDialog(ModalScreen[bool]):
 
     def on_mount(self) -> None:
         self.set_class(self.model.glyphs.ascii, "-ascii")
-        self.app.clear_notifications()  # they would cover the buttons, and their undo key is about to be outdated
         self.frame.border_subtitle = Content(self.model.status.cluster if self.model.status else "")
         if self._confirm_name or isinstance(self.operation.command, Action):
             self.app.discard_typeahead()

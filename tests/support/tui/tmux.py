@@ -62,6 +62,12 @@ def get_selected_rows(screen: str) -> list[str]:
     return [match[1] for match in re.finditer(r"(?:^|│) ?>([^│\n]*)", screen, re.MULTILINE)]
 
 
+def _has_succeeded(screen: str) -> bool:
+    """True if a toast reports success, and it is not an earlier one behind the confirmation dialog."""
+    is_open = "$ hbctl" in screen and any(text in screen for text in ("Esc Cancel", "Esc Close"))
+    return APPLY_BUTTON not in screen and not is_open and any(text in screen for text in SUCCESS_TEXTS)
+
+
 def _find_cursor_lines(screen: str) -> list[tuple[int, list[str]]]:
     """Return the position and first words of each selected row, which change when a cursor moves."""
     return [(n, row.split()[:2]) for n, line in enumerate(screen.splitlines()) for row in get_selected_rows(line)]
@@ -212,7 +218,7 @@ class Tmux:
         """
         self.shows(APPLY_BUTTON)
         pressed_at = time.monotonic()
-        while not any(text in self.screen() for text in SUCCESS_TEXTS):
+        while not _has_succeeded(self.screen()):
             assert time.monotonic() - pressed_at < seconds, f"not within {seconds} s:\n{self.screen()}"
             if APPLY_BUTTON in self.screen():
                 self.click(APPLY_BUTTON) if by_mouse else self.press("y")
@@ -220,7 +226,6 @@ class Tmux:
                 while APPLY_BUTTON in self.screen() and time.monotonic() < retry_at:
                     time.sleep(POLL_S)
             time.sleep(POLL_S)
-        self.hides("Esc Close")
         return pressed_at
 
     def close_dialog(self) -> None:
