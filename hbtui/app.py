@@ -223,7 +223,8 @@ class HbApp(BaseApp):
     def repaint(self) -> None:
         self._repaint_pending = False
         self._painted_at = self.model.clock()
-        self.dashboard.paint()
+        if self.screen_stack:  # a timer may still fire during shutdown
+            self.dashboard.paint()
 
     def check_split_brain(self) -> None:
         """Compare the nodes' statuses, update the split-brain banner on every screen, and schedule the next check.

@@ -90,7 +90,7 @@ class ConfirmDialog(ModalScreen[bool]):
         border: round $primary; border-title-style: bold; border-subtitle-color: $text-muted;
     }
     ConfirmDialog.-grave #confirm { border: round $error; }
-    ConfirmDialog.-ascii #confirm { border: ascii $primary; }
+    ConfirmDialog.-ascii #confirm { border: ascii $primary; scrollbar-size-vertical: 0; }
     ConfirmDialog #impact { margin-top: 1; }
     ConfirmDialog #controls { dock: bottom; height: auto; background: $surface; }
     ConfirmDialog #controls > Horizontal { height: 1; }
