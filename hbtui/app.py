@@ -31,6 +31,7 @@ from hbtui.state.model import AppModel
 from hbtui.terminal import job_control
 from hbtui.views.glyphs import Glyphs
 from hbtui.views.glyphs import select_glyphs as choose_glyphs
+from hbtui.views.rows import Cell
 from hbtui.widgets.bar import Bar
 from hbtui.widgets.line_view import LineView
 from screens.actions import demo as demo_actions
@@ -57,7 +58,7 @@ from screens.tabs.risks import RisksTab
 FRAME_INTERVAL_S = 0.1  # coalesces a burst of updates into one repaint
 IDLE_REPAINT_S = 1.5  # nodes send their status once a second
 SETTINGS_ERROR_TIMEOUT_S = 20.0
-SPLIT_BRAIN_CHECK_S = 0.25  # FRAME_INTERVAL_S applies instead while a contradiction awaits confirmation
+TICK_S = 0.25  # the one timer of an idle TUI
 
 TABS = (OverviewTab, EventsTab, NetworkTab, FencingTab, LoadBalancerTab, ConfigurationTab, RisksTab)
 PAGES = (AlarmsPage, ClustersPage, OverridesPage, SettingsPage, WhatIfPage)  # those with actions of their own
@@ -104,7 +105,7 @@ class HbApp(BaseApp):
         self.demo = demo
         self.welcome = welcome
         self.no_color = no_color
-        self.feed = StatusFeed(self.model, self.schedule_repaint, self.prompt_host_key, role)
+        self.feed = StatusFeed(self.model, self.handle_feed_update, self.prompt_host_key, role)
         self.feed.set_targets(targets)
         self._history = HistoryCursor(
             lambda at, node: self.model.get_client(self.model.source.target).get_history(at, node),
@@ -113,6 +114,10 @@ class HbApp(BaseApp):
         self._history_lock = asyncio.Lock()
         self._repaint_pending = False
         self._painted_at = 0.0
+        self._displayed_data: object = None
+        self._has_new_data = False  # since the nodes' statuses were last compared
+        self._recheck_pending = False
+        self._banner_shown = False
         for custom_theme in theme.THEMES:
             self.register_theme(custom_theme)
         self.theme = theme.select_theme(no_color)
@@ -157,8 +162,7 @@ class HbApp(BaseApp):
             self.feed.start()
             if self.welcome:
                 self.call_later(self.open_page, WelcomePage(self.model, list_ssh_hosts()))
-        self.set_interval(IDLE_REPAINT_S / 3, self.repaint_if_idle)
-        self.set_timer(SPLIT_BRAIN_CHECK_S, self.check_split_brain)
+        self.set_interval(TICK_S, self.tick)
 
     def load_settings(self) -> TuiSettings:
         """Read the settings file, and check the action IDs in it."""
@@ -209,37 +213,67 @@ class HbApp(BaseApp):
 
     # -- Painting ------------------------------------------------------------------------------------------------------
 
+    def handle_feed_update(self) -> None:
+        """Repaint if the displayed status or the events changed.
+
+        Every node sends a status once a second. Those of the other nodes are shown with the next repaint, so that the
+        cost of painting does not grow with the size of the cluster.
+        """
+        self._has_new_data = True
+        source = self.model.live_source
+        data = (source.target, source.phase, source.reason, source.received_at, self.model.store.event_count)
+        if data != self._displayed_data:
+            self._displayed_data = data
+            self.schedule_repaint()
+
     def schedule_repaint(self) -> None:
         """Repaint within `FRAME_INTERVAL_S`, unless a repaint is already scheduled."""
         if not self._repaint_pending:
             self._repaint_pending = True
             self.set_timer(FRAME_INTERVAL_S, self.repaint)
 
-    def repaint_if_idle(self) -> None:
-        """Repaint if no update has done so recently, so that durations and sparklines keep advancing."""
+    def tick(self) -> None:
+        """Check for split brain, and keep durations and the age of the data advancing while no updates arrive."""
+        node_views = self.model.node_views
+        if self._has_new_data or self._banner_shown or node_views.contradictions:
+            self.check_split_brain()
         if self.model.clock() - self._painted_at > IDLE_REPAINT_S:
             self.repaint()
+        else:
+            self.dashboard.tick()
 
     def repaint(self) -> None:
         self._repaint_pending = False
         self._painted_at = self.model.clock()
-        if self.screen_stack:  # a timer may still fire during shutdown
-            self.dashboard.paint()
+        self.dashboard.paint()
 
     def check_split_brain(self) -> None:
-        """Compare the nodes' statuses, update the split-brain banner on every screen, and schedule the next check.
+        """Compare the nodes' statuses, and update the split-brain banner on every screen.
 
         The check runs more often while the nodes disagree but the disagreement is not yet confirmed, since it may be
         transient.
         """
-        node_views = self.model.node_views
-        if node_views.update_contradictions(self.model.store, self.model.clock()) and node_views.contradictions:
-            self.bell()
-        pending = any(
-            contradiction.repeated_at and not contradiction.confirmed for contradiction in node_views.contradictions
-        )
-        self.set_timer(FRAME_INTERVAL_S if pending else SPLIT_BRAIN_CHECK_S, self.check_split_brain)
+        node_views, self._has_new_data = self.model.node_views, False
+        if node_views.update_contradictions(self.model.store, self.model.clock()):
+            self.repaint()
+            if node_views.contradictions:
+                self.bell()
+        if (
+            any(item.repeated_at and not item.confirmed for item in node_views.contradictions)
+            and not self._recheck_pending
+        ):
+            self._recheck_pending = True
+            self.set_timer(FRAME_INTERVAL_S, self._recheck_split_brain)
         lines = self.model.render_banner(self.size.width, self.size.height)
+        if lines or self._banner_shown:
+            self._show_banner(lines)
+
+    def _recheck_split_brain(self) -> None:
+        self._recheck_pending = False
+        self.check_split_brain()
+
+    def _show_banner(self, lines: Sequence[Cell]) -> None:
+        self._banner_shown = bool(lines)
         for screen in self.screen_stack:
             banners = screen.query("#band")
             if lines and not banners and screen.is_mounted:

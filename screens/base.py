@@ -280,8 +280,9 @@ class View(Vertical):
         """Update the content, and mark it as stale if the status is out of date."""
         if self.is_mounted and self.display:
             self.update_content()
-            for pane in self.query(LineView):
-                pane.set_stale(self.model.status is not None and self.model.stale)
+            stale = self.model.status is not None and self.model.stale
+            for pane in self.walk_children(LineView):
+                pane.set_stale(stale)
 
     def update_content(self) -> None:
         raise NotImplementedError

@@ -30,7 +30,6 @@ from screens.demo_bar import DemoBar
 from screens.filter_bar import FilterBar
 from screens.footer import Footer
 
-TICK_S = 0.25
 TINY_WIDTH, TINY_HEIGHT = 40, 10  # a smaller terminal shows only a summary
 
 
@@ -112,7 +111,6 @@ class Dashboard(Screen[None]):
         self.set_class(self.model.glyphs.ascii, "-ascii")
         self.tab.activate()
         self.call_after_refresh(self.paint)
-        self.set_interval(TICK_S, self.tick)
 
     # -- Switching views -----------------------------------------------------------------------------------------------
 
@@ -164,6 +162,8 @@ class Dashboard(Screen[None]):
 
     def tick(self) -> None:
         """Repaint what changes without a new status: the clock, the age of the data, and whether that is stale."""
+        if not self.is_mounted:
+            return
         if self.model.stale != self._painted_stale:
             self.paint()
             return

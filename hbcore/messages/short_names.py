@@ -24,7 +24,7 @@ def shorten_node_names(text: str, short: Mapping[str, str]) -> str:
 
     This is safe for suggested commands, because hbctl accepts short names.
     """
-    if not text or not any(name in text for name in short):
+    if "." not in text or not any(name in text for name in short):  # only qualified names have short forms
         return text
     names = sorted((name for name in short if short[name] != name), key=len, reverse=True)
     if not names:

@@ -10,7 +10,14 @@ from collections.abc import Container, Mapping, Sequence
 
 from rich.cells import cell_len
 
-from hbcore.api.client.public import count_links, get_check_state, get_fencing_state, list_addresses, list_links
+from hbcore.api.client.public import (
+    count_links,
+    get_address,
+    get_check_state,
+    get_fencing_state,
+    list_addresses,
+    list_links,
+)
 from hbcore.api.schema import ClusterStatus, GroupStatus, NodeStatus, ResourceStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
@@ -295,7 +302,7 @@ class GroupTable:
             ((f"  {branch} ", "muted"), (get_resource_label(resource), "text")),
             _state_cell(GROUP_STYLES, resource.state),
             cell(self._short_names.get(node, node), "muted"),
-            cell(resource.name if resource.agent == "address" else "", "muted"),
+            cell(get_address(resource), "muted"),
             _state_cell(CHECK_STYLES, check) if check else EMPTY_CELL,
             cell(uptime, "muted"),
             _build_failures_cell(resource.failcount),

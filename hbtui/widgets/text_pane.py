@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import zip_longest
+
 from textual import events
 from textual.binding import Binding
 from textual.geometry import Size
@@ -42,11 +44,10 @@ class TextPane(LineView):
         self._width = self.text_width
         old_lines = self._wrapped
         self._wrapped = [line for runs in self._source for line in wrap_runs(runs, max(1, self._width))]
-        if len(old_lines) != len(self._wrapped):
-            self.virtual_size = Size(0, len(self._wrapped))
-            self.refresh()
-            return
-        for index, (old_line, new_line) in enumerate(zip(old_lines, self._wrapped, strict=True)):
+        # A change of the virtual size costs a layout of the whole screen, so it is avoided while the text fits.
+        fits = len(self._wrapped) <= self.size.height and not self.styles.is_auto_height
+        self.virtual_size = Size(0, 0 if fits else len(self._wrapped))
+        for index, (old_line, new_line) in enumerate(zip_longest(old_lines, self._wrapped)):
             if old_line != new_line:
                 self.refresh_view_line(index - self.scroll_offset.y)
 

@@ -7,7 +7,7 @@ from screens.filter_bar import FilterBar
 
 
 def get_filter_bar(app: BaseApp) -> FilterBar:
-    return app.screen_stack[0].query_one(FilterBar)
+    return app.screen_stack[0].get_child_by_type(FilterBar)
 
 
 ACTIONS = (

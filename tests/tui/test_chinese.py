@@ -15,8 +15,6 @@ from tests.support.tui.tmux import Tmux
 
 pytestmark = pytest.mark.system
 
-BORDERS = {"│": "│", "╭": "╮", "╰": "╯"}  # the left and right border of a pane's line
-
 
 @pytest.fixture(autouse=True)
 def reader() -> Iterator[None]:
@@ -24,28 +22,28 @@ def reader() -> Iterator[None]:
         yield
 
 
-def assert_aligned(lines: list[str], width: int) -> None:
-    framed = [line for line in lines if line[:1] in BORDERS]
-    assert len(framed) > 10, lines
-    for line in framed:
-        assert cell_len(line) == width, line
-        assert line[-1] == BORDERS[line[0]], line
+def assert_aligned(lines: list[str]) -> None:
+    """Assert that the state of each node and group starts in the column of its table's header."""
+    for title, name, state in (("节点", "node2", "在线"), ("资源组", "192.168.100.100", "运行中")):
+        index = next(index for index, line in enumerate(lines) if line.startswith(f" {title} ") and "状态" in line)
+        row = next(line for line in lines[index:] if name in line[:30])
+        assert cell_len(row.partition(state)[0]) == cell_len(lines[index].partition("状态")[0]), lines
 
 
 @pytest.mark.parametrize("size", [NARROW, WIDE])
-async def test_tables_stay_aligned(size: tuple[int, int]) -> None:
+async def test_tables_stay_aligned_and_all_tabs_fit(size: tuple[int, int]) -> None:
     async with running_tui(size, status=degraded_status()) as tui:
-        await tui.shows("1 节点", "2 资源组", "单向", "运行中", "? 帮助", "q 退出")
-        assert_aligned(tui.lines, size[0])
-        await tui.press("question_mark")
-        await tui.shows("让节点待机或重新上线")
-        await tui.press("escape", "s")
-        await tui.shows("让 node1 待机", "y 执行", "hbctl standby")
+        await tui.shows("严重", "运行中", "已固定")
+        assert_aligned(tui.lines)
+        assert all(tab.get_label() in tui.lines[1] for tab in tui.app.dashboard.tabs.values())
+        assert all(cell_len(line) == size[0] for line in tui.lines)
+        await tui.press("s")
+        await tui.shows("让 node1 待机", "hbctl standby")
         assert all(cell_len(line) == size[0] for line in tui.lines)
 
 
 @pytest.mark.needs("tmux", "timeout")
 def test_tables_stay_aligned_in_tmux() -> None:
     with fake_node("troubled") as (socket, _), Tmux([str(socket)], NARROW, language="zh") as tmux:
-        tmux.shows("1 节点", "资源组 / 资源", "严重")
-        assert_aligned(tmux.screen().splitlines(), NARROW[0])
+        tmux.shows("1 概览", "运行中", "严重")
+        assert_aligned(tmux.screen().splitlines())

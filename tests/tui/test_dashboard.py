@@ -5,8 +5,7 @@ The TUI runs headless against a fake cluster, and the tests check the rendered t
 
 from __future__ import annotations
 
-import os
-import pwd
+import re
 import tempfile
 import time
 from contextlib import AsyncExitStack
@@ -14,100 +13,154 @@ from pathlib import Path
 
 import msgspec
 import pytest
+from rich.color import Color as RichColor
+from rich.color import ColorSystem
+from textual.color import Color
 
+from hbcore.api.schema import ActorInfo, Alarm, OperationOutput, OutputParams
 from hbtui.app import FRAME_INTERVAL_S, HbApp
 from hbtui.views.glyphs import ASCII
+from screens.pages.alarms import AlarmsPage
+from screens.pages.detail import DetailPage
+from screens.tabs.events import EventsTab
+from screens.tabs.overview import OverviewTab
 from tests.support.tui.memory_cluster import NODE2, FakeCluster, degraded_status, healthy_status, large_status, serving
 from tests.support.tui.pilot import NARROW, WIDE, TuiDriver, running_tui
+from tests.support.tui.shop import lose_first_node, shop_status
+
+WEB, DB = "192.168.100.100", "192.168.100.101"  # the IDs of the first two groups of `shop_status`
 
 
-async def test_wide_layout_shows_all_panes() -> None:
-    async with running_tui(WIDE) as tui:
-        await tui.shows("latency".upper(), "0.4 ms")
-        text = tui.text
-        for expected in (
-            " web ",
-            "ADMIN",
-            "local node1",
-            "live",
-            "OK",
-            "quorum ✔ 2/2",
-            "protection two-node, 4 gaps",
-            "pending 0",
-            "1 Nodes 2/2",
-            "node1",
-            "two-way",
-            "eth0 mcast",
-            "192.168.100.254",
-            "0.3 ms",
-            "2 Groups 1/1",
-            "192.168.100.100",
-            "httpd",
-            "started",
-            "PREFERS",
-            "FAIL",
-            "SINCE",
-            "3h07m",
-            "comes first in haresources",
-            "3 Detail",
-            "4 Events",
-            "joined the cluster",
-            "5 Protection: two-node, 4 gaps",
-            "H1: a paused or isolated peer",
-            "H2:",
-            "H6:",
-            "H7:",
-            "keepalive 100 ms",
-            "heartbeat 1 s",
-            "s Standby",
-            "t Takeover",
-            "? Help",
-            "q Quit",
-        ):
-            assert expected in text, expected
-        assert [len(line) for line in tui.lines] == [120] * 36
+def find_line(tui: TuiDriver, text: str) -> int:
+    return next(number for number, line in enumerate(tui.lines) if text in line)
 
 
-async def test_narrow_layout_gives_access_to_the_same_information() -> None:
-    async with running_tui(NARROW) as tui:
-        await tui.shows("0.4 ms")
-        for expected in ("web", "live", "two-node, 4 gaps", "node2", "two-way", "eth0", "httpd", "4 Events", "? Help"):
-            assert expected in tui.text, expected
-        assert [len(line) for line in tui.lines] == [80] * 24
-        await tui.press("5")
-        await tui.shows("H1: a paused", "5 Protection: two-node")
-        await tui.press("escape", "2", "enter")
-        await tui.shows("group 192.168.100.100", "preferred", "all its resources may run twice")
-        assert "live" in tui.text
-        await tui.press("escape")
-        await tui.shows("1 Nodes")
+async def click_on(tui: TuiDriver, text: str) -> None:
+    await tui.shows(text)
+    row = find_line(tui, text)
+    await tui.pilot.click(offset=(tui.lines[row].index(text), row))
 
 
-async def test_shrinking_the_terminal_leaves_no_blank_line() -> None:
-    async with running_tui(WIDE) as tui:
-        await tui.pilot.resize_terminal(*NARROW)
-        await tui.until(lambda: len(tui.lines) == 24 and "1 Nodes" in tui.lines[2])
+async def selects(tui: TuiDriver, key: str) -> None:
+    await tui.until(lambda: tui.app.view.selection == key)
 
 
-async def test_degraded_cluster_shows_alarm_banner_and_details() -> None:
-    for size in (WIDE, NARROW):
-        async with running_tui(size, degraded_status()) as tui:
-            await tui.shows(
-                "is heard one-way on every link", "CRITICAL", "one-way", "node2 does not hear us", "12 late"
-            )
-            assert "⇄ node1" in tui.text and "pinned to node2 by root" in tui.text
-            banner = next(line for line in tui.lines if "heard one-way on every link" in line)
-            assert tui.lines.index(banner) == 2, "the alarm banner belongs directly below the two header lines"
+def list_rows(tui: TuiDriver) -> list[str]:
+    """Return the names in the visible rows of nodes and groups."""
+    return [match[1] for line in tui.lines if (match := re.match(r"[ >][✔✖▸▾] (\w+) {2,}", line))]
 
 
-async def test_event_shows_actor_and_reason() -> None:
-    async with running_tui(WIDE) as tui:
-        await tui.press("s")
-        await tui.shows("Apply")
-        await tui.press("r", *"kernel", "tab", "y")
-        await tui.shows("Done after")
-        await tui.press("escape")
-        await tui.shows(f"{pwd.getpwuid(os.geteuid()).pw_name}, hbtui", '"kernel"')
+@pytest.mark.parametrize(("size", "nodes", "groups"), [(NARROW, 3, 8), (WIDE, 5, 15)])
+async def test_all_nodes_and_groups_are_visible_also_during_a_node_failure(
+    size: tuple[int, int], nodes: int, groups: int
+) -> None:
+    status = shop_status(nodes, groups)
+    names = [*(node.name for node in status.nodes), *(group.title for group in status.groups)]
+    async with running_tui(size, status) as tui:
+        await tui.until(lambda: list_rows(tui) == names and tui.lines[0].split()[:2] == ["HEALTHY", "shop"])
+        assert tui.app.view.selection == "node:node1"
+        styles = {segment.style for strip in tui.app.screen._compositor.render_strips() for segment in strip}
+        amber = Color.parse(tui.app.theme_variables["warning"]).rich_color
+        assert amber not in {style.color for style in styles if style is not None}
+        first_row = find_line(tui, "✔ node1")
+        tui.cluster.current_status = lose_first_node(status)
+        tui.cluster.publish()
+        await tui.shows("CRITICAL", "node1 is unreachable", "BLOCKED")
+        await tui.until(lambda: list_rows(tui) == names)
+        assert find_line(tui, "✖ node1  ") == first_row, "the alarm must not move the rows"
+        assert "└" in tui.text, "a blocked group is expanded, as far as there is room"
+
+
+async def test_cursor_moves_through_nodes_and_groups_and_expands_the_tree() -> None:
+    async with running_tui(NARROW, shop_status()) as tui:
+        await tui.press("down", "down", "down")
+        await selects(tui, f"group:{WEB}")
+        assert [line[:6] for line in tui.lines if line.startswith(">")] == [">▸ web"]
+        await tui.press("right", "down", "down")
+        await selects(tui, f"resource:{WEB}/apache2")
+        await tui.press("left")
+        await selects(tui, f"group:{WEB}")
+        await tui.hides("apache2")
+        await tui.press("up")
+        await selects(tui, "node:node3")
+        await tui.press("tab", "down", "enter")
+        await tui.shows("postgresql", "comes first in haresources")
+        assert isinstance(tui.app.view, DetailPage) and tui.app.view.selection == f"group:{DB}"
+        await tui.press("escape", "down")
+        await selects(tui, "group:192.168.100.102")
+
+
+async def test_mouse_selects_rows_folds_groups_and_opens_tabs_and_alarms() -> None:
+    async with running_tui(NARROW, lose_first_node(shop_status(3, 30))) as tui:
+        await click_on(tui, "▸ db")
+        await tui.shows("postgresql")
+        await selects(tui, f"group:{DB}")
+        await tui.press("end")
+        await tui.shows("▸ app30")
+        await click_on(tui, "UPTIME")
+        assert tui.app.view.selection == "group:192.168.100.129", "the header covers a row that is scrolled away"
+        await click_on(tui, "Events")
+        await tui.until(lambda: isinstance(tui.app.view, EventsTab))
+        await click_on(tui, "Details")
+        await tui.until(lambda: isinstance(tui.app.view, AlarmsPage))
+        await tui.press("节")
+        await tui.shows("An input method is active")
+
+
+async def test_detail_pane_shows_the_events_and_script_output_of_the_selection() -> None:
+    async with running_tui(WIDE, shop_status()) as tui:
+
+        async def get_output(params: OutputParams, *, local_only: bool) -> list[OperationOutput]:
+            fields = {"operation": "start", "outcome": "failed", "exit_code": 1, "detail": "", "duration_ms": 5}
+            fields |= {"group": params.group, "resource": params.resource, "at": 1e9, "node": "node1"}
+            return [msgspec.convert({**fields, "lines": [f"{params.resource}: port in use"]}, OperationOutput)]
+
+        tui.cluster.get_output = get_output  # type: ignore[method-assign]
+        tui.cluster.emit_event("start", "it was restarted", about=WEB)
+        await tui.press("tab")
+        await tui.shows("apache2: port in use")
+        assert tui.text.count("it was restarted") == 2
+        await tui.press("down")
+        await tui.shows("postgresql: port in use")
+        assert tui.text.count("it was restarted") == 1 and "apache2" not in tui.text
+
+
+async def test_bell_rings_once_for_a_new_alarm_but_not_for_maintenance() -> None:
+    async with running_tui(NARROW, shop_status()) as tui:
+        bells: list[None] = []
+        tui.app.bell = lambda: bells.append(None)  # type: ignore[method-assign]
+        maintenance = Alarm(code="maintenance-running", text="as an alarm", since=time.time(), subject=WEB)
+        tui.cluster.set_group(WEB, state="maintenance", maintenance="on")
+        tui.cluster.update_status(alarms=[maintenance])
+        await tui.until(lambda: len(tui.app.model.list_alarms()) == 1 and "web" in tui.lines[2])
+        tui.app.repaint()
+        await tui.pilot.pause()
+        assert not bells and "as an alarm" not in tui.text and "8/8" in tui.lines[0]
+        tui.cluster.update_status(alarms=[maintenance, *lose_first_node(shop_status()).alarms])
+        await tui.shows("node1 is unreachable")
+        tui.app.repaint()
+        assert len(bells) == 1 and "web" in tui.lines[3]
+
+
+@pytest.mark.system
+async def test_selected_row_is_legible_in_256_colors_and_marked_without_color() -> None:
+    def measure_brightness(color: object) -> float:
+        assert isinstance(color, RichColor)
+        return Color(*color.downgrade(ColorSystem.EIGHT_BIT).get_truecolor()).brightness
+
+    async with running_tui(NARROW, lose_first_node(shop_status())) as tui:
+        await tui.shows(">✖ node1")
+        for name in ("hbtui-dark", "hbtui-light", "ansi-dark"):
+            tui.app.theme = name
+            await tui.pilot.pause(0.1)
+            strip = tui.app.screen._compositor.render_strips()[find_line(tui, ">✖ node1")]
+            styles = [segment.style for segment in strip if segment.text.strip() and segment.style is not None]
+            assert len(styles) > 1
+            for style in styles:
+                if name == "ansi-dark":
+                    assert style.reverse and not style.dim
+                else:
+                    assert abs(measure_brightness(style.color) - measure_brightness(style.bgcolor)) > 0.3, name
 
 
 async def test_header_shows_data_age_and_turns_stale_without_updates() -> None:
@@ -118,7 +171,7 @@ async def test_header_shows_data_age_and_turns_stale_without_updates() -> None:
             app = HbApp([str(socket)])
             async with app.run_test(size=WIDE) as pilot:
                 tui = TuiDriver(app, pilot, cluster, socket)
-                await tui.shows("live", "started")
+                await tui.shows("HEALTHY", "started")
                 server, cluster.server = cluster.server, None  # connected but silent, like a stopped daemon
                 model, real_clock = app.model, app.model.clock
 
@@ -133,11 +186,11 @@ async def test_header_shows_data_age_and_turns_stale_without_updates() -> None:
 
                 await tui.until(lambda: "live 1.5 s" in header_at_age(1.5))
                 await tui.until(lambda: "stale 4.5 s" in header_at_age(4.5))
-                assert "╱ ╱" in tui.text, "the empty parts are hatched"
-                assert "UNKNOWN" in tui.lines[0]
+                await tui.until(lambda: "UNKNOWN" in header_at_age(4.5) and "╱ ╱" in tui.text)  # hatched
+                assert "nodes ?/2" in tui.lines[0] and "2/2" not in tui.lines[0]
                 cluster.server, model.clock = server, real_clock
                 cluster.publish()
-                await tui.until(lambda: "live" in tui.lines[0] and "╱" not in tui.text)
+                await tui.until(lambda: "HEALTHY" in tui.lines[0] and "╱" not in tui.text)
 
 
 async def test_reconnects_after_daemon_restart() -> None:
@@ -149,11 +202,11 @@ async def test_reconnects_after_daemon_restart() -> None:
             running = app.run_test(size=NARROW)
             pilot = await running.__aenter__()
             tui = TuiDriver(app, pilot, cluster, socket)
-            await tui.shows("live", "started")
-        await tui.shows("reconnecting", "data", "old")
+            await tui.shows("HEALTHY", "started")
+        await tui.shows("UNKNOWN", "reconnecting", "data", "old")
         assert "httpd" in tui.text, "the last known state stays"
         async with serving(cluster, socket):
-            await tui.shows("live")
+            await tui.shows("HEALTHY")
             await running.__aexit__(None, None, None)
 
 
@@ -163,9 +216,6 @@ async def test_missing_daemon_is_reported_and_retried() -> None:
         async with app.run_test(size=NARROW) as pilot:
             tui = TuiDriver(app, pilot, FakeCluster(healthy_status()), Path(folder))
             await tui.shows("reconnecting", "none.sock")
-
-
-PAIRS = (("node1", "node2"), ("node2", "node1"))
 
 
 async def test_dashboard_switches_to_another_node_when_its_source_is_lost() -> None:
@@ -184,119 +234,107 @@ async def test_dashboard_switches_to_another_node_when_its_source_is_lost() -> N
             app = HbApp([str(path) for path in sockets.values()])
             running = app.run_test(size=WIDE)
             tui = TuiDriver(app, await running.__aenter__(), clusters["node1"], sockets["node1"])
-            await tui.until(
-                lambda: any(f"local {shown}" in tui.text and f"{other} live" in tui.text for shown, other in PAIRS)
-            )
-            shown, other = next((shown, other) for shown, other in PAIRS if f"local {shown}" in tui.text)
+            await tui.until(lambda: all(source.status for source in app.model.store.sources.values()))
+            await tui.shows("via node")
+            shown, other = ("node1", "node2") if "via node1" in tui.text else ("node2", "node1")
             await servers[shown].aclose()
-            await tui.shows(f"local {other}", f"{shown} reconnecting")
-            assert "live" in tui.lines[0]
+            await tui.shows(f"via {other}", "HEALTHY")
             await running.__aexit__(None, None, None)
 
 
 async def test_only_changed_lines_are_painted() -> None:
     async with running_tui(WIDE, large_status(8, 20, 3)) as tui:
-        groups = tui.app.dashboard.tables["groups"]
+        groups, now = tui.app.get_view(OverviewTab).groups, tui.app.model.clock()
+        tui.app.model.clock = lambda: now  # a stall must not make the data stale, which repaints everything
+        await tui.shows("group-001")
         await tui.pilot.pause(0.3)
-        tui.app.repaint()
-        await tui.pilot.pause()
         before = groups.lines_painted
         tui.app.repaint()
         await tui.pilot.pause()
-        assert groups.lines_painted - before <= 1, "only a SINCE value may have changed"
-        tui.cluster.set_group("group-001", state="failed")
-        await tui.until(lambda: "FAILED" in tui.text)
-        assert groups.lines_painted - before < 12
+        assert groups.lines_painted == before
+        tui.cluster.set_group("group-001", state="stopping")
+        await tui.shows("stopping")
+        assert groups.lines_painted - before < 4
 
 
 async def test_cursor_stays_on_its_row_when_another_row_is_removed() -> None:
-    async with running_tui(WIDE, large_status(4, 6, 2)) as tui:
-        await tui.press("2", "j", "j", "j")
-        groups = tui.app.dashboard.tables["groups"]
-        key = groups.cursor_key
+    async with running_tui(NARROW, large_status(4, 6, 2)) as tui:
+        await tui.press("tab", "j", "j", "j")
+        await selects(tui, "group:group-003")
         tui.cluster.update_status(groups=tui.cluster.current_status.groups[1:])
         await tui.hides("group-000")
-        assert groups.cursor_key == key
-        assert tui.app.model.selection == key
+        assert tui.app.view.selection == "group:group-003"
 
 
-async def test_filter_zoom_fold_and_help() -> None:
+async def test_filter_selects_the_match_and_belongs_to_its_tab() -> None:
     """ClusterLabs/pacemaker#345: many resources did not fit on the screen."""
-    async with running_tui(WIDE) as tui:
-        await tui.press("slash", *"state:failed")
-        await tui.shows("No matches for")
+    async with running_tui(NARROW, shop_status()) as tui:
+        await tui.press("slash", *"redis", "enter")
+        await selects(tui, "group:192.168.100.102")
+        assert list_rows(tui) == ["cache"] and "└ redis" in tui.text
+        await tui.press("2")
+        await tui.shows("joined the cluster")
+        await tui.press("1")
+        await tui.until(lambda: list_rows(tui) == ["cache"])
+        await tui.press("slash", "z")
+        await tui.shows("No matches for redisz")
         await tui.press("escape")
-        await tui.shows("httpd")
-        assert tui.app.model.filter_text == ""
-        await tui.press("2", "o")
-        await tui.until(lambda: "resource:" not in str(tui.app.dashboard.tables["groups"].rows))
-        await tui.press("o", "z")
-        await tui.until(lambda: "1 Nodes" not in tui.text)
-        await tui.press("z")
-        await tui.shows("1 Nodes")
-        await tui.press("question_mark")
-        await tui.shows("Keys", "Move the group to another node")
-        await tui.press("escape")
-        await tui.press("colon", *"group 192")
-        await tui.shows("go to")
+        await tui.until(lambda: len(list_rows(tui)) == 11)
+        await tui.press("down")
+        await selects(tui, "node:node2")
 
 
-async def test_events_can_be_filtered_by_the_selection() -> None:
-    async with running_tui(WIDE) as tui:
-        tui.cluster.emit_event("node", "unrelated news", about="elsewhere")
-        tui.cluster.emit_event("node", f"{NODE2} answers", about=NODE2)
-        await tui.shows("unrelated news")
-        await tui.press("j", "l")
-        await tui.shows(f"about {NODE2}")
-        await tui.hides("unrelated news")
-        await tui.press("escape")
-        await tui.shows("unrelated news")
+async def test_events_tab_filters_by_severity_selection_and_text_and_shows_the_full_text() -> None:
+    async with running_tui(NARROW, shop_status()) as tui:
+        actor = ActorInfo(name="alice", tool="hbctl", reason="kernel")
+        tui.cluster.emit_event("node", "node10 left", about="node10", severity="error")
+        tui.cluster.emit_event("standby", "standby of node1", about="elsewhere", actor=actor)
+        tui.cluster.emit_event("other", "long " * 20 + "tail", severity="warning")
+        await tui.press("2")
+        await tui.shows("tail", '"kernel" (alice, hbctl)')
+        table = tui.app.get_view(EventsTab).table
+
+        async def lists(*ids: int) -> None:
+            await tui.until(lambda: tuple(int(row.key.split("/")[1]) for row in table.rows) == ids)
+
+        await lists(4, 3, 2, 1)
+        for keys, ids in ((["v"], (4, 2)), (["v"], (2,)), (["escape", "o"], (3,)), (["o", "slash", *"left"], (2,))):
+            await tui.press(*keys)
+            await lists(*ids)
 
 
-@pytest.mark.parametrize("size", [(200, 60), (100, 30), (120, 20), (60, 16), (50, 12), (40, 10), (30, 5), (12, 3)])
-async def test_layout_fills_the_terminal_at_every_size(size: tuple[int, int]) -> None:
-    async with running_tui(size) as tui:
-        await tui.press("2", "tab", "tab", "z", "z", "3", "4")
-        await tui.pilot.pause()
-        assert [len(line) for line in tui.lines] == [size[0]] * size[1]
-        assert "web" in tui.lines[0]
-
-
-async def test_layout_is_restored_after_repeated_resizing() -> None:
-    async with running_tui(WIDE) as tui:
-        for size in (NARROW, (50, 12), (30, 5), WIDE):
+async def test_layout_fills_the_terminal_at_every_size() -> None:
+    async with running_tui(WIDE, shop_status()) as tui:
+        for size in ((200, 60), (120, 20), (60, 16), (40, 10), (30, 5), (12, 3), NARROW):
             await tui.pilot.resize_terminal(*size)
-            await tui.pilot.pause(0.1)
-        await tui.shows("5 Protection", "H7", "httpd")
-
-
-async def test_mouse_selects_a_row_and_input_method_is_detected() -> None:
-    async with running_tui(WIDE) as tui:
-        await tui.pilot.click("#groups", offset=(6, 3))
-        await tui.until(lambda: tui.app.model.selection.startswith("resource:"))
-        await tui.press("节")
-        await tui.shows("An input method is active")
+            await tui.until(lambda size=size: [len(line) for line in tui.lines] == [size[0]] * size[1])  # type: ignore[misc]
+            await tui.shows("HEALTHY", "shop", *(("✔ node1", "▸ web") if 40 <= size[0] < 200 else ()))
+        await tui.until(lambda: len(list_rows(tui)) == 11)
+        await tui.press("down")
+        await selects(tui, "node:node2")
 
 
 async def test_ascii_mode_renders_only_ascii() -> None:
-    for size in (WIDE, NARROW):
-        async with running_tui(size, glyphs=ASCII) as tui:
-            await tui.shows("started")
-            non_ascii = {char for char in tui.text if ord(char) > 126 and char != "\n"}
-            assert not non_ascii, non_ascii
+    async with running_tui(WIDE, degraded_status(), glyphs=ASCII) as tui:
+        await tui.shows("httpd", "heartbeat")
+        assert tui.text.isascii(), tui.text
+        await tui.pilot.resize_terminal(50, 12)
+        await tui.press("2")
+        await tui.shows("LEVEL", "~")
+        assert tui.text.isascii(), tui.text
 
 
 async def test_event_burst_is_coalesced_into_few_repaints() -> None:
     async with running_tui(WIDE) as tui:
         painted = 0
-        original = tui.app.dashboard.paint_tables
+        original = tui.app.dashboard.paint
 
         def counting_paint() -> None:
             nonlocal painted
             painted += 1
             original()
 
-        tui.app.dashboard.paint_tables = counting_paint  # type: ignore[method-assign]
+        tui.app.dashboard.paint = counting_paint  # type: ignore[method-assign]
         start = time.monotonic()
         for _ in range(200):
             tui.cluster.emit_event("other", "burst")

@@ -40,18 +40,21 @@ async def test_hostile_text_is_displayed_literally(name: str) -> None:
         tui.cluster.plan_action = plan  # type: ignore[method-assign]
         rendered = ""
         for keys in (
-            ["1"],
-            ["2", "enter"],
-            ["escape", "3"],
-            ["4", "enter"],
-            ["escape", "5"],
+            ["enter"],
+            ["escape", "tab", "right", "enter"],
+            ["escape", "down", "space"],
+            ["escape", "l"],
+            ["2"],
+            ["3"],
+            ["4"],
+            ["5"],
+            ["6"],
+            ["7"],
             ["exclamation_mark"],
-            ["x"],
-            ["D"],
             ["r"],
             ["0"],
             ["at"],
-            ["escape", "1", "l"],
+            ["1", "shift+tab", "D"],
             ["escape", "s"],
             ["escape", "colon"],
             ["escape", "slash", "["],
@@ -74,4 +77,4 @@ async def test_unknown_state_values_are_displayed_as_unknown() -> None:
     )
     node = msgspec.structs.replace(status.nodes[0], contact="by-rumour", connectivity="maybe")
     async with running_tui(WIDE, msgspec.structs.replace(status, groups=[group], nodes=[node, status.nodes[1]])) as tui:
-        await tui.shows("? 192.168.100.100", "promoted", "by-rumo")
+        await tui.shows("promoted", "by-rumour", "maybe")

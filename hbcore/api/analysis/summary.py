@@ -2,9 +2,21 @@
 
 from __future__ import annotations
 
-from hbcore.api.schema import CheckState, ClusterStatus, FenceDeviceStatus, GroupStatus, LinkStatus, NodeStatus
+import re
+
+from hbcore.api.schema import (
+    CheckState,
+    ClusterStatus,
+    FenceDeviceStatus,
+    GroupStatus,
+    LinkStatus,
+    NodeStatus,
+    ResourceStatus,
+)
 from hbcore.messages import format_message
 
+# With Pacemaker, the detail of a resource is its first parameter, which is usually but not always the address.
+_ADDRESS = re.compile(r"\d+(\.\d+){3}|[0-9A-Fa-f]*(:[0-9A-Fa-f]*){2,7}")
 _CHECK_STATES_WORST_FIRST: tuple[CheckState, ...] = ("failing", "unknown", "passing")
 
 
@@ -16,9 +28,17 @@ def format_quorum(status: ClusterStatus) -> str:
     return format_message("show-quorum-yes" if quorum.quorate else "show-quorum-no")
 
 
+def get_address(resource: ResourceStatus) -> str:
+    """Return the virtual IP address that a resource manages, or "" if it is another kind of resource."""
+    if resource.agent == "address":
+        return resource.name
+    is_address_agent = resource.agent.endswith((":IPaddr2", ":IPaddr", ":IPv6addr"))
+    return resource.detail if is_address_agent and _ADDRESS.fullmatch(resource.detail) else ""
+
+
 def list_addresses(group: GroupStatus) -> list[str]:
     """Return the group's virtual IP addresses."""
-    return [resource.name for resource in group.resources if resource.agent == "address"]
+    return [address for resource in group.resources if (address := get_address(resource))]
 
 
 def get_check_state(status: ClusterStatus, group: GroupStatus, resource: str | None = None) -> str:

@@ -21,6 +21,7 @@ from hbcore.api.analysis.status_delta import replay_records
 from hbcore.api.analysis.summary import (
     count_links,
     format_quorum,
+    get_address,
     get_check_state,
     get_fencing_state,
     list_addresses,
@@ -78,6 +79,7 @@ __all__ = [
     "format_acknowledgment",
     "format_action",
     "format_quorum",
+    "get_address",
     "get_check_state",
     "get_fencing_state",
     "is_secret_name",

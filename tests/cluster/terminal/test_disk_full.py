@@ -26,15 +26,18 @@ def test_full_disk_is_named_in_the_alarm_and_cleanup_restarts_the_database(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with running_site("c", tmp_path) as (c, _), Tmux([c.socket(node) for node in HOST], WIDE) as tmux:
-        tmux.shows("live", "mysql")
+        tmux.shows("HEALTHY", "mysql")
         c.run("node1", "sh", "-c", f"cat /dev/zero > {MOUNT_POINT}/backup; pkill -KILL mariadbd")
+        tmux.select(VIP)
+        tmux.press_until("Enter", lambda screen: "Details of" in screen)
         tmux.shows(*(f"start on {node}: no space left on {MOUNT_POINT}" for node in HOST), seconds=90)
         tmux.key_count, started_at = 0, time.monotonic()
         result = c.run("node1", "sh", "-c", "mount /etc/ha.d/disk /mnt && rm /mnt/backup; umount /mnt")
         assert result.code == 0, result
-        assert f"start    {VIP}" in tmux.open_plan(VIP, "c", f"Clean up {VIP}")
+        tmux.press_until("Escape", lambda screen: "UPTIME" in screen)
+        tmux.open_plan(VIP, "c", f"Clean up {VIP}")
         tmux.confirm(60)
         until(lambda: bool(site_owner(c)), DATABASE_TIMEOUT_S)
-        tmux.shows("OK")
+        tmux.shows("HEALTHY")
         with capsys.disabled():
             print(f"\ndatabase, disk full: {tmux.key_count} keys, {time.monotonic() - started_at:.0f} s")

@@ -12,7 +12,7 @@ import pytest
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import net_outage_ms
 from tests.support.tui.switchover import assert_switchover
-from tests.support.tui.tmux import NARROW, WIDE, Header, Tmux, parse_header
+from tests.support.tui.tmux import NARROW, WIDE, Header, Tmux, get_selected_rows, parse_header
 
 pytestmark = pytest.mark.needs("tmux", "timeout", "ip", "nsenter")
 
@@ -71,15 +71,15 @@ def assert_age_tracked(c: Cluster, tmux: Tmux, node: str, samples: list[tuple[fl
 def test_tui_switches_over_and_shows_data_age_while_the_daemon_is_stopped() -> None:
     with Cluster() as c, Tmux([c.socket("node1"), c.socket("node2")], WIDE) as tmux:
         start_cluster(c)
-        tmux.shows("ADMIN", "OK", "httpd")
-        assert_switchover(c, tmux, "node2", ("1", "s", "Standby node1"), "node1 > node2")
-        tmux.shows("standby by root", "WARNING")
+        tmux.shows("HEALTHY", "httpd")
+        assert_switchover(c, tmux, "node2", ("node1", "s", "Standby node1"), "on node2")
+        tmux.shows("standby by root", "DEGRADED")
         # The group fails back automatically when node1 leaves standby.
-        assert_switchover(c, tmux, "node1", ("1", "s", "Online node1"), "node1")
-        assert_switchover(c, tmux, "node2", ("1", "t", "Takeover by node2"), "node1 > node2")
-        tmux.shows("⇄ node1")
-        assert_switchover(c, tmux, "node1", ("2", "H", f"Fail back {GROUP}"), "node2 > node1")
-        tmux.hides("⇄ node1")
+        assert_switchover(c, tmux, "node1", ("node1", "s", "Online node1"), "node1")
+        assert_switchover(c, tmux, "node2", ("node2", "t", "Takeover by node2"), "on node2")
+        tmux.shows("pinned")
+        assert_switchover(c, tmux, "node1", (GROUP, "H", f"Fail back {GROUP}"), "on node1")
+        tmux.until(lambda screen: not any("pinned" in row for row in get_selected_rows(screen)))
         since = time.monotonic()
         node, samples = suspend_daemon(c, tmux, 1.8)  # after 3 s the TUI would switch to the other node
         assert all(header.phase == "live" for _, header in samples), "stale begins at 3 s"
@@ -92,8 +92,8 @@ def test_tui_switches_over_and_shows_data_age_while_the_daemon_is_stopped() -> N
 def test_narrow_tui_on_one_node_marks_data_stale_after_three_seconds() -> None:
     with Cluster() as c, Tmux([c.socket("node1")], NARROW) as tmux:
         start_cluster(c)
-        tmux.shows("live", "OK", "httpd")
-        assert_switchover(c, tmux, "node2", ("1", "s", "Standby node1"), "node1 > node2")
+        tmux.shows("HEALTHY", "httpd")
+        assert_switchover(c, tmux, "node2", ("node1", "s", "Standby node1"), "on node2")
         node, samples = suspend_daemon(c, tmux, 3.7)
         assert node == "node1"
         assert samples[-1][1].phase == "stale", "older than 3 s is stale"

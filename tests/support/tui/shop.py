@@ -10,8 +10,8 @@ from tests.support.tui.memory_cluster import healthy_status, make_group
 SERVICES = {"web": "apache2", "db": "postgresql", "cache": "redis", "proxy": "haproxy", "mail": "postfix"}
 
 
-def shop_status(nodes: int = 3, groups: int = 8) -> ClusterStatus:
-    """Return node2's status of a healthy cluster, in which each group has an address and a service."""
+def shop_status(nodes: int = 3, groups: int = 8, node: str = "node2") -> ClusterStatus:
+    """Return `node`'s status of a healthy cluster, in which each group has an address and a service."""
     base, names = healthy_status(), [f"node{number}" for number in range(1, nodes + 1)]
     titles = [*SERVICES, *(f"app{number}" for number in range(len(SERVICES) + 1, groups + 1))][:groups]
     group_statuses = []
@@ -23,15 +23,13 @@ def shop_status(nodes: int = 3, groups: int = 8) -> ClusterStatus:
     return replace(
         base,
         cluster="shop",
-        node="node2",
+        node=node,
         quorum=Quorum(quorate=True, votes=nodes, expected=nodes, mode="majority"),
-        nodes=[
-            NodeStatus(name=name, state="online", contact="self" if name == "node2" else "two-way") for name in names
-        ],
+        nodes=[NodeStatus(name=name, state="online", contact="self" if name == node else "two-way") for name in names],
         links=[
             LinkStatus(name="eth0", peer=name, state="up", rtt_ms=0.4, reason=None, media="ucast")
             for name in names
-            if name != "node2"
+            if name != node
         ],
         fence_devices=[FenceDeviceStatus(node=name, agent="fence_ipmilan", checked_at=base.at) for name in names[:2]],
         groups=group_statuses,

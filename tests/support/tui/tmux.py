@@ -32,7 +32,7 @@ APPLY_BUTTON = "y Apply"
 SUCCESS_TEXTS = ("Done after", "applied on all nodes")  # in the toast
 MOUSE_BUTTONS = {"left": 0, "middle": 1, "right": 2}  # xterm's codes
 DOUBLE_CLICK_S = 0.5  # Textual's limit for the time between two clicks
-_HEADER = re.compile(r"(?:local|ssh) (?P<node>\S+) │ (?P<phase>live|stale)(?: (?P<age>[\d.]+) s)? ")
+_HEADER = re.compile(r"(?:(?P<phase>live|stale) (?P<age>[\d.]+) s +)?(?:[A-Z]+  )?via (?P<node>\S+)")
 
 
 class Header:
@@ -50,7 +50,7 @@ class Header:
 
 def parse_header(screen: str) -> Header | None:
     match = _HEADER.search(screen.partition("\n")[0])
-    return Header(match["node"], match["phase"], float(match["age"] or 0)) if match else None
+    return Header(match["node"], match["phase"] or "live", float(match["age"] or 0)) if match else None
 
 
 def has_dialog(screen: str) -> bool:

@@ -30,7 +30,7 @@ def test_ctrl_z_suspends_and_fg_resumes() -> None:
     with fake_node() as (socket, _), Terminal(program=shell, PS1="> ") as terminal:
         terminal.until(b"> ")
         terminal.type(f"{shlex.join(HBTUI)} {socket}\n")
-        terminal.until(b"live")
+        terminal.until(b"HEALTHY")
         terminal.type("\x1a")
         terminal.until(b"Stopped")
         assert terminal.out.rindex(ALT_OFF) > terminal.out.rindex(ALT_ON)
@@ -48,7 +48,7 @@ def test_ctrl_z_suspends_and_fg_resumes() -> None:
 
 def test_ctrl_z_without_a_shell_does_not_suspend() -> None:
     with fake_node() as (socket, _), Terminal(str(socket)) as terminal:
-        terminal.until(b"live")
+        terminal.until(b"HEALTHY")
         terminal.type("\x1a")
         terminal.until(b"Cannot suspend")
         terminal.type("q")
@@ -58,7 +58,7 @@ def test_ctrl_z_without_a_shell_does_not_suspend() -> None:
 def test_starts_renders_and_restores_the_terminal_on_quit() -> None:
     with fake_node() as (socket, _), Terminal(str(socket)) as terminal:
         terminal.until(b"httpd")
-        terminal.until(b"live")
+        terminal.until(b"HEALTHY")
         assert ALT_ON in terminal.out
         terminal.type("q")
         assert terminal.wait_exit() == 0
@@ -124,15 +124,15 @@ def test_data_turns_stale_while_the_daemon_is_stopped_and_then_recovers() -> Non
         process.send_signal(signal.SIGSTOP)
         mark = len(terminal.out)
         terminal.until(re.compile(rb"live [12]\."), after=mark)
-        terminal.until(re.compile(rb"stale \d"), after=mark)
+        terminal.until(re.compile(rb"UNKNOWN.*stale \d", re.DOTALL), after=mark)
         mark = len(terminal.out)
         process.send_signal(signal.SIGCONT)
-        terminal.until(b"live", after=mark)
+        terminal.until(b"HEALTHY", after=mark)
 
 
 def test_no_color_is_honored() -> None:
     with fake_node("troubled") as (socket, _), Terminal(str(socket), NO_COLOR="1", COLORTERM="truecolor") as terminal:
-        terminal.until(b"two-way")
+        terminal.until(b"httpd")
         terminal.until(b"CRITICAL")
         terminal.type("2")
         terminal.read(0.5)
@@ -144,7 +144,7 @@ def test_no_color_is_honored() -> None:
 def test_node_cannot_inject_escape_sequences() -> None:
     with fake_node("hostile") as (socket, _), Terminal(str(socket)) as terminal:
         terminal.until(b"[/x]")
-        for key in ("2", "\r", "3", "4", "5", "!", "s"):
+        for key in ("\t", "\r", "2", "3", "4", "5", "7", "!", "1", "s"):
             terminal.type(key)
             terminal.read(0.3)
         assert b"\x1b]0;owned" not in terminal.out and b"\x9b2J" not in terminal.out
@@ -169,7 +169,7 @@ def test_without_a_terminal_prints_status_and_exit_code_reflects_health() -> Non
     with fake_node() as (socket, _):
         result = run_piped(str(socket))
         assert result.returncode == 0, result.stderr
-        for expected in ("Cluster web: OK", "node2", "started", "weak key", "joined the cluster"):
+        for expected in ("Cluster web: HEALTHY", "node2", "started", "weak key", "joined the cluster"):
             assert expected in result.stdout, expected
         assert "\x1b" not in result.stdout
         result = run_piped("--json", str(socket))

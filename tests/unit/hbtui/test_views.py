@@ -1,4 +1,4 @@
-"""Test the TUI's pure functions: sparklines, formatting, filters, wrapping, rows, details, header and keymap."""
+"""Test the TUI's pure functions: sparklines, formatting, filters, wrapping, rows, details and header."""
 
 from __future__ import annotations
 
@@ -11,23 +11,36 @@ from hypothesis import strategies as st
 from rich.cells import cell_len
 
 from hbcore.api.client.public import PeerPollState, build_node_view
-from hbcore.api.schema import ClusterStatus, GroupStatus, Message, PlannedEffect
-from hbtui import keymap
+from hbcore.api.schema import CheckStatus, ClusterStatus, GroupStatus, PlannedEffect
 from hbtui.data import filter
 from hbtui.data.latency_history import BUCKET_S, LOST_SAMPLE, MAX_BUCKETS, SampleSeries
-from hbtui.data.node_views import NodeViewSet
+from hbtui.data.node_views import AlarmEntry, NodeViewSet
 from hbtui.data.store import StatusSource, StatusStore
 from hbtui.state.operation import is_effect_done
-from hbtui.views import detail, formatting, header
+from hbtui.views import detail, events, formatting, header, overview
 from hbtui.views.glyphs import ASCII, UNICODE, Glyphs, select_glyphs
-from hbtui.views.rows import Row, ViewContext, event_rows, group_rows, node_rows
+from hbtui.views.rows import Cell, Row, ViewContext
 from hbtui.views.sparkline import render_sparkline, scale_step
 from hbtui.views.wrap import wrap_runs
 from tests.support.tui.memory_cluster import NODE1, NODE2, FakeCluster, degraded_status, healthy_status, large_status
+from tests.support.tui.shop import lose_first_node, shop_status
 
 
 def text_of(rows: list[Row]) -> list[str]:
     return [" ".join("".join(text for text, _ in cell) for cell in row.cells) for row in rows]
+
+
+def join(line: Cell) -> str:
+    return "".join(text for text, _ in line)
+
+
+def group_rows(status: ClusterStatus, text: str = "", *, expand_all: bool = False) -> list[Row]:
+    """Return the rows of the groups pane for the filter `text`."""
+    view = ViewContext(UNICODE, row_filter=filter.parse(text))
+    expanded = overview.select_expanded(status.groups, {}, 0, expand_all=expand_all)
+    return overview.GroupTable().build(status, view, overview.filter_groups(status.groups, view.row_filter), expanded)[
+        1
+    ]
 
 
 # -- sparkline ---------------------------------------------------------------------------------------------------------
@@ -147,8 +160,9 @@ def test_any_text_parses_as_a_filter(text: str) -> None:
 
 def test_filter_keeps_the_group_of_a_matching_resource() -> None:
     status = large_status(4, 6, 3)
-    rows = group_rows(status, ViewContext(UNICODE, row_filter=filter.parse("res-002-1")))
+    rows = group_rows(status, "res-002-1")
     assert [row.key for row in rows if not row.is_note] == ["group:group-002", "resource:group-002/res-002-1"]
+    assert [row.key for row in group_rows(status, "!group-00[1-5]")] == ["group:group-000"]
 
 
 # -- wrapping ----------------------------------------------------------------------------------------------------------
@@ -175,44 +189,53 @@ def test_wrap_indents_continuation_lines_past_the_label() -> None:
 # -- rows --------------------------------------------------------------------------------------------------------------
 
 
-def test_healthy_cluster_renders_node_and_group_rows() -> None:
-    status, view = healthy_status(), ViewContext(UNICODE, width=56)
-    nodes = text_of(node_rows(status, view))
-    assert nodes[0].startswith("✔ node1") and "self" in nodes[0]
-    assert "two-way" in nodes[1] and "✔ eth0 mcast up" in nodes[2] and "0.4 ms" in nodes[2]
-    assert nodes[3].startswith("~ 192.168.100.254 up ping")
-    groups = text_of(group_rows(status, view))
-    assert groups[0].startswith("▾ ✔ 192.168.100.100 started node1") and groups[0].endswith("3h07m")
-    assert "httpd started node1" in groups[2] and "comes first in haresources" in groups[3]
-    assert group_rows(status, view) == group_rows(healthy_status(status.at), view), "equal input, equal rows"
+def test_rows_have_the_values_of_nodes_groups_and_resources() -> None:
+    status = lose_first_node(shop_status())
+    nodes = [text.split() for text in text_of(overview.build_node_table(status, ViewContext(UNICODE))[1])]
+    assert nodes[0] == ["✖", "node1", "unreachable", "0/1", "-", "ok", "proxy", "app7"]
+    assert nodes[2] == ["✔", "node3", "online", "1/1", "0.4", "ms", "none", "cache", "app6"]
+    groups = [" ".join(text.split()) for text in text_of(group_rows(status, expand_all=True))]
+    assert groups[:4] == [
+        "▾ web started node2 192.168.100.100 - 41s ⇄ node1",
+        "├ vip started 192.168.100.100 41s",
+        "└ apache2 started 41s",
+        "▾ db started node2 192.168.100.101 passing 12d03h",
+    ]
 
 
-def test_moved_group_shows_preferred_node_and_pin() -> None:
-    rows = text_of(group_rows(degraded_status(), ViewContext(UNICODE, width=56)))
-    assert "node2 ⇄ node1" in rows[0]
-    assert "pinned to node2 by root until 2026-11-22 17:00" in rows[1]
+def test_pacemaker_address_is_shown_only_if_the_detail_is_one() -> None:
+    status = healthy_status()
+    for value, shown in (("10.0.0.7", True), ("fd00::7", True), ("eth0.100", False)):
+        resource = msgspec.structs.replace(status.groups[0].resources[1], agent="ocf:heartbeat:IPaddr2", detail=value)
+        group = msgspec.structs.replace(status.groups[0], resources=[resource])
+        assert (value in group_rows(msgspec.structs.replace(status, groups=[group]))[0].text) is shown
 
 
-def test_folded_group_has_one_row_unless_it_has_a_problem() -> None:
-    status = large_status(2, 3, 4)
-    assert len(group_rows(status, ViewContext(UNICODE, is_folded=lambda name: True))) == 3
-    broken = msgspec.structs.replace(
-        status.groups[0], state="blocked", reasons=[Message(code="w", text="fence or confirm")]
-    )
-    status = msgspec.structs.replace(status, groups=[broken, *status.groups[1:]])
-    rows = text_of(group_rows(status, ViewContext(UNICODE, is_folded=lambda name: True)))
-    assert "BLOCKED" in rows[0] and "fence or confirm" in rows[1]
+def test_cached_rows_follow_the_uptime_and_the_check() -> None:
+    status, table = lose_first_node(shop_status()), overview.GroupTable()
+    matches = overview.filter_groups(status.groups, None)
+    first = table.build(status, ViewContext(UNICODE), matches, ())[1]
+    check = CheckStatus(node="node2", group=status.groups[1].name, name="sql", state="failing")
+    second = table.build(msgspec.structs.replace(status, checks=[check]), ViewContext(UNICODE, lag=2.5), matches, ())[1]
+    assert "43s" in second[0].text and "failing" in second[1].text and second[2] is first[2]
 
 
-def test_row_keys_are_unique() -> None:
-    for status in (healthy_status(), degraded_status(), large_status(5, 9, 3)):
-        view = ViewContext(UNICODE)
-        for rows in (node_rows(status, view), group_rows(status, view)):
-            assert len({row.key for row in rows}) == len(rows)
-    cluster = FakeCluster(healthy_status())
-    for _ in range(3):
-        cluster.emit_event("link", "again")
-    assert len({row.key for row in event_rows(cluster.log, ViewContext(UNICODE), [])}) == 4
+def test_failed_groups_are_expanded_unless_that_hides_a_group() -> None:
+    groups = lose_first_node(shop_status()).groups
+    proxy, app7 = groups[3].name, groups[6].name
+    expanded = [overview.select_expanded(groups, {}, spare, expand_all=False) for spare in (1, 3, 4, -1)]
+    assert expanded == [set(), {proxy}, {proxy, app7}, {proxy, app7}]
+    assert overview.select_expanded(groups, {proxy: False}, 3, expand_all=False) == {app7}
+
+
+@given(st.integers(6, 60), st.integers(0, 40), st.integers(1, 400), st.integers(0, 8))
+def test_every_row_is_shown_if_it_fits_beside_one_failover_line(
+    height: int, nodes: int, groups: int, lines: int
+) -> None:
+    nodes_height, groups_height = overview.split_height(height, nodes, groups, lines)
+    assert nodes_height + groups_height <= height - (2 if lines else 0)
+    if 1 + nodes + 2 + groups + (2 if lines else 0) <= height:
+        assert nodes_height == 1 + nodes and groups_height >= 2 + groups
 
 
 @pytest.mark.parametrize("glyphs", [UNICODE, ASCII])
@@ -231,6 +254,8 @@ def test_every_glyph_is_one_cell(glyphs: Glyphs) -> None:
         "expanded",
         "collapsed",
         "lost",
+        "ellipsis",
+        "branch",
     ):
         assert cell_len(glyphs[name]) == 1, name
     assert len(glyphs.ramp) == 8
@@ -238,34 +263,20 @@ def test_every_glyph_is_one_cell(glyphs: Glyphs) -> None:
     assert select_glyphs("auto", "UTF-8", {"HBTUI_GLYPHS": "ascii"}) is ASCII
 
 
-# -- detail and protection ---------------------------------------------------------------------------------------------
+# -- details -----------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("make", [healthy_status, degraded_status])
-def test_every_row_has_a_detail_page(make: object) -> None:
-    status: ClusterStatus = make()  # type: ignore[operator]
+@pytest.mark.parametrize("status", [healthy_status(), degraded_status(), lose_first_node(shop_status())])
+def test_every_row_has_a_unique_key_and_a_detail_page(status: ClusterStatus) -> None:
     cluster, view = FakeCluster(status), ViewContext(UNICODE)
-    rows = [*node_rows(status, view), *group_rows(status, view), *event_rows(cluster.log, view, [])]
+    for _ in range(3):
+        cluster.emit_event("link", "again")
+    node_rows, event_rows = overview.build_node_table(status, view)[1], events.build_rows(cluster.log, [])
+    rows = [*node_rows, *group_rows(status, expand_all=True), *event_rows]
+    assert len({row.key for row in rows}) == len(rows)
     for row in rows:
-        if not row.is_note:
-            lines = detail.render_page(status, cluster.log, row.key, view)
-            assert len(lines) >= 3, row.key
-            assert "no longer exists" not in str(lines)
-    assert "no longer exists" in str(detail.render_detail(status, [], "group:gone", view))
-
-
-def test_protection_page_lists_gaps_and_applied_defaults() -> None:
-    text = "\n".join(
-        "".join(t for t, _ in line) for line in detail.render_protection(healthy_status(), ViewContext(UNICODE))
-    )
-    for expected in ("two-node: ", "H1:", "H7:", "keepalive 100 ms (heartbeat 1 s)", "deadtime 500 ms", "mcast eth0"):
-        assert expected in text
-    bare = msgspec.structs.replace(
-        healthy_status(),
-        settings=[],
-        protection=msgspec.structs.replace(healthy_status().protection, level="full", gaps=[]),
-    )
-    assert "no known protection gaps" in str(detail.render_protection(bare, ViewContext(UNICODE)))
+        assert len(detail.render_page(status, cluster.log, row.key, view, 5)) >= 3, row.key
+    assert len(detail.render_detail(status, [], "group:gone", view)) == 1
 
 
 # -- header ------------------------------------------------------------------------------------------------------------
@@ -284,37 +295,37 @@ def test_freshness_text_reflects_connection_phase_and_data_age() -> None:
     assert header.describe_freshness(StatusSource("x"), 0.0) == ("connecting", "warn")
 
 
-@pytest.mark.parametrize("width", [12, 40, 60, 80, 100, 120, 200])
-def test_top_line_shows_freshness_at_every_width(width: int) -> None:
-    source = StatusSource(
-        "x", phase="live", role="operator", node=NODE1, transport="ssh", status=healthy_status(), received_at=100.0
+@pytest.mark.parametrize("width", [40, 60, 80, 120])
+def test_top_line_has_the_verdict_first_and_the_age_of_stale_data_at_every_width(width: int) -> None:
+    source = StatusSource("x", phase="live", role="viewer", node="node2", status=shop_status(), received_at=100.0)
+    fresh, stale = (join(header.render_top_line([source], source, now, 0.0, UNICODE, width)) for now in (100.3, 104.2))
+    assert fresh.startswith(" HEALTHY  shop") and stale.startswith(" UNKNOWN  shop")
+    assert cell_len(fresh) == cell_len(stale) == width
+    assert "4.2 s" in stale and "3/3" not in stale and "yes" not in stale
+    if width >= 80:
+        assert all(part in fresh for part in ("nodes 3/3", "groups 8/8", "quorum yes", "VIEWER", "via node2"))
+
+
+@pytest.mark.parametrize("width", range(50, 130, 7))
+def test_alarm_line_shows_the_worst_alarm_in_whole_words_and_counts_the_rest(width: int) -> None:
+    status = lose_first_node(shop_status())
+    worst = status.alarms[0]
+    warning = msgspec.structs.replace(worst, text="quiet", severity="warning")
+    entries = [AlarmEntry(alarm, None, False) for alarm in (worst, warning, warning)]
+    line = join(header.render_alarm_line(status, entries, "!", UNICODE, 0.0, width))
+    shown, ellipsis, _ = line[3:].partition("  ")[0].partition("…")
+    assert worst.text.startswith(shown) and bool(ellipsis) == (shown != worst.text)
+    assert not worst.text[len(shown) : len(shown) + 1].isalnum()
+    assert cell_len(line) == width and "+2" in line and line.endswith("! Details ")
+
+
+def test_alarm_line_explains_a_degraded_cluster_without_alarms() -> None:
+    status = shop_status()
+    assert header.render_alarm_line(status, [], "!", UNICODE, 0.0, 80) == ()
+    nodes = [*status.nodes[:2], msgspec.structs.replace(status.nodes[2], state="standby")]
+    assert "node3" in join(
+        header.render_alarm_line(msgspec.structs.replace(status, nodes=nodes), [], "!", UNICODE, 0, 80)
     )
-    other = StatusSource("y", phase="lost", node=NODE2, retry_at=200.0)
-    runs = header.render_top_line([source, other], source, 100.3, 0.0, UNICODE, width)
-    text = "".join(t for t, _ in runs)
-    assert "live" in text
-    if width >= 60:
-        assert cell_len(text) <= width
-    if width >= 100:
-        assert "OPERATOR" in text and "ssh node1" in text and "node2 reconnecting in" in text
-
-
-@pytest.mark.parametrize("width", range(60, 130))
-def test_top_line_keeps_a_gap_before_the_role_at_every_width(width: int) -> None:
-    source = StatusSource(
-        "x", phase="live", role="admin", node=NODE1, transport="local", status=healthy_status(), received_at=100.0
-    )
-    other = StatusSource("y", phase="live", role="admin", node=NODE2, status=healthy_status(), received_at=100.0)
-    text = "".join(t for t, _ in header.render_top_line([source, other], source, 100.3, 0.0, UNICODE, width))
-    assert "ADMIN" not in text or "  ADMIN" in text, text
-
-
-def test_alarm_line_shows_the_worst_alarm_and_counts_the_rest() -> None:
-    base = degraded_status()
-    warning = msgspec.structs.replace(base.alarms[0], text="quiet", severity="warning", since=base.at)
-    status = msgspec.structs.replace(base, alarms=[warning, warning, *base.alarms])
-    lines = ["".join(t for t, _ in line) for line in header.render_alarm_lines(status, UNICODE, 0.0, 1, 80)]
-    assert "one-way on every link" in lines[0] and "+2 more" in lines[0] and len(lines) == 1
 
 
 # -- plan progress -----------------------------------------------------------------------------------------------------
@@ -336,27 +347,12 @@ def test_effects_are_done_when_the_status_shows_them() -> None:
     assert is_effect_done(PlannedEffect(kind="override", subject=group.name), status) is None
 
 
-# -- keymap ------------------------------------------------------------------------------------------------------------
-
-INTERCEPTED_KEYS = {"ctrl+a", "ctrl+b", "ctrl+d", "ctrl+k", "ctrl+s", "ctrl+space", "ctrl+o", "f10", "f11"}
-
-
-def test_keymap_has_no_duplicate_ids_or_keys_and_no_intercepted_keys() -> None:
-    assert len(keymap.BY_ID) == len(keymap.KEYS)
-    keys = [key for binding in keymap.KEYS for key in binding.keys.split(",")]
-    assert len(keys) == len(set(keys))
-    assert not INTERCEPTED_KEYS & set(keys)
-    mutating = [binding for binding in keymap.KEYS if binding.mutates]
-    assert {binding.id for binding in mutating} >= {"node.standby", "group.takeover", "group.move", "node.fence"}
-    assert not any(key.startswith("ctrl") for binding in mutating for key in binding.keys.split(","))
-
-
 def test_stale_status_is_unknown_and_the_history_bar_uses_a_live_source() -> None:
     dead = StatusSource("x", phase="lost", node=NODE1, status=healthy_status(), received_at=50.0)
     live = StatusSource("y", phase="live", node=NODE2, status=degraded_status(), received_at=100.0)
     assert header.describe_health(dead, 100.3)[0] == "UNKNOWN"
     ((text, _),) = header.render_history_line([dead, live], healthy_status(), 100.3, 0.0, 200)
-    assert header.describe_health(live, 100.3)[0] in text and "OK" not in text
+    assert header.describe_health(live, 100.3)[0] in text and "HEALTHY" not in text
 
 
 def test_alarms_of_other_nodes_are_listed_when_the_source_is_stale() -> None:
