@@ -160,9 +160,14 @@ class Dashboard(Screen[None]):
     def on_resize(self) -> None:
         self.call_after_refresh(self.paint)
 
+    @property
+    def _can_paint(self) -> bool:
+        """False during startup and shutdown, when updates may arrive while there are no widgets."""
+        return self.is_mounted and self.is_attached and self in self.app.screen_stack
+
     def tick(self) -> None:
         """Repaint what changes without a new status: the clock, the age of the data, and whether that is stale."""
-        if not self.is_mounted:
+        if not self._can_paint:
             return
         if self.model.stale != self._painted_stale:
             self.paint()
@@ -176,7 +181,7 @@ class Dashboard(Screen[None]):
         return int(time.time() // 60), source.target, header.describe_freshness(source, self.model.clock())
 
     def paint(self) -> None:
-        if self.is_mounted:
+        if self._can_paint:
             self._painted_stale = self.model.stale
             self.paint_header()
             self.demo_bar.paint()

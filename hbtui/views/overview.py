@@ -43,6 +43,7 @@ MIN_NAME_WIDTH, MAX_NAME_WIDTH = 12, 32
 NOTE_WIDTH = 8
 ALL_COLUMNS_MIN_WIDTH = 70  # narrower tables omit the less important columns
 MIN_EVENTS_HEIGHT = 2  # the rule and one line
+SHORT_HEIGHT = 12  # with fewer lines, none are reserved for events
 
 
 def split_height(height: int, node_count: int, group_count: int, failover_lines: int) -> tuple[int, int]:
@@ -61,6 +62,8 @@ def split_height(height: int, node_count: int, group_count: int, failover_lines:
     events = 1 + max(2, failover_lines)
     if nodes + groups <= height:
         events = max(min(events, height - nodes - groups), MIN_EVENTS_HEIGHT if failover_lines else 0)
+    elif height < SHORT_HEIGHT and not failover_lines:
+        events = 0
     tables = height - min(events, height // 3)
     nodes = min(nodes, max(tables - groups, tables // 3, 2))
     return nodes, max(0, tables - nodes)

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from screens.base import BaseApp, UiAction
+from screens.dashboard import Dashboard
 from screens.filter_bar import FilterBar
 
 
 def get_filter_bar(app: BaseApp) -> FilterBar:
-    return app.screen_stack[0].get_child_by_type(FilterBar)
+    dashboard = app.get_default_screen()
+    assert isinstance(dashboard, Dashboard)
+    return dashboard.filter_bar
 
 
 ACTIONS = (

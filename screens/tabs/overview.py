@@ -51,7 +51,7 @@ class OverviewTab(View):
     """
     ACTIONS = (
         UiAction("overview.details", "enter", "Details", lambda app: app.get_view(OverviewTab).open_details(),
-                 "Show details, events and script output", "navigation", ("node", *GROUP, "event")),
+                 "Show details, events and script output", "navigation", ("node", *GROUP, "event"), footer=7),
         UiAction("ui.fold", "o", "Expand or collapse", _fold(None), "Show or hide the resources of the group",
                  "navigation", GROUP),
         UiAction("ui.expand", "right", "Expand", _fold(True), "Show the resources of the group", "navigation", GROUP,
