@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Mapping, Sequence
+from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec import Struct, field
@@ -38,6 +39,9 @@ from hbtui.views import formatting, split_brain_banner
 from hbtui.views.glyphs import UNICODE, Glyphs
 from hbtui.views.rows import Cell, ViewContext
 
+if TYPE_CHECKING:
+    from hbtui.wizard.draft import GroupDraft
+
 TOOL_NAME = "hbtui"
 
 
@@ -57,6 +61,7 @@ class AppModel(Struct):
         filter_text: The current view's row filter, as the user typed it.
         expanded_groups: Whether a group is expanded, for the groups that the user has expanded or collapsed.
         log: The commands sent from this TUI.
+        group_drafts: The wizard's unapplied drafts by group ID; that of a new group is under "".
     """
 
     store: StatusStore = field(default_factory=StatusStore)
@@ -71,6 +76,7 @@ class AppModel(Struct):
     filter_text: str = ""
     expanded_groups: dict[str, bool] = field(default_factory=dict)
     log: CommandLog = field(default_factory=CommandLog)
+    group_drafts: dict[str, GroupDraft] = field(default_factory=dict)
 
     def reset(self) -> None:
         """Discard the previous cluster's state, selection and undo steps before connecting to another."""
@@ -78,6 +84,7 @@ class AppModel(Struct):
         self.node_views = NodeViewSet(polled_peers=self.node_views.polled_peers)
         self.selection, self.overview_selection, self.history_point = "", "", None
         self.expanded_groups.clear()
+        self.group_drafts.clear()
         self.log.clear_undo()
 
     # -- Displayed state -----------------------------------------------------------------------------------------------

@@ -1,6 +1,7 @@
-"""The data behind the form that adds and edits groups.
+"""The data behind the wizard that adds and edits groups. The screen itself is `screens.group_wizard`.
 
-`templates` defines the fields of each kind of resource, and converts between field values and haresources syntax.
-`form` holds the values being edited and turns them into `hbctl group` arguments, which the daemon validates and
-applies. `choices` builds the fields' pick lists from the nodes' inventories. The screen itself is `screens.group_form`.
+`resources` converts between field values and haresources syntax. `draft` holds everything that has been entered, and
+turns it into one request, which the nodes validate and apply. `templates` has the starting points for a new group, and
+`fields` the form of each page. `catalog` merges the nodes' inventories, and `findings` assigns the result of their
+validation to resources and fields.
 """

@@ -2,6 +2,63 @@
 
 from __future__ import annotations
 
-from screens.base import UiAction
+from hbcore.api.client.public import ControlError
+from hbcore.api.requests.group import DeleteGroup
+from hbcore.api.requests.resource import RemoveResource
+from hbcore.messages import format_message
+from screens.base import BaseApp, UiAction
 
-ACTIONS: tuple[UiAction, ...] = ()
+
+def add_group(app: BaseApp) -> None:
+    from screens.group_wizard import GroupWizard  # slow to load
+
+    app.push_screen(GroupWizard(app.model))
+
+
+def edit_group(app: BaseApp) -> None:
+    if (group := app.model.selected_group()) is not None:
+        job = _open_editor(app, group.name, app.model.selected_resource())
+        app.run_worker(job, group="edit-group", exclusive=True)
+
+
+async def _open_editor(app: BaseApp, group: str, resource: str | None) -> None:
+    from screens.group_wizard import GroupWizard  # slow to load
+
+    screen = app.screen
+    try:
+        config = await app.model.get_client(app.model.source.target).get_group_config(group)
+    except ControlError as error:
+        app.notify(str(error), severity="warning", markup=False)
+        return
+    if app.screen in (screen, app.screen_stack[0]):  # the user has not opened a dialog in the meantime
+        app.push_screen(GroupWizard(app.model, group, config, resource))
+
+
+def delete_group(app: BaseApp) -> None:
+    if (group := app.model.selected_group()) is not None:
+        name = group.display_name
+        app.confirm(DeleteGroup(group=name), format_message("tui-wizard-delete", group=name), confirm_name=name)
+
+
+def remove_resource(app: BaseApp) -> None:
+    group, resource = app.model.selected_group(), app.model.selected_resource()
+    if group is not None and resource is not None:
+        title = format_message("tui-wizard-remove", resource=resource, group=group.display_name)
+        app.confirm(RemoveResource(resource=resource, group=group.display_name), title)
+
+
+def find_removal_blocker(app: BaseApp) -> str | None:
+    group = app.model.selected_group()
+    return format_message("tui-wizard-delete-instead") if group is not None and len(group.resources) == 1 else None
+
+
+ACTIONS = (
+    UiAction("group.add", "a", "Add group", add_group, "Add a resource group with the wizard", "groups",
+             mutates=True, requires="add", footer=8, when=lambda app: app.view.ID == "overview"),
+    UiAction("group.edit", "e", "Edit", edit_group, "Edit the group's resources, checks and policy", "groups",
+             ("group", "resource"), mutates=True, requires="edit", footer=4),
+    UiAction("group.delete", "delete", "Delete", delete_group, "Stop the group and delete it", "groups",
+             ("group",), mutates=True, requires="delete", footer=9),
+    UiAction("resource.remove", "delete", "Remove", remove_resource, "Stop the resource and remove it from its group",
+             "groups", ("resource",), mutates=True, requires="edit", footer=9, blocker=find_removal_blocker),
+)  # fmt: skip

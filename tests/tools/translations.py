@@ -37,7 +37,6 @@ LABELS = {  # function -> positions of its user-visible arguments
     "StateStyle": (2,),
     "UiAction": (2, 4),
     "define_fault": (2, 4),
-    "WizardResourceKind": (1,),
     "FormField": (1, 2),
     "GroupTemplate": (1, 2),
     "labeled_line": (0,),

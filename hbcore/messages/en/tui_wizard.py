@@ -1,3 +1,30 @@
 """Messages of the TUI's resource group wizard."""
 
-MESSAGES: dict[str, str] = {}
+MESSAGES: dict[str, str] = {
+    "tui-wizard-new": "New group",
+    "tui-wizard-add": "Add group {group}",
+    "tui-wizard-edit": "Edit {group}",
+    "tui-wizard-delete": "Delete {group}",
+    "tui-wizard-remove": "Remove {resource} from {group}",
+    "tui-wizard-last-resource": "A group needs at least one resource.",
+    "tui-wizard-delete-instead": "This is the group's only resource. Select the group to delete it.",
+    "tui-wizard-resumed": "Resumed your draft. Discard starts over.",
+    "tui-wizard-saved": "Draft kept. Press {key} to resume it.",
+    "tui-wizard-validating": "Validating on all nodes...",
+    "tui-wizard-name-used": "Another group is named {name}.",
+    "tui-wizard-name-bad": "Start with a letter, and use up to 32 letters, digits, dots, dashes and underscores.",
+    "tui-wizard-unknown-group": "No other group is named {name}.",
+    "tui-wizard-separator": "The wizard cannot store a value that contains ::NAME=. Use hbctl resource set.",
+    "tui-wizard-starts-at-boot": "Starts at boot on {nodes}. Disable that, so that only the cluster starts it.",
+    # Search
+    "tui-wizard-search": "Add resource",
+    "tui-wizard-search-service": "Choose a service or agent",
+    "tui-wizard-all-nodes": "all nodes",
+    "tui-wizard-missing-on": "missing on {nodes}",
+    "tui-wizard-found-on": "found on {nodes}",
+    "tui-wizard-about-address": "An IP address that moves with the group",
+    "tui-wizard-about-disk": "Mounts a shared disk or an NFS export",
+    "tui-wizard-about-balancer": "Spreads connections over real servers (LVS)",
+    "tui-wizard-restricted-address": "Adds a Virtual IP, which replaces this agent",
+    "tui-wizard-restricted-promotable": "Not usable in a group: needs a promotable Pacemaker clone",
+}

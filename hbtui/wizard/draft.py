@@ -1,0 +1,210 @@
+"""Everything that has been entered in the wizard, and the single request that it translates to.
+
+The request for an existing group names only what differs from its configuration. Whatever the wizard does not show is
+therefore left alone.
+"""
+
+from __future__ import annotations
+
+import itertools
+import re
+from collections.abc import Container, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings, ResourceAddition
+from hbcore.api.schema import GroupConfigInfo
+from hbtui.wizard.resources import (
+    CHECK,
+    POLICY,
+    SERVERS_KEY,
+    Problems,
+    WizardResource,
+    build_check_values,
+    load_resource,
+    select_values,
+)
+from hbtui.wizard.templates import GroupTemplate, build_part
+
+CONSTRAINT_KEYS = ("starts-after", "runs-with", "never-with")
+
+
+@dataclass(eq=False)
+class GroupDraft:
+    """The state of the wizard for a new or existing group.
+
+    Attributes:
+        group: The ID of the group being edited, or "" for a new one.
+        config: Its configuration when the draft was begun.
+        has_checks: Whether the backend has health checks.
+        resources: Its resources, in start order.
+        options: The values of the group's own fields, by key. Most keys are options of `hbctl group add`.
+        template: The template of a new group.
+        is_edited: Whether the user has entered anything.
+        problems: The findings that concern no resource.
+    """
+
+    group: str = ""
+    config: GroupConfigInfo | None = None
+    has_checks: bool = True
+    resources: list[WizardResource] = field(default_factory=list)
+    options: dict[str, str] = field(default_factory=dict)
+    template: GroupTemplate | None = None
+    is_edited: bool = False
+    problems: Problems = field(default_factory=Problems)
+    _parts: dict[str, WizardResource] = field(default_factory=dict)  # those of all templates selected so far
+    _default_options: Mapping[str, str] = field(default_factory=dict)
+
+    @classmethod
+    def from_config(cls, group: str, config: GroupConfigInfo, *, has_checks: bool = True) -> GroupDraft:
+        resources = list(map(load_resource, config.resources, config.members))
+        return cls(group, config, has_checks, resources, _read_options(config))
+
+    @property
+    def check_prefixes(self) -> list[str]:
+        """The key prefix of each of the group's configured checks, followed by one for a new check."""
+        return [f"check{index}." for index in range(1 + len(self.config.checks if self.config else ()))]
+
+    @property
+    def web_server(self) -> WizardResource | None:
+        """The template's web server, for which the wizard suggests a service."""
+        return self._parts.get("web")
+
+    def select_template(self, template: GroupTemplate, used_names: Container[str]) -> None:
+        """Switch to a template. What has been entered for its parts, and any resources that were added, are kept."""
+        added = [resource for resource in self.resources if resource not in self._parts.values()]
+        self.resources = [*(self._parts.setdefault(part, build_part(part)) for part in template.parts), *added]
+        defaults = {"name": _choose_name(template.name, used_names), **template.options}
+        entered = {key: value for key, value in self.options.items() if value != self._default_options.get(key, "")}
+        self.template, self.options, self._default_options = template, defaults | entered, defaults
+
+    def add_resource(self, resource: WizardResource) -> int:
+        """Insert an address after the last address, or append any other resource. Return its index."""
+        addresses = [number for number, other in enumerate(self.resources, 1) if other.kind == "address"]
+        index = max(addresses, default=0) if resource.kind == "address" else len(self.resources)
+        self.resources.insert(index, resource)
+        return index
+
+    def update_resource(self, resource: WizardResource, values: Mapping[str, str]) -> None:
+        """Store the values of a resource's fields, and adjust the defaults that depend on them.
+
+        The file system type switches between ext4 and nfs to suit the device, and a database's data directory follows
+        the mount point of its disk.
+        """
+        old = resource.arguments
+        resource.values |= values
+        new = resource.arguments
+        if resource.kind != "disk" or resource.original is not None:
+            return
+        is_share = ":/" in new.get("device", "")
+        if old.get("device") != new.get("device") and new.get("fstype") == ("ext4" if is_share else "nfs"):
+            resource.values["arg.fstype"] = "nfs" if is_share else "ext4"
+        for other in self.resources:
+            if other.original is None and other.arguments.get("datadir") == f"{old.get('directory', '')}/mysql":
+                other.values["arg.datadir"] = f"{new.get('directory', '')}/mysql"
+
+    # -- The request ---------------------------------------------------------------------------------------------------
+
+    def build_request(self) -> AddGroup | EditGroup:
+        """Return the request that adds the group or applies the edits."""
+        if self.config is None:
+            return AddGroup(
+                resources=[resource.spec for resource in self.resources],
+                settings=self._build_settings({}, by_name=False),
+                servers=[name for item in self.resources for name in split_names(item.values.get(SERVERS_KEY, ""))],
+            )
+        names, kept = [member.name for member in self.config.members], list[str]()
+        added, replaced = [], []
+        for resource in self.resources:
+            if resource.original is None:
+                added.append(ResourceAddition(resource=resource.spec, after=kept[-1] if kept else ""))
+                continue
+            kept.append(resource.original.name)
+            if resource.spec != resource.original.verbatim_spec:
+                replaced.append((resource.original.name, resource.spec))
+        by_name = kept == names and not added and not replaced  # a change of the resources may rename them
+        return EditGroup(
+            group=self.config.title or self.group,
+            settings=self._build_settings(_read_options(self.config), by_name=by_name),
+            drop=[name for name in names if name not in kept],
+            add=added,
+            set=replaced,
+            start_order=[] if kept == sorted(kept, key=names.index) else kept,
+        )
+
+    def _build_settings(self, old_options: Mapping[str, str], *, by_name: bool) -> GroupSettings:
+        changed = _compare(old_options, self.options)
+        settings: dict[str, Any] = {key: changed[key] for key in ("name", "prefer", "note") if key in changed}
+        settings |= {key.replace("-", "_"): split_names(changed[key]) for key in CONSTRAINT_KEYS if key in changed}
+        if changed.keys() & {"failback", "failback-delay"}:
+            settings["failback"] = f"{self.options.get('failback', '')} {self.options.get('failback-delay', '')}".strip()
+        if "exclusive" in changed:
+            exclusive = changed["exclusive"]
+            settings |= {"exclusive": exclusive == "true"} if exclusive else {"auto_exclusive": True}
+        policy, resource_checks = [], []
+        for position, resource in enumerate(self.resources, 1):
+            original = resource.original
+            subject = original.name if by_name and original else str(position)
+            old = original.values if original else {}
+            # A resource that gets another agent loses its settings, so all of them are sent again.
+            resend = original is not None and original.program != resource.program
+            changes = _compare(select_values(old, POLICY), select_values(resource.values, POLICY), resend=resend)
+            policy += [f"{subject}:{key}={value}" for key, value in changes.items()]
+            if self.has_checks:
+                texts = _list_check_changes(old, resource.values, CHECK, resend=resend)
+                resource_checks += [(subject, text) for text in texts]
+        if "all-fail" in changed:
+            settings["all_fail"] = changed["all-fail"]
+        checks = list(self._list_group_check_changes(old_options))
+        return GroupSettings(**settings, policy=policy, resource_check=resource_checks, check=checks)
+
+    def _list_group_check_changes(self, old_options: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+        names = list(self.config.checks if self.config else ())
+        group = re.sub(r"[^A-Za-z0-9_.]+", "-", self.options.get("name") or self.group).strip("-.")[:50]
+        kind = self.options.get(f"{self.check_prefixes[-1]}kind", "")
+        names.append(_choose_name(f"{group}-{kind}", names))
+        for name, prefix in zip(names, self.check_prefixes, strict=True):
+            yield from ((name, text) for text in _list_check_changes(old_options, self.options, prefix))
+
+
+def split_names(text: str) -> list[str]:
+    return text.replace(",", " ").split()
+
+
+def _choose_name(base: str, used: Container[str]) -> str:
+    return next(name for n in itertools.count(1) if (name := f"{base}{n}" if n > 1 else base) not in used)
+
+
+def _read_options(config: GroupConfigInfo) -> dict[str, str]:
+    failback, __, delay = config.failback.partition(" ")
+    options = {
+        "name": config.title,
+        "prefer": config.preferred_node,
+        "note": config.note,
+        "failback": failback,
+        "failback-delay": delay.strip(),
+        "exclusive": "" if config.exclusive is None else str(config.exclusive).lower(),
+        "all-fail": config.all_fail,
+        **config.relations,
+    }
+    for index, check in enumerate(config.checks.values()):
+        options |= build_check_values(check, f"check{index}.")
+    return options
+
+
+def _compare(old: Mapping[str, str], new: Mapping[str, str], *, resend: bool = False) -> dict[str, str]:
+    """Return the new values that differ, with "" for a removed one. With `resend`, unchanged ones are included."""
+    values = dict.fromkeys(old, "") | dict(new)
+    return {key: value for key, value in values.items() if value != old.get(key, "") or (resend and value)}
+
+
+def _list_check_changes(
+    old_values: Mapping[str, str], new_values: Mapping[str, str], prefix: str, *, resend: bool = False
+) -> list[str]:
+    """Return the KEY=VALUE texts that change a check, or [""] to remove it."""
+    old, new = select_values(old_values, prefix), select_values(new_values, prefix)
+    if "kind" not in new:
+        return [""] if "kind" in old else []
+    if old.get("kind", new["kind"]) != new["kind"]:
+        del old[old["kind"]]  # the new target replaces it
+    return [f"{key}={value}" for key, value in _compare(old, new, resend=resend).items() if key != "kind"]

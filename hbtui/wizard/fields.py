@@ -1,0 +1,228 @@
+"""The fields on each page of the wizard."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+
+from hbcore.api.client.public import is_secret_name, split_parameters
+from hbcore.messages import format_message
+from hbcore.messages.i18n import _
+from hbtui.widgets.form import FieldKind, FormField, Validator
+from hbtui.widgets.form_fields import build_parameter_fields, build_range_validator, validate_duration, validate_url
+from hbtui.wizard.catalog import ResourceCatalog
+from hbtui.wizard.draft import GroupDraft, split_names
+from hbtui.wizard.resources import ADDRESS_KEY, ARGUMENT, CHECK, SERVERS_KEY, SERVICE_KEY, WizardResource, is_address
+from hbtui.wizard.templates import DEFAULT_URL
+
+COMMON_PARAMETERS = 5  # agents list their most important parameters first
+_GROUP_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,31}")  # as hbcore.yaml requires
+
+
+# -- Basics and policy -------------------------------------------------------------------------------------------------
+
+
+def build_basics_fields(
+    draft: GroupDraft, nodes: Sequence[str], other_groups: Sequence[str], *, requires_node: bool
+) -> list[FormField]:
+    """Return the name, preferred node and note. With `requires_node`, the node cannot be left to the cluster."""
+
+    def validate_name(name: str) -> str | None:
+        if name in other_groups:
+            return format_message("tui-wizard-name-used", name=name)
+        is_valid = _GROUP_NAME.fullmatch(name) or (draft.config is not None and name == draft.config.title)
+        return None if is_valid else format_message("tui-wizard-name-bad")
+
+    return [
+        FormField("name", "Name", required=draft.config is None, validate=validate_name,
+                  help="Identifies the group on screen and in commands."),
+        FormField("prefer", "Preferred node", kind="choice",
+                  choices=nodes if requires_node else (("", _("automatic")), *nodes),
+                  help="The node that normally runs the group. Left and Right change it."),
+        FormField("note", "Note", "optional", help="A comment that is stored with the group."),
+    ]  # fmt: skip
+
+
+def build_policy_fields(
+    draft: GroupDraft, other_groups: Sequence[str], has_option: Callable[[str], bool]
+) -> list[FormField]:
+    """Return the group's checks, failback, exclusivity and constraints, as far as the backend has them."""
+    fields: list[FormField] = []
+    if has_option("check"):
+        for prefix in draft.check_prefixes:
+            kind = FormField("kind", "Node check",
+                             help="Runs on every node. The group moves away from a node on which it fails.")  # fmt: skip
+            fields += _build_check_fields(kind, prefix)
+        fields.append(
+            FormField("all-fail", "If all nodes fail", kind="choice",
+                      choices=(("", _("keep the group running")), ("stop", _("stop the group"))),
+                      visible_if=lambda values: any(values[f"{prefix}kind"] for prefix in draft.check_prefixes),
+                      help="What happens while no node passes the checks.")
+        )  # fmt: skip
+    if has_option("failback"):
+        modes = (("auto", _("automatic")), ("manual", _("manual")), ("after", _("after a delay")))
+        default = _("default") if draft.config else _("default (manual if exclusive)")
+        fields += [
+            FormField("failback", "Failback", kind="choice", choices=(("", default), *modes),
+                      help="Whether the group returns to its preferred node by itself, which restarts it."),
+            FormField("failback-delay", "Failback delay", "5m", required=True, validate=validate_duration,
+                      visible_if=lambda values: values["failback"] == "after",
+                      help="How long the preferred node must have been stable."),
+        ]  # fmt: skip
+    if has_option("exclusive"):
+        answers = (("true", _("yes: never on two nodes")), ("false", _("no: a short overlap is harmless")))
+        fields.append(
+            FormField("exclusive", "Exclusive", kind="choice", choices=(("", _("decided by its resources")), *answers),
+                      help="Groups that write data must be exclusive. Others fail over sooner, without fencing.")
+        )  # fmt: skip
+    constraints = (
+        FormField("starts-after", "Starts after", help="Starts after these groups, and stops before them."),
+        FormField("runs-with", "Runs with", help="Runs only on the same node as these groups."),
+        FormField("never-with", "Never with", help="Avoids the nodes on which these groups run."),
+    )
+    for field in constraints:
+        configured = split_names(draft.config.relations.get(field.key, "")) if draft.config else []
+        if has_option(field.key):
+            validate = _build_groups_validator([*other_groups, *configured])
+            fields.append(replace(field, validate=validate, suggestions=other_groups))
+    return fields
+
+
+def _build_groups_validator(known: Sequence[str]) -> Validator:
+    def validate(text: str) -> str | None:
+        unknown = [name for name in split_names(text) if name not in known]
+        return format_message("tui-wizard-unknown-group", name=unknown[0]) if unknown else None
+
+    return validate
+
+
+def _build_check_fields(kind_field: FormField, prefix: str) -> list[FormField]:
+    """Return a choice of the kind of check, with the texts of `kind_field`, and the fields that depend on it."""
+
+    def show_for(*kinds: str) -> Callable[[Mapping[str, str]], bool]:
+        return lambda values: values[f"{prefix}kind"] in kinds
+
+    kinds = {"http": "HTTP", "tcp": "TCP", "exec": _("command"), "systemd": _("systemd unit"), "link": _("network link")}
+    targets = (
+        FormField("http", "URL", default=DEFAULT_URL, validate=validate_url,
+                  help="Must answer with a success status. Use 127.0.0.1, not the virtual IP."),
+        FormField("tcp", "Port", "127.0.0.1:80", help="[HOST:]PORT that must accept a connection."),
+        FormField("exec", "Command", "killall -0 haproxy", help="Must exit with 0. It is run without a shell."),
+        FormField("systemd", "Unit", "haproxy.service", help="The systemd unit that must be active."),
+        FormField("link", "Interface", "eth1", help="The interface that must have a carrier."),
+    )  # fmt: skip
+    threshold = build_range_validator(1, 1000)
+    tuning = (
+        FormField("interval", "Check interval", "2s", validate=validate_duration, help="The time between two checks."),
+        FormField("timeout", "Check timeout", "2s", validate=validate_duration, help="By default, the interval."),
+        FormField("fall", "Failures to fail", "2", validate=threshold, help="Consecutive failures until it fails."),
+        FormField("rise", "Passes to recover", "2", validate=threshold, help="Consecutive successes until it passes."),
+    )
+    fields = [
+        replace(kind_field, kind="choice", choices=(("", _("none")), *kinds.items())),
+        *(replace(field, required=True, visible_if=show_for(field.key)) for field in targets),
+        *(replace(field, advanced=True, visible_if=show_for(*kinds)) for field in tuning),
+        FormField("user", "Run as", advanced=True, visible_if=show_for("exec"), help="By default, root."),
+    ]
+    return [replace(field, key=prefix + field.key) for field in fields]
+
+
+# -- Resources ---------------------------------------------------------------------------------------------------------
+
+
+def build_resource_fields(resource: WizardResource, catalog: ResourceCatalog, *, has_checks: bool) -> list[FormField]:
+    """Return a resource's arguments, check and policy. An agent's rarely used parameters come last."""
+    arguments = _build_argument_fields(resource, catalog)
+    kind = FormField("kind", "Health check", help="Notices a service that runs but no longer answers.")
+    settings = [*(_build_check_fields(kind, CHECK) if has_checks else ()), *_build_resource_policy_fields()]
+    if resource.kind not in ("service", "agent"):
+        settings = [replace(field, advanced=True) for field in settings]
+    return [*(f for f in arguments if not f.advanced), *settings, *(f for f in arguments if f.advanced)]
+
+
+def _build_argument_fields(resource: WizardResource, catalog: ResourceCatalog) -> list[FormField]:
+    match resource.kind:
+        case "address":
+            return [
+                FormField(ADDRESS_KEY, "Address", "192.168.100.101", required=True, validate=_validate_address,
+                          help="An unused address for clients, as ADDRESS[/PREFIX[/INTERFACE]].")
+            ]  # fmt: skip
+        case "disk":
+            return [
+                FormField("arg.device", "Device", "/dev/sdb1", required=True,
+                          suggestions=[disk.path for disk in catalog.list_disks()],
+                          help="A shared disk, or an NFS export (SERVER:/PATH)."),
+                FormField("arg.directory", "Mount point", required=True, help="The directory to mount it on."),
+                FormField("arg.fstype", "Type", help="Such as ext4 or xfs; nfs for an export."),
+                FormField("arg.options", "Options", "optional", help="Options for mount(8), such as noatime."),
+            ]  # fmt: skip
+        case "balancer":
+            return [
+                FormField(SERVERS_KEY, "Real servers", "10.0.0.11, 10.0.0.12", required=True,
+                          help="As ADDRESS or ADDRESS:PORT. The default port is 80."),
+                FormField("arg.file", "File", required=True, help="The load balancer's configuration file."),
+            ]  # fmt: skip
+        case "service":
+            return [
+                FormField(SERVICE_KEY, "Service", "press / to search", required=True,
+                          help="A systemd unit, script or agent. Press / to search.")
+            ]  # fmt: skip
+        case "agent":
+            return _build_agent_fields(resource, catalog)
+
+
+def _build_agent_fields(resource: WizardResource, catalog: ResourceCatalog) -> list[FormField]:
+    """Return a field for each parameter that the agent declares or that the resource has."""
+    fields = []
+    if (agent := catalog.agents.get(resource.agent)) is not None:
+        common = {*(parameter.name for parameter in agent.parameters[:COMMON_PARAMETERS]), *resource.arguments}
+        fields = build_parameter_fields(agent, prefix=ARGUMENT, common=common)
+    for name in resource.arguments:
+        if all(field.key != ARGUMENT + name for field in fields):
+            kind: FieldKind = "secret" if is_secret_name(name) else "text"
+            fields.append(FormField(ARGUMENT + name, name, kind=kind, translate=False))
+    return [replace(field, validate=_add_separator_check(field.validate)) for field in fields]
+
+
+def _add_separator_check(validator: Validator | None) -> Validator:
+    def validate(value: str) -> str | None:
+        if len(split_parameters(value)) > 1:
+            return format_message("tui-wizard-separator")
+        return validator(value) if validator is not None else None
+
+    return validate
+
+
+def _build_resource_policy_fields() -> list[FormField]:
+    reactions = (("", _("restart, then move")), ("move", _("move the group")), ("ignore", _("ignore")))
+    fields = [
+        FormField("policy.monitor", "Monitor every", "10s", validate=_validate_monitor,
+                  help="How often its status is checked, or never."),
+        FormField("policy.on_fail", "On failure", kind="choice", choices=reactions,
+                  help="What happens when the resource or its health check fails."),
+        FormField("policy.restarts", "Restarts", "default", advanced=True, validate=build_range_validator(0, 1000),
+                  help="The restarts on one node, after which the next failure moves the group."),
+    ]  # fmt: skip
+    durations = (
+        FormField("policy.failure_timeout", "Failure timeout", help="How long a failure counts."),
+        FormField("policy.start", "Start timeout", help="By default, at least what the agent recommends."),
+        FormField("policy.stop", "Stop timeout", help="By default, at least what the agent recommends."),
+        FormField("policy.status", "Monitor timeout", help="By default, at least what the agent recommends."),
+    )
+    return fields + [replace(field, hint="default", advanced=True, validate=validate_duration) for field in durations]
+
+
+def _validate_address(value: str) -> str | None:
+    return None if is_address(value) else format_message("tui-field-ip-prefix")
+
+
+def _validate_monitor(value: str) -> str | None:
+    return None if value == "never" else validate_duration(value)
+
+
+def find_errors(fields: Sequence[FormField], values: Mapping[str, str]) -> dict[str, str]:
+    """Return the errors that a form with these fields would report, by key, without creating that form."""
+    complete = {field.key: values.get(field.key, "") for field in fields}
+    applicable = (field for field in fields if field.visible_if is None or field.visible_if(complete))
+    return {field.key: error for field in applicable if (error := field.find_error(complete[field.key]))}
