@@ -95,9 +95,10 @@ class GroupWizard(ModalScreen[None]):
         #wizard-heading { margin: 0 0 1 2; text-overflow: ellipsis; }
         #wizard-messages { max-height: 4; text-wrap: wrap; }
         #wizard-form { height: 1fr; }
-        #wizard-buttons { margin-top: 1; }
         #wizard-keys { margin-left: 1; }
-        #wizard WizardButton { min-width: 0; margin-right: 1; background: $panel; color: $foreground; text-style: none; }
+        #wizard WizardButton {
+            min-width: 0; margin-right: 1; background: $panel; color: $foreground; text-style: none;
+        }
         #wizard WizardButton:hover { background: $primary 40%; }
         #wizard WizardButton:disabled { color: $foreground 40%; }
         #wizard WizardButton.-step { background: transparent; }
@@ -149,6 +150,10 @@ class GroupWizard(ModalScreen[None]):
         self.page: Page = next((r for r in self.draft.resources if r.original and r.original.name in names), "basics")
         self.form = WizardForm(())
         self.is_validating = False
+        self._fields: dict[
+            Page, list[FormField]
+        ] = {}  # a cache, because every keystroke updates the marks of all pages
+        self._inventory_loaded = asyncio.Event()
         self._validation_timer: Timer | None = None
         self._validated_request: ChangeRequest | None = None  # the one whose findings are shown
 
@@ -189,8 +194,9 @@ class GroupWizard(ModalScreen[None]):
 
     async def on_mount(self) -> None:
         self.set_class(self.model.glyphs.ascii, "-ascii")
+        self.frame.border_title = Content(self.title_text)
         self.app.clear_notifications()  # they would cover the buttons
-        self._inventory_worker = self.load_inventory()
+        self.load_inventory()
         await self.show_page(self.page)
 
     # -- What the nodes have installed ---------------------------------------------------------------------------------
@@ -204,15 +210,19 @@ class GroupWizard(ModalScreen[None]):
             self.catalog.add_inventories(inventories, await client.list_agents(fencing=True) if has_fencing else ())
         except ControlError as error:
             self.notice = str(error)
+        self._inventory_loaded.set()
+        self.suggest_web_server()
         self.paint()
 
     async def wait_for_inventory(self) -> None:
-        """Wait for the inventory, then suggest a web server that every node has and no group uses."""
-        deadline = asyncio.get_running_loop().time() + LOAD_TIMEOUT_S
-        while not self._inventory_worker.is_finished and asyncio.get_running_loop().time() < deadline:
-            await asyncio.sleep(0.02)
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(self._inventory_loaded.wait(), LOAD_TIMEOUT_S)
+        self.suggest_web_server()
+
+    def suggest_web_server(self) -> None:
+        """Fill in a web server that every node has and no group uses, unless that field has been shown or set."""
         web_server, status = self.draft.web_server, self.model.status
-        if web_server is not None and SERVICE_KEY not in web_server.values and status is not None:
+        if web_server and web_server is not self.page and SERVICE_KEY not in web_server.values and status is not None:
             resources = [resource for group in status.groups for resource in group.resources]
             used = {name for resource in resources for name in (resource.name, resource.agent.partition(":")[2])}
             web_server.values[SERVICE_KEY] = next(iter(self.catalog.list_web_servers(used)), "")
@@ -230,6 +240,7 @@ class GroupWizard(ModalScreen[None]):
             self.notice = str(error) or format_message("config-request-timeout", seconds=f"{LOAD_TIMEOUT_S:g}")
         else:
             self.catalog.agents[resource.agent] = agent
+            self._fields.clear()
             self.notice = agent.problem.text if agent.problem is not None else self.notice
 
     # -- Pages ---------------------------------------------------------------------------------------------------------
@@ -242,7 +253,12 @@ class GroupWizard(ModalScreen[None]):
     def resource(self) -> WizardResource | None:
         return self.page if isinstance(self.page, WizardResource) else None
 
-    def build_fields(self, page: Page) -> list[FormField]:
+    def get_fields(self, page: Page) -> list[FormField]:
+        if page not in self._fields:
+            self._fields[page] = self._build_fields(page)
+        return self._fields[page]
+
+    def _build_fields(self, page: Page) -> list[FormField]:
         draft, source = self.draft, self.model.source
         if isinstance(page, WizardResource):
             return fields.build_resource_fields(page, self.catalog, has_checks=draft.has_checks)
@@ -256,11 +272,11 @@ class GroupWizard(ModalScreen[None]):
 
     def find_errors(self, page: Page) -> dict[str, str]:
         """Return the errors on a page that are evident without asking the nodes. Existing values are not questioned."""
-        errors = fields.find_errors(self.build_fields(page), self.get_values(page))
+        errors = fields.find_errors(self.get_fields(page), self.get_values(page))
         if not errors or not isinstance(page, WizardResource) or page.original is None:
             return errors
         old_values = page.original.values
-        tolerated = fields.find_errors(self.build_fields(page.original), old_values)
+        tolerated = fields.find_errors(self.get_fields(page.original), old_values)
         return {k: text for k, text in errors.items() if k not in tolerated or page.values.get(k) != old_values.get(k)}
 
     async def show_page(self, page: Page, *, focus: bool = True) -> None:
@@ -269,8 +285,9 @@ class GroupWizard(ModalScreen[None]):
             await self.load_metadata(page)
         async with self.content.batch():  # it also locks: keys and clicks are handled by different tasks
             self.page, old_form = page, self.form
+            self._fields.pop(page, None)
             values = {key: value for key, value in self.get_values(page).items() if value}
-            self.form = WizardForm(self.build_fields(page), values, id="wizard-form")
+            self.form = WizardForm(self.get_fields(page), values, id="wizard-form")
             if focus:
                 self.set_focus(None)
             if old_form.is_attached:
@@ -342,6 +359,7 @@ class GroupWizard(ModalScreen[None]):
             await self.replace_service(resource, parse_spec(resource.spec))  # an agent's name was typed
         elif errors := self.find_errors(self.page):
             self.form.show_errors(errors, self.form.warnings, focus=True)
+            self.paint()
         elif self.page == "policy":
             await self.action_review()
         else:
@@ -388,6 +406,7 @@ class GroupWizard(ModalScreen[None]):
     async def action_discard(self) -> None:
         self.model.group_drafts.pop(self.draft.group, None)
         self.draft, self.notice = self.begin_draft(self.draft.group, self.draft.config), ""
+        self.suggest_web_server()
         await self.show_page("basics")
 
     # -- Adding, moving and removing resources -------------------------------------------------------------------------
@@ -502,6 +521,8 @@ class GroupWizard(ModalScreen[None]):
         A node finishes a validation even if the request is canceled, so on a busy cluster superseded requests would
         pile up and make the review time out.
         """
+        self.show_problems()
+        self.paint()
         partial_draft = self.build_partial_draft()
         if self.is_validating or partial_draft is None or not self.is_active or not self.draft.is_edited:
             return
@@ -518,7 +539,7 @@ class GroupWizard(ModalScreen[None]):
             self.schedule_validation()
         elif result is not None:
             self._validated_request = request
-            assign_findings(self.draft, result, {item: self.build_fields(item) for item in current.resources})
+            assign_findings(self.draft, result, {item: self.get_fields(item) for item in current.resources})
             self.show_problems()
         self.paint()
 
@@ -536,7 +557,8 @@ class GroupWizard(ModalScreen[None]):
         """Show the findings beside their fields, and errors in values that have been entered."""
         problems, values, shorten = self.find_problems(self.page), self.get_values(self.page), self.model.shorten_names
         evident = {key: text for key, text in self.find_errors(self.page).items() if values.get(key)}
-        errors = {key: shorten(text) for key, text in problems.errors.items()} | evident
+        missing = {key: text for key, text in self.form.errors.items() if not values.get(key) and text == _("required")}
+        errors = {key: shorten(text) for key, text in problems.errors.items()} | missing | evident
         self.form.show_errors(errors, {key: shorten(text) for key, text in problems.warnings.items()})
 
     # -- Painting ------------------------------------------------------------------------------------------------------
@@ -550,7 +572,6 @@ class GroupWizard(ModalScreen[None]):
 
     def paint(self) -> None:
         draft, resource = self.draft, self.resource
-        self.frame.border_title = Content(self.title_text)
         self.paint_steps()
         self.template_table.display = self.page == "basics" and draft.template is not None
         if draft.template is not None and self.page == "basics":
@@ -566,16 +587,17 @@ class GroupWizard(ModalScreen[None]):
             self.resource_table.show((Column("START ORDER", 0),), rows)
             self.resource_table.select(str(draft.resources.index(resource)))
         self.heading.show(self.render_heading(resource) if resource else [])
-        self.messages.show(list(self.render_messages()))
+        self.messages.show(list(self.render_messages()) or [()])
         self.back_button.disabled = self.page == "basics"
         self.key_line.show(list(self.list_hints()))
 
     def get_mark(self, page: Page) -> tuple[str, str]:
         """Return the glyph and tone for a page. A resource is marked as good only once the nodes have validated it."""
         glyphs, problems, values = self.model.glyphs, self.find_problems(page), self.get_values(page)
-        keys = {field.key for field in self.build_fields(page)} | ({""} if isinstance(page, WizardResource) else set())
+        keys = {field.key for field in self.get_fields(page)} | ({""} if isinstance(page, WizardResource) else set())
         errors = self.find_errors(page)
-        if keys & problems.errors.keys() or any(map(values.get, errors)):
+        shown_errors = errors.keys() & self.form.errors.keys() if page is self.page else errors  # not while typing
+        if keys & problems.errors.keys() or any(map(values.get, shown_errors)):
             return glyphs.bad, "bad"
         if keys & problems.warnings.keys():
             return glyphs.warn, "warn"
@@ -591,7 +613,7 @@ class GroupWizard(ModalScreen[None]):
         labels = (_("Basics"), _("Resources"), _("Policy"), _("Review"))
         for index, (button, label, (glyph, tone)) in enumerate(zip(self.steps, labels, marks, strict=True)):
             is_shown = tone in ("bad", "warn") or (tone == "ok" and index < current)
-            button.label = Content(f"{index + 1} {label} {glyph}" if is_shown else f"{index + 1} {label}")
+            button.label = Content(f"{index + 1} {label} {glyph if is_shown else ' '}")  # of constant width
             button.set_class(index == current, "-current")
 
     def render_heading(self, resource: WizardResource) -> list[Cell]:

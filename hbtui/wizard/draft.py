@@ -137,7 +137,9 @@ class GroupDraft:
         settings: dict[str, Any] = {key: changed[key] for key in ("name", "prefer", "note") if key in changed}
         settings |= {key.replace("-", "_"): split_names(changed[key]) for key in CONSTRAINT_KEYS if key in changed}
         if changed.keys() & {"failback", "failback-delay"}:
-            settings["failback"] = f"{self.options.get('failback', '')} {self.options.get('failback-delay', '')}".strip()
+            settings["failback"] = (
+                f"{self.options.get('failback', '')} {self.options.get('failback-delay', '')}".strip()
+            )
         if "exclusive" in changed:
             exclusive = changed["exclusive"]
             settings |= {"exclusive": exclusive == "true"} if exclusive else {"auto_exclusive": True}

@@ -51,8 +51,7 @@ def build_policy_fields(
     fields: list[FormField] = []
     if has_option("check"):
         for prefix in draft.check_prefixes:
-            kind = FormField("kind", "Node check",
-                             help="Runs on every node. The group moves away from a node on which it fails.")  # fmt: skip
+            kind = FormField("kind", "Node check", help="Runs on every node. The group leaves a node where it fails.")
             fields += _build_check_fields(kind, prefix)
         fields.append(
             FormField("all-fail", "If all nodes fail", kind="choice",
@@ -66,7 +65,7 @@ def build_policy_fields(
         fields += [
             FormField("failback", "Failback", kind="choice", choices=(("", default), *modes),
                       help="Whether the group returns to its preferred node by itself, which restarts it."),
-            FormField("failback-delay", "Failback delay", "5m", required=True, validate=validate_duration,
+            FormField("failback-delay", "Failback delay", hint="5m", required=True, validate=validate_duration,
                       visible_if=lambda values: values["failback"] == "after",
                       help="How long the preferred node must have been stable."),
         ]  # fmt: skip
@@ -103,22 +102,32 @@ def _build_check_fields(kind_field: FormField, prefix: str) -> list[FormField]:
     def show_for(*kinds: str) -> Callable[[Mapping[str, str]], bool]:
         return lambda values: values[f"{prefix}kind"] in kinds
 
-    kinds = {"http": "HTTP", "tcp": "TCP", "exec": _("command"), "systemd": _("systemd unit"), "link": _("network link")}
+    kinds = {
+        "http": "HTTP",
+        "tcp": "TCP",
+        "exec": _("command"),
+        "systemd": _("systemd unit"),
+        "link": _("network link"),
+    }
     targets = (
         FormField("http", "URL", default=DEFAULT_URL, validate=validate_url,
                   help="Must answer with a success status. Use 127.0.0.1, not the virtual IP."),
-        FormField("tcp", "Port", "127.0.0.1:80", help="[HOST:]PORT that must accept a connection."),
-        FormField("exec", "Command", "killall -0 haproxy", help="Must exit with 0. It is run without a shell."),
-        FormField("systemd", "Unit", "haproxy.service", help="The systemd unit that must be active."),
-        FormField("link", "Interface", "eth1", help="The interface that must have a carrier."),
+        FormField("tcp", "Port", hint="127.0.0.1:80", help="[HOST:]PORT that must accept a connection."),
+        FormField("exec", "Command", hint="killall -0 haproxy", help="Must exit with 0. It is run without a shell."),
+        FormField("systemd", "Unit", help="A systemd unit that must be active, such as haproxy."),
+        FormField("link", "Interface", hint="eth1", help="The interface that must have a carrier."),
     )  # fmt: skip
     threshold = build_range_validator(1, 1000)
     tuning = (
-        FormField("interval", "Check interval", "2s", validate=validate_duration, help="The time between two checks."),
-        FormField("timeout", "Check timeout", "2s", validate=validate_duration, help="By default, the interval."),
-        FormField("fall", "Failures to fail", "2", validate=threshold, help="Consecutive failures until it fails."),
-        FormField("rise", "Passes to recover", "2", validate=threshold, help="Consecutive successes until it passes."),
-    )
+        FormField("interval", "Check interval", hint="2s", validate=validate_duration,
+                  help="The time between checks."),
+        FormField("timeout", "Check timeout", hint="2s", validate=validate_duration,
+                  help="By default, the interval."),
+        FormField("fall", "Fails after", hint="2", validate=threshold,
+                  help="Consecutive failures before it counts as failing."),
+        FormField("rise", "Passes after", hint="2", validate=threshold,
+                  help="Consecutive successes before it counts as passing."),
+    )  # fmt: skip
     fields = [
         replace(kind_field, kind="choice", choices=(("", _("none")), *kinds.items())),
         *(replace(field, required=True, visible_if=show_for(field.key)) for field in targets),
@@ -145,12 +154,12 @@ def _build_argument_fields(resource: WizardResource, catalog: ResourceCatalog) -
     match resource.kind:
         case "address":
             return [
-                FormField(ADDRESS_KEY, "Address", "192.168.100.101", required=True, validate=_validate_address,
+                FormField(ADDRESS_KEY, "Address", hint="192.168.100.101", required=True, validate=_validate_address,
                           help="An unused address for clients, as ADDRESS[/PREFIX[/INTERFACE]].")
             ]  # fmt: skip
         case "disk":
             return [
-                FormField("arg.device", "Device", "/dev/sdb1", required=True,
+                FormField("arg.device", "Device", hint="/dev/sdb1", required=True,
                           suggestions=[disk.path for disk in catalog.list_disks()],
                           help="A shared disk, or an NFS export (SERVER:/PATH)."),
                 FormField("arg.directory", "Mount point", required=True, help="The directory to mount it on."),
@@ -159,14 +168,14 @@ def _build_argument_fields(resource: WizardResource, catalog: ResourceCatalog) -
             ]  # fmt: skip
         case "balancer":
             return [
-                FormField(SERVERS_KEY, "Real servers", "10.0.0.11, 10.0.0.12", required=True,
+                FormField(SERVERS_KEY, "Real servers", hint="10.0.0.11, 10.0.0.12", required=True,
                           help="As ADDRESS or ADDRESS:PORT. The default port is 80."),
                 FormField("arg.file", "File", required=True, help="The load balancer's configuration file."),
             ]  # fmt: skip
         case "service":
             return [
                 FormField(SERVICE_KEY, "Service", "press / to search", required=True,
-                          help="A systemd unit, script or agent. Press / to search.")
+                          help="A unit, script or agent. Press / to search.")
             ]  # fmt: skip
         case "agent":
             return _build_agent_fields(resource, catalog)
@@ -197,7 +206,7 @@ def _add_separator_check(validator: Validator | None) -> Validator:
 def _build_resource_policy_fields() -> list[FormField]:
     reactions = (("", _("restart, then move")), ("move", _("move the group")), ("ignore", _("ignore")))
     fields = [
-        FormField("policy.monitor", "Monitor every", "10s", validate=_validate_monitor,
+        FormField("policy.monitor", "Monitor every", hint="10s", validate=_validate_monitor,
                   help="How often its status is checked, or never."),
         FormField("policy.on_fail", "On failure", kind="choice", choices=reactions,
                   help="What happens when the resource or its health check fails."),

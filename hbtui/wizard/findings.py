@@ -48,7 +48,10 @@ def _is_mentioned(resource: WizardResource, values: Collection[str]) -> bool:
     program = resource.program
     short_name = program.rpartition(":")[2]
     names = {resource.spec, program, program.partition(":")[2], short_name, f"{short_name}.service"}
-    names |= {resource.values.get(ADDRESS_KEY, "").partition("/")[0], resource.original.name if resource.original else ""}
+    names |= {
+        resource.values.get(ADDRESS_KEY, "").partition("/")[0],
+        resource.original.name if resource.original else "",
+    }
     names |= {value for value in resource.arguments.values() if "/" in value}
     is_instance = resource.kind != "address" and any(resource.spec.startswith(f"{value}::") for value in values)
     return is_instance or not names.isdisjoint(values) or bool(_find_check_key(resource.values, values))

@@ -8,7 +8,7 @@ MESSAGES: dict[str, str] = {
     "tui-wizard-remove": "Remove {resource} from {group}",
     "tui-wizard-last-resource": "A group needs at least one resource.",
     "tui-wizard-delete-instead": "This is the group's only resource. Select the group to delete it.",
-    "tui-wizard-resumed": "Resumed your draft. Discard starts over.",
+    "tui-wizard-resumed": "Resumed your draft. Press Ctrl+O to discard it.",
     "tui-wizard-saved": "Draft kept. Press {key} to resume it.",
     "tui-wizard-validating": "Validating on all nodes...",
     "tui-wizard-name-used": "Another group is named {name}.",

@@ -17,7 +17,8 @@ from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import until, wait_events_shared
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
-from tests.support.tui.group_form import ADD_GROUP_KEYS, SECOND_VIP, open_last_group, open_templates
+from tests.support.tui import group_form
+from tests.support.tui.group_form import SECOND_VIP
 from tests.support.tui.switchover import assert_switchover
 from tests.support.tui.tmux import NARROW, WIDE, Tmux, get_selected_rows, has_dialog
 
@@ -37,12 +38,10 @@ class Engine(Struct):
     Attributes:
         c: The cluster.
         site: The name of the group that serves the page.
-        new: The name that the backend gives to a group with only `SECOND_VIP`.
     """
 
     c: Cluster
     site: str
-    new: str
 
 
 @pytest.fixture(params=["hbcore", PACEMAKER])
@@ -52,14 +51,14 @@ def engine(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Engine]:
             c.start()
             c.wait_served()
             wait_events_shared(c)
-            yield Engine(c, "192.168.100.100", SECOND_VIP)
+            yield Engine(c, "192.168.100.100")
     else:
         command = sys.executable, "-m", "hbcore.lab.pacemaker"
         with Cluster(command=command, nodes=("node1", "node2")) as c:
             c.start()
             c.wait_served(timeout=60)
             until(lambda: all(node["state"] == "online" for node in c.status("node1")["nodes"]), 60, 0.3)
-            yield Engine(c, "website", "ip")
+            yield Engine(c, "website")
 
 
 def groups(c: Cluster) -> dict[str, str]:
@@ -119,8 +118,8 @@ def test_standby_and_takeover_take_three_keys_or_only_the_mouse(engine: Engine) 
 
 
 @pytest.mark.slow
-def test_same_keys_move_stop_start_add_and_delete_groups_on_each_backend(engine: Engine) -> None:
-    c, site, new = engine.c, engine.site, engine.new
+def test_same_keys_move_stop_and_start_groups_on_each_backend(engine: Engine) -> None:
+    c, site = engine.c, engine.site
     other = owner(c, site)
     node = "node2" if other == "node1" else "node1"
     with Tmux([c.socket("node1")], WIDE) as tmux:
@@ -137,14 +136,27 @@ def test_same_keys_move_stop_start_add_and_delete_groups_on_each_backend(engine:
         tmux.confirm()
         c.wait_served(by=node)
 
-        open_templates(tmux)
-        tmux.press(*ADD_GROUP_KEYS[1:-1])
-        tmux.shows("y Apply")
-        tmux.press_until("y", lambda screen: "y Apply" not in screen)
-        tmux.shows("applied on all nodes", seconds=60)
-        assert groups(c)[new] == "started"
-        tmux.close_dialog()
-        open_last_group(tmux, "DC", f"Delete {new}")
-        tmux.type_name(new)
-        tmux.press("Enter")
-        until(lambda: new not in groups(c), 60)
+
+@pytest.mark.slow
+@pytest.mark.timeout(900)
+@pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/Dummy")
+def test_same_keys_add_reorder_and_delete_a_group_on_each_backend(engine: Engine) -> None:
+    c = engine.c
+
+    def list_agents() -> list[str]:
+        started = [group for group in c.status("node1")["groups"] if group["state"] == "started"]
+        resources = [r for group in started if (group["title"] or group["name"]) == "app" for r in group["resources"]]
+        return [resource["agent"].rpartition(":")[2] for resource in resources]
+
+    with Tmux([c.socket("node1")], WIDE, max_runtime_s=900) as tmux:
+        tmux.shows("s Standby")
+        group_form.open_wizard(tmux)
+        tmux.press("/", *"beat:dum", "Enter", "PageUp", *SECOND_VIP, "C-r")
+        group_form.apply_review(tmux)
+        until(lambda: list_agents()[1:] == ["Dummy"], 30)
+        group_form.open_editor(tmux, "app")
+        tmux.press("PageDown", "S-Down", "C-r")
+        group_form.apply_review(tmux)
+        until(lambda: list_agents()[:1] == ["Dummy"], 30)
+        group_form.delete_group(tmux, "app")
+        until(lambda: len(groups(c)) == 1, 30)

@@ -9,7 +9,6 @@ import os
 import re
 import shutil
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -20,7 +19,7 @@ from tests.support.cluster.pacemaker import NODES, START_TIMEOUT_S, crm_mon, onl
 from tests.support.cluster.queries import until
 from tests.support.cluster.shared_disk import SharedDisk
 from tests.support.cluster.tutorial_setups import DATA_DIR, copy_with_strong_key, init_database
-from tests.support.tui.group_form import ADD_SITE_KEYS, DISK, MAKE_APACHE_DIRS
+from tests.support.tui.group_form import DISK, MAKE_APACHE_DIRS, add_group
 from tests.support.tui.tmux import WIDE, Tmux
 
 pytestmark = [
@@ -39,7 +38,7 @@ pytestmark = [
     pytest.mark.timeout(300),
     pytest.mark.skipif(os.geteuid() != 0, reason="Pacemaker's processes change their user, which takes root"),
 ]
-RESOURCES = ["apache2-ip", "apache2-disk", "apache2-mysql", "apache2-service"]
+RESOURCES = ["site-ip", "site-disk", "site-mysql", "site-apache2"]
 
 
 @pytest.fixture
@@ -64,7 +63,7 @@ def c(tmp_path: Path) -> Iterator[Cluster]:
 
 def site_owner(c: Cluster) -> str:
     """Return the node that runs all four resources according to crm_mon, or "" if there is none."""
-    started = re.findall(r'<resource id="(apache2[^"]*)"[^>]*role="Started".*?<node name="([^"]*)"', crm_mon(c), re.S)
+    started = re.findall(r'<resource id="(site[^"]*)"[^>]*role="Started".*?<node name="([^"]*)"', crm_mon(c), re.S)
     nodes = {node for _, node in started}
     return nodes.pop() if [name for name, _ in started] == RESOURCES and len(nodes) == 1 else ""
 
@@ -78,15 +77,11 @@ def page(c: Cluster) -> str:
 def test_tutorial_site_is_created_moved_and_cleaned_up_by_keyboard(c: Cluster) -> None:
     with Tmux([c.socket("node1")], WIDE) as tmux:
         tmux.shows("s Standby")
-        for key in ADD_SITE_KEYS[:-1]:
-            tmux.press(key)
-            time.sleep(0.15)
-        tmux.shows("y Apply")
-        tmux.confirm(90)
+        add_group(tmux, "site", VIP, DISK)
         first = site_owner(c)
         assert first and "<title>0 posts</title>" in page(c)
 
-        tmux.open_plan("apache2", "m", "Move apache2 to node")
+        tmux.open_plan("site", "m", "Move site to node")
         tmux.confirm(90)
         second = site_owner(c)
         assert second not in ("", first) and "<title>" in page(c)
@@ -99,6 +94,6 @@ def test_tutorial_site_is_created_moved_and_cleaned_up_by_keyboard(c: Cluster) -
 
         assert c.run(site_owner(c), "pkill", "-KILL", "maria|mysql").code == 0
         until(lambda: 'fail-count="1"' in crm_mon(c) and site_owner(c), 90, 0.5)
-        tmux.open_plan("apache2", "c", "Clean up apache2")
+        tmux.open_plan("site", "c", "Clean up site")
         tmux.confirm()
         assert "fail-count" not in crm_mon(c) and "<title>" in page(c)

@@ -1,0 +1,137 @@
+"""Test the group wizard in the pilot. The real handlers answer its requests, from a configuration directory."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from hbcore.admin import inventory, offline_agents, serve
+from hbcore.admin.dispatch import AdminContext, preview_change
+from hbcore.admin.groups.file_editor import read_group_definition
+from hbcore.api.requests.group import EditGroup
+from hbcore.api.schema import ApiStruct, DraftParams, GroupConfigParams
+from hbcore.daemon.api.backend import ABILITIES
+from hbtui.wizard.catalog import ResourceCatalog
+from screens.dialogs.search import SearchEntry, rank_entries
+from screens.group_wizard import GroupWizard
+from tests.support.config.invalid_configs import BASE, write_config
+from tests.support.tui.pilot import NARROW, TuiDriver, running_tui
+
+VIP = "192.168.100.100"
+PGSQL = "/usr/lib/ocf/resource.d/heartbeat/pgsql"
+FILES = {
+    "haresources": f"node1 IPaddr2::{VIP}/24/eth0 httpd named::password=hunter2\n",
+    "hbcore.yaml": f"""\
+schema: 1
+checks:
+  shared: {{tcp: "127.0.0.1:80", interval: 1500ms}}
+groups:
+  {VIP}:
+    name: web
+    takeover: manual
+    failback: after 5m
+    checks: shared
+    all_fail: keep
+    resources:
+      httpd: {{check: shared, on_fail: restart, stop: 99}}
+""",
+}
+
+
+@contextlib.asynccontextmanager
+async def running_wizard(directory: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[TuiDriver]:
+    context = AdminContext(config_dir=write_config(directory / "ha.d", {**BASE, **FILES}), local_only=True)
+
+    async def answer(method: str, params: ApiStruct) -> Any:
+        if isinstance(params, DraftParams):
+            return await asyncio.to_thread(serve.handle_request, params, context)
+        if isinstance(params, GroupConfigParams):
+            return read_group_definition(context, VIP)
+        return [inventory.survey_node("node1", context.config_dir)]
+
+    async with running_tui(NARROW) as tui:
+        monkeypatch.setattr(tui.cluster, "handle_config_request", answer)
+        monkeypatch.setattr(tui.cluster, "describe_agent", offline_agents.describe_agent)
+        tui.app.model.source.capabilities = ABILITIES
+        yield tui
+
+
+async def open_wizard(tui: TuiDriver, key: str) -> GroupWizard:
+    await tui.press(key)
+    await tui.until(lambda: isinstance(tui.app.screen, GroupWizard) and tui.app.focused is not None)
+    assert isinstance(tui.app.screen, GroupWizard)
+    return tui.app.screen
+
+
+async def test_visiting_every_page_changes_nothing_and_a_draft_survives_escape(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with running_wizard(tmp_path, monkeypatch) as tui:
+        assert tui.app.model.status is not None
+        await tui.select(f"group:{tui.app.model.status.groups[0].name}")
+        wizard = await open_wizard(tui, "e")
+        for page in wizard.pages[1:]:
+            await tui.press("pagedown")
+            assert wizard.page == page and "hunter2" not in tui.text
+        assert wizard.draft.build_request() == EditGroup(group="web")
+
+        await tui.click("Resources")
+        await tui.click("httpd")
+        await tui.until(lambda: wizard.page is wizard.draft.resources[1])
+        await tui.press("J", "escape")
+        wizard = await open_wizard(tui, "e")
+        context = AdminContext(config_dir=tmp_path / "ha.d", local_only=True)
+        files = (await asyncio.to_thread(preview_change, wizard.draft.build_request(), context)).files
+        assert list(files) == ["haresources"] and files["haresources"][-1].endswith("=**** httpd")
+        await tui.click("^O Discard")
+        await tui.until(lambda: wizard.draft.build_request() == EditGroup(group="web"))
+
+
+@pytest.mark.system
+@pytest.mark.needs(PGSQL)
+async def test_agent_form_masks_the_password_and_shows_errors_at_their_fields(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with running_wizard(tmp_path, monkeypatch) as tui:
+        wizard = await open_wizard(tui, "a")
+        tui.type("/pgsql", "enter")
+        await tui.until(lambda: "arg.pgctl" in wizard.form.rows)
+        address, database = wizard.draft.resources
+        wizard.form.set_values({"arg.pgctl": "/missing/pg_ctl"})
+        wizard.form.focus_field("arg.monitor_password")
+        await tui.until(lambda: wizard.focused_key == "arg.monitor_password")
+        await tui.press("z", "q")
+        assert database.arguments["monitor_password"] == "zq" and "zq" not in tui.text
+
+        await tui.press("ctrl+r")
+        assert wizard.page is address and list(wizard.form.errors) == ["arg.address"]
+        wizard.form.set_values({"arg.address": "192.168.100.300"})
+        await tui.press("enter")
+        assert wizard.page is address and list(wizard.form.errors) == ["arg.address"]
+        wizard.form.set_values({"arg.address": "192.168.100.101"})
+        await tui.press("enter", "ctrl+r")
+        await tui.shows("monitor_password=****")
+        assert "zq" not in tui.text
+
+
+@pytest.mark.needs(PGSQL)
+def test_every_installed_agent_is_found_with_a_few_letters(tmp_path: Path) -> None:
+    """Four letters from its name put it among the first five results, and its full name selects it."""
+    catalog = ResourceCatalog(["node1"])
+    catalog.add_inventories([inventory.survey_node("node1", tmp_path)])
+    entries = [SearchEntry(*entry) for entry in catalog.list_entries([])]
+    agents = [entry for entry in entries if entry.name.startswith("ocf:")]
+    assert len(agents) > 100 and all(entry.description for entry in agents)
+    for entry in agents:
+        name = entry.name.rpartition(":")[2]
+        queries = (name[start : start + 4] for start in range(len(name)))
+        assert any(entry in rank_entries(entries, query)[:5] for query in queries), entry.name
+        assert rank_entries(entries, entry.name)[0] == entry
+    replacement = catalog.build_resource("ocf:heartbeat:IPaddr2", [])
+    assert replacement is not None and replacement.kind == "address"
+    assert catalog.build_resource("ocf:heartbeat:galera", []) is None

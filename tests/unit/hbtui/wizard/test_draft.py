@@ -1,0 +1,185 @@
+"""Test the wizard's data model: resource specs, templates, and the request that a draft produces."""
+
+from __future__ import annotations
+
+import pytest
+
+from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings, ResourceAddition
+from hbcore.api.schema import (
+    AgentDetails,
+    AgentParameter,
+    ConfigFinding,
+    DraftResult,
+    GroupConfigInfo,
+    NodeInventory,
+    ResourceConfigInfo,
+    ServiceInfo,
+)
+from hbtui.wizard.catalog import ResourceCatalog
+from hbtui.wizard.draft import GroupDraft
+from hbtui.wizard.fields import build_resource_fields, find_errors
+from hbtui.wizard.findings import assign_findings
+from hbtui.wizard.resources import ADDRESS_KEY, SERVICE_KEY, Problems, load_resource, parse_spec
+from hbtui.wizard.templates import TEMPLATES
+
+TEMPLATES_BY_NAME = {template.name: template for template in TEMPLATES}
+CONFIG = GroupConfigInfo(
+    preferred_node="node1",
+    title="web",
+    resources=["10.0.0.5", "Filesystem::/dev/sdb1::/srv::ext4", "httpd"],
+    members=[
+        ResourceConfigInfo(name="10.0.0.5"),
+        ResourceConfigInfo(name="Filesystem"),
+        ResourceConfigInfo(name="httpd", policy={"stop": "99"}, check={"tcp": "127.0.0.1:80", "fall": "3"}),
+    ],
+    failback="after 5m",
+    exclusive=True,
+    checks={"uplink": {"link": "eth1"}},
+)
+
+
+def start(template: str) -> GroupDraft:
+    draft = GroupDraft()
+    draft.select_template(TEMPLATES_BY_NAME[template], ["web"])
+    draft.resources[0].values[ADDRESS_KEY] = "10.0.0.5"
+    return draft
+
+
+@pytest.mark.parametrize(
+    ("spec", "kind"),
+    [
+        ("192.168.100.100/24/eth0", "address"),
+        ("2001:db8::10/64", "address"),
+        ("IPv6addr::2001:db8::10/64", "address"),
+        ("Filesystem::192.168.100.9:/data::/srv::nfs::ro", "disk"),
+        ("Filesystem::[2001:db8::9]:/data::/srv::nfs::ro", "service"),
+        ("ocf:heartbeat:mysql::datadir=/srv/mysql::user=a::b", "agent"),
+        ("ocf:heartbeat:Dummy::state=", "agent"),
+        ("systemd:apache2", "service"),
+        ("named::x=1", "service"),
+    ],
+)
+def test_unedited_spec_is_kept_verbatim(spec: str, kind: str) -> None:
+    resource = load_resource(spec, ResourceConfigInfo(name="x"))
+    assert (resource.kind, resource.spec) == (kind, spec)
+    assert parse_spec(spec).spec == spec.removesuffix("::state=")
+
+
+def test_templates_produce_one_request_with_their_checks() -> None:
+    web, proxy, balancer = start("web"), start("proxy"), start("lb")
+    web.resources[1].values[SERVICE_KEY] = "systemd:apache2"
+    balancer.resources[1].values["servers"] = "10.0.0.11, 10.0.0.12"
+    assert web.build_request() == AddGroup(
+        resources=["10.0.0.5", "systemd:apache2"],
+        settings=GroupSettings(name="web2", resource_check=[("2", "http=http://127.0.0.1/")]),
+    )
+    assert proxy.build_request() == AddGroup(
+        resources=["10.0.0.5"], settings=GroupSettings(name="proxy", check=[("proxy-tcp", "tcp=127.0.0.1:80")])
+    )
+    assert balancer.build_request() == AddGroup(
+        resources=["10.0.0.5", "ldirectord::ldirectord.cf"],
+        settings=GroupSettings(name="lb"),
+        servers=["10.0.0.11", "10.0.0.12"],
+    )
+    web.has_checks = False
+    assert web.build_request().settings == GroupSettings(name="web2")
+
+
+def test_another_template_keeps_what_was_entered_but_not_the_old_defaults() -> None:
+    draft = start("proxy")
+    draft.options["note"] = "mine"
+    draft.add_resource(parse_spec("named"))
+    draft.select_template(TEMPLATES_BY_NAME["vip"], [])
+    assert draft.build_request() == AddGroup(
+        resources=["10.0.0.5", "named"], settings=GroupSettings(name="vip", note="mine")
+    )
+
+
+def test_disk_adjusts_its_type_and_the_data_directory() -> None:
+    draft = start("db")
+    draft.update_resource(draft.resources[1], {"arg.device": "10.0.0.9:/data", "arg.directory": "/data"})
+    assert [resource.spec for resource in draft.resources[1:]] == [
+        "Filesystem::10.0.0.9:/data::/data::nfs",
+        "ocf:heartbeat:mysql::datadir=/data/mysql::log=/var/log/mysql.log",
+    ]
+
+
+def test_edit_request_contains_only_the_changes() -> None:
+    draft = GroupDraft.from_config("10.0.0.5", CONFIG)
+    assert draft.build_request() == EditGroup(group="web")
+    draft.resources[2].values |= {"policy.stop": "", "check.kind": "http", "check.tcp": "", "check.http": "http://a/"}
+    draft.options |= {"failback-delay": "1m", "exclusive": "", "check0.kind": "", "runs-with": "a, b"}
+    assert draft.build_request().settings == GroupSettings(
+        failback="after 1m",
+        auto_exclusive=True,
+        runs_with=["a", "b"],
+        policy=["httpd:stop="],
+        resource_check=[("httpd", "http=http://a/")],
+        check=[("uplink", "")],
+    )
+
+
+def test_resources_are_added_moved_and_replaced_with_their_settings() -> None:
+    draft = GroupDraft.from_config("10.0.0.5", CONFIG)
+    __, disk, service = draft.resources
+    draft.resources = [parse_spec("10.0.0.6"), service, disk]
+    service.values[SERVICE_KEY] = "nginx"
+    assert draft.build_request() == EditGroup(
+        group="web",
+        settings=GroupSettings(policy=["2:stop=99"], resource_check=[("2", "tcp=127.0.0.1:80"), ("2", "fall=3")]),
+        drop=["10.0.0.5"],
+        add=[ResourceAddition(resource="10.0.0.6", after="")],
+        set=[("httpd", "nginx")],
+        start_order=["httpd", "Filesystem"],
+    )
+
+
+def build_catalog(**defaults: str | None) -> ResourceCatalog:
+    """Return a catalog with one agent, whose parameters are required unless they have a default."""
+    parameters = [
+        AgentParameter(name=name, required=default is None, type="string", default=default, summary="", description="")
+        for name, default in defaults.items()
+    ]
+    catalog = ResourceCatalog([])
+    catalog.agents["ocf:a:db"] = AgentDetails(
+        name="ocf:a:db", kind="ocf", path="", summary="", description=[], parameters=parameters
+    )
+    return catalog
+
+
+def test_required_parameters_come_first_and_unknown_ones_are_kept() -> None:
+    resource = parse_spec("ocf:a:db::datadri=/srv::db_passwd=****")
+    fields = build_resource_fields(resource, build_catalog(user="root", config=None), has_checks=False)
+    assert [(field.key, field.kind) for field in fields[:4]] == [
+        ("arg.config", "text"),
+        ("arg.user", "text"),
+        ("arg.datadri", "text"),
+        ("arg.db_passwd", "secret"),
+    ]
+    assert list(find_errors(fields, {"arg.db_passwd": "a::b=c"})) == ["arg.config", "arg.db_passwd"]
+
+
+@pytest.mark.parametrize(("severity", "of_address"), [("warning", Problems()), ("error", None)])
+def test_missing_binary_is_shown_at_its_parameter(severity: str, of_address: Problems | None) -> None:
+    draft, catalog = start("vip"), build_catalog(pgctl="/usr/bin/pg_ctl", user="root")
+    draft.add_resource(parse_spec("ocf:a:db"))
+    text = "couldn't find command: /usr/bin/pg_ctl"
+    finding = ConfigFinding(severity=severity, code="", text=text, location="", values=["db", text])  # type: ignore[arg-type]
+    fields = {resource: build_resource_fields(resource, catalog, has_checks=True) for resource in draft.resources}
+    assign_findings(draft, DraftResult(command="", findings={"node1": [], "node2": [finding]}), fields)
+    address, database = (resource.problems for resource in draft.resources)
+    assert database is not None and database.errors | database.warnings == {"arg.pgctl": f"node2: {text}"}
+    assert address == of_address
+
+
+def test_availability_names_the_nodes_and_never_assumes_a_silent_one() -> None:
+    def node(name: str, *services: str) -> NodeInventory:
+        return NodeInventory(node=name, services=[ServiceInfo(name=service) for service in services], disks=[])
+
+    catalog = ResourceCatalog(["node1", "node2", "node3"])
+    catalog.add_inventories(
+        [node("node1", "caddy", "systemd:apache2", "systemd:nginx"), node("node2", "systemd:nginx", "systemd:apache2")]
+    )
+    assert catalog.list_web_servers(["apache2.service"]) == ["systemd:nginx"]
+    assert catalog.format_availability("caddy").endswith(" node2")
+    assert catalog.format_availability("systemd:nginx").endswith(" node1, node2")
