@@ -66,8 +66,7 @@ class LineView(ScrollView, can_focus=True):
             self.set_class(bool(text), "-titled")
 
     def on_mount(self) -> None:
-        if self.glyphs.ascii:
-            self.vertical_scrollbar.renderer = PlainScrollBar  # type: ignore[misc]
+        self.vertical_scrollbar.renderer = PlainScrollBar  # type: ignore[misc]
 
     def set_stale(self, stale: bool) -> None:
         if stale != self.stale:

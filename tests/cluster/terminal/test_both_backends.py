@@ -104,7 +104,7 @@ def test_standby_and_takeover_take_three_keys_or_only_the_mouse(engine: Engine) 
             press_action_key(other, "t")
             tmux.confirm()
             wait_for_owner(other)
-            use_menu(f"{node} ", "Takeover")
+            use_menu(f"✔ {node} ", "Takeover")
         else:
             until(lambda: groups(c)[site] == "started", 20)
             node, other = (other, node) if owner(c, site) == node else (node, other)
