@@ -88,6 +88,7 @@ def test_standby_and_takeover_take_three_keys_or_only_the_mouse(engine: Engine) 
 
     def use_menu(row: str, entry: str) -> None:
         tmux.click(row, button="right")
+        tmux.shows("Enter Run")  # until then, the entry would be found in the footer
         tmux.click(entry)
         tmux.confirm(by_mouse=True)
 

@@ -6,6 +6,7 @@ direction.
 
 from __future__ import annotations
 
+import re
 import time
 
 import pytest
@@ -33,10 +34,10 @@ def test_standby_reboot_and_online_cause_only_planned_move_outages(capsys: pytes
         tmux.shows(HARMLESS)
         tmux.press_until("Escape", lambda screen: "Esc Back" not in screen)
         c.power_off("node1")
-        tmux.shows("nodes 1/2")
+        tmux.shows("node1 is unreachable")
         c.power_on("node1")
-        tmux.select("node1")
-        tmux.shows("nodes 2/2", "s Online")  # still in standby, so the administrator can check it first
+        # It is still in standby, so the administrator can check it first.
+        tmux.until(lambda screen: bool(re.search(r"node1 +standby +1/1", screen)))
         assert c.wait_served(by="node2")
 
         tmux.open_plan("node1", "s", "Online node1")
