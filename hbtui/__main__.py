@@ -69,13 +69,23 @@ def _is_in_background() -> bool:
 def _enable_sudo(targets: Sequence[str], arguments: Sequence[str]) -> None:
     """Make every SSH connection use sudo. If all targets are local, replace this process with one that runs as root.
 
+    A mixture of local and SSH targets is refused, because root would not have the user's SSH keys and known hosts.
+
     A local sudo may ask for a password, which is possible only before the TUI takes over the terminal.
     """
     from hbcore.api.client.public import ControlError, build_remote_command, build_sudo_argv, parse_target
+    from hbtui import settings
 
+    if len(targets) == 1 and (saved := settings.load(settings.default_path()).clusters.get(targets[0])):
+        # root does not have the user's saved clusters
+        arguments, targets = [*(argument for argument in arguments if argument != targets[0]), *saved], saved
     os.environ["HBCORE_REMOTE"] = build_remote_command("", sudo=True).rstrip()
     with contextlib.suppress(ControlError):  # an invalid target is reported when connecting
-        if os.geteuid() != 0 and all(parse_target(target).is_local for target in targets):
+        local = [parse_target(target).is_local for target in targets]
+        if os.geteuid() != 0 and any(local):
+            if not all(local):
+                print(f"hbtui: {format_message('tui-sudo-mixed')}", file=sys.stderr)
+                sys.exit(2)
             try:
                 os.execvp("sudo", [*build_sudo_argv(), *python_argv("hbtui", *arguments)])
             except FileNotFoundError:

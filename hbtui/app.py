@@ -15,6 +15,7 @@ from typing import Any
 from textual.app import App, SystemCommand
 from textual.command import CommandPalette
 from textual.screen import Screen
+from textual.widgets import Input
 
 from hbcore.api.client.public import ControlError, UnknownHostKey, list_ssh_hosts
 from hbcore.api.requests.base import ChangeRequest
@@ -105,7 +106,7 @@ class HbApp(BaseApp):
         self.demo = demo
         self.welcome = welcome
         self.no_color = no_color
-        self.feed = StatusFeed(self.model, self.handle_feed_update, self.prompt_host_key, role)
+        self.feed = StatusFeed(self.model, self.handle_feed_update, self.prompt_host_key, role, self._is_idle)
         self.feed.set_targets(targets)
         self._history = HistoryCursor(
             lambda at, node: self.model.get_client(self.model.source.target).get_history(at, node),
@@ -214,14 +215,15 @@ class HbApp(BaseApp):
     # -- Painting ------------------------------------------------------------------------------------------------------
 
     def handle_feed_update(self) -> None:
-        """Repaint if the displayed status or the events changed.
+        """Repaint if the displayed status, the events or the steps of a failover changed.
 
         Every node sends a status once a second. Those of the other nodes are shown with the next repaint, so that the
         cost of painting does not grow with the size of the cluster.
         """
         self._has_new_data = True
-        source = self.model.live_source
-        data = (source.target, source.phase, source.reason, source.received_at, self.model.store.event_count)
+        source, store = self.model.live_source, self.model.store
+        counts = store.event_count, store.failovers.step_count
+        data = (source.target, source.phase, source.reason, source.received_at, counts)
         if data != self._displayed_data:
             self._displayed_data = data
             self.schedule_repaint()
@@ -356,8 +358,8 @@ class HbApp(BaseApp):
         """Connect to another cluster in the background, canceling any switch that is still in progress."""
         self.run_worker(self.connect_to_cluster(targets), group="turn", exclusive=True, exit_on_error=False)
 
-    def reconnect_now(self) -> None:
-        self.feed.reconnect_now()
+    def reconnect_now(self, *, refused_too: bool = False) -> None:
+        self.feed.reconnect_now(refused_too=refused_too)
 
     async def connect_to_cluster(self, targets: Sequence[str]) -> None:
         self.leave_history()
@@ -454,6 +456,10 @@ class HbApp(BaseApp):
         self.switch_cluster(sockets)
 
     # -- Prompts -------------------------------------------------------------------------------------------------------
+
+    def _is_idle(self) -> bool:
+        """True if no dialog is open and the user is not typing into a field."""
+        return self.screen_stack == [self.dashboard] and not isinstance(self.focused, Input)
 
     async def prompt_host_key(self, host_key: UnknownHostKey) -> str:
         """Prompt the user about an unknown SSH host key and return the choice, or "abort" if there is none.

@@ -193,8 +193,8 @@ class BaseApp(TypeaheadApp):
         """Connect to another cluster in the background, canceling any switch that is still in progress."""
         raise NotImplementedError
 
-    def reconnect_now(self) -> None:
-        """Retry all lost connections without waiting for their backoff."""
+    def reconnect_now(self, *, refused_too: bool = False) -> None:
+        """Retry lost connections without waiting for their backoff. See `StatusFeed.reconnect_now`."""
         raise NotImplementedError
 
     def action_suspend(self) -> None:

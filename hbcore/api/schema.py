@@ -196,6 +196,8 @@ class NodeStatus(ApiStruct, frozen=True, kw_only=True):
         alarms: A peer's alarms, as summarized in its heartbeats. The responding node's own are in
             `ClusterStatus.alarms`.
         unverified: The node's periodic checks that have no current result.
+        addresses: The addresses from which the node's heartbeats last came; empty for the responding node. With
+            Pacemaker, the addresses in corosync.conf.
     """
 
     name: str
@@ -210,6 +212,7 @@ class NodeStatus(ApiStruct, frozen=True, kw_only=True):
     config_digest: str = ""
     alarms: list[Alarm] = []
     unverified: list[Message] = []
+    addresses: list[str] = []
 
 
 class LinkStatus(TextStruct, frozen=True, kw_only=True):

@@ -611,7 +611,7 @@ class DaemonLoop:
         self._inputs.disk_probed, self._inputs.fencing_probed = self._disk.probed, self._fencer.verified
         self._inputs.directors = self._directors.get_cached_statuses()
         self._inputs.checks = self._checks.list_statuses() if self._checks else []
-        self._inputs.unreachable = self._peers.unreachable
+        self._inputs.unreachable, self._inputs.addresses = self._peers.unreachable, self._peers.addresses
         self._inputs.scsi_key_error = self._scsi_key.error
         self._inputs.new_hostname = hostname if (hostname := os.uname().nodename) != self._hostname else ""
         self._engine.state.extend_steady_state(clock.now_ns())

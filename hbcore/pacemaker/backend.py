@@ -433,7 +433,12 @@ def _operation_to_event(operation: history.OperationRecord) -> ClusterEvent:
         code=code,
         subject=operation.resource,
         text=coded(
-            code, resource=operation.resource, task=operation.task, node=operation.node, reason=operation.reason
+            code,
+            resource=operation.resource,
+            task=operation.task,
+            node=operation.node,
+            reason=operation.reason,
+            seconds=round(operation.duration_ms / 1000),
         ),
         kind="failure" if failed else "stop" if operation.task == "stop" else "start",
         severity="error" if failed else "info",

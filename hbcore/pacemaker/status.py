@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Container, Iterator, Mapping, Sequence
+from itertools import count
 from xml.etree.ElementTree import Element
 
 from msgspec import Struct
@@ -41,6 +42,7 @@ from hbcore.pacemaker.snapshot import LOCAL_HOSTNAME_KEY, PacemakerSnapshot
 from hbcore.pacemaker.stop_reasons import StopCauses, collect_stop_causes, explain_stopped, strip_clone_suffix
 from hbcore.redact import mask_secrets
 
+MAX_LINKS = 8  # corosync.conf(5), linknumber
 DEFAULT_TOKEN_MS = "1000"  # corosync's own default (corosync.conf(5), token)
 STONITH_PREFIX = "stonith:"
 MAX_DETAIL_CHARS = 200
@@ -89,7 +91,10 @@ def build_status(snapshot: PacemakerSnapshot, operations: Sequence[OperationReco
     groups = [_build_group(item, context) for item in mon.iterfind("resources/*")]
     # crm_mon lists the newest record first; reversing lets it override the older ones.
     fence_states = {record.node: record.state for record in reversed([*history.parse_fence_history(mon)])}
-    nodes = [_build_node(item, local_node, fence_states, context.fail_counts) for item in mon.iterfind("nodes/node")]
+    nodes = [
+        _build_node(item, local_node, fence_states, context.fail_counts, _list_addresses(corosync, item.get("id", "")))
+        for item in mon.iterfind("nodes/node")
+    ]
     fence_failed = {name for name, fence_state in fence_states.items() if fence_state == "failed"}
     gaps = _find_protection_gaps(options, groups)
     fingerprint = repr([(n.name, n.state) for n in nodes] + [(g.name, g.state, g.node) for g in groups])
@@ -122,7 +127,11 @@ def build_status(snapshot: PacemakerSnapshot, operations: Sequence[OperationReco
 
 
 def _build_node(
-    item: Element, local_node: str, fence_states: Mapping[str, str], fail_counts: Mapping[str, Mapping[str, int]]
+    item: Element,
+    local_node: str,
+    fence_states: Mapping[str, str],
+    fail_counts: Mapping[str, Mapping[str, int]],
+    addresses: list[str],
 ) -> NodeStatus:
     name, flags = item.get("name", ""), {key for key, value in item.items() if value == "true"}
     states: tuple[tuple[bool, NodeState, str], ...] = (
@@ -154,7 +163,19 @@ def _build_node(
         contact=contact,
         reasons=[make_message(reason_code, node=name)] if reason_code else [],
         failures=sum(bool(by_node.get(name)) for by_node in fail_counts.values()),
+        addresses=addresses,
     )
+
+
+def _list_addresses(corosync: Mapping[str, str], node_id: str) -> list[str]:
+    """Return a node's link addresses (corosync.conf(5), ringX_addr)."""
+    for index in count():
+        prefix = f"nodelist.node.{index}."
+        if prefix + "nodeid" not in corosync:
+            break
+        if corosync[prefix + "nodeid"] == node_id:
+            return [corosync[key] for link in range(MAX_LINKS) if (key := f"{prefix}ring{link}_addr") in corosync]
+    return []
 
 
 def build_links(corosync: Mapping[str, str], names: Mapping[str, str]) -> Iterator[LinkStatus]:

@@ -9,32 +9,37 @@ does not clear it.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from msgspec import Struct, field
-from msgspec.structs import replace
 
 from hbcore.api.client.public import (
     Contradiction,
     NodeView,
-    PeerPollState,
+    RecoveryOption,
     build_node_view,
     build_split_brain_alarms,
     find_acknowledgment,
     find_contradictions,
+    list_recovery_options,
 )
 from hbcore.api.schema import Acknowledgment, Alarm, GroupStatus
-from hbcore.messages import format_message
 from hbtui.data.store import StatusSource, StatusStore, sort_alarms
 
 
 class AlarmEntry(NamedTuple):
-    """An alarm with its acknowledgment. `from_comparison` marks an alarm that no single node can detect."""
+    """An alarm with its acknowledgment.
+
+    Attributes:
+        from_comparison: No single node can detect the alarm.
+        nodes: The nodes that report it; empty if it is `from_comparison`.
+    """
 
     alarm: Alarm
     acknowledgment: Acknowledgment | None
     from_comparison: bool
+    nodes: tuple[str, ...] = ()
 
 
 class DualRun(Struct, frozen=True):
@@ -50,25 +55,23 @@ class NodeViewSet(Struct):
     """The latest view of the cluster from each node, and the contradictions between these views.
 
     Attributes:
-        polled_peers: The nodes that are polled because they are not targets, by name.
         contradictions: The result of the last comparison, most severe first.
         dual_run: The last time a group ran on two nodes; kept until the user has seen the alarms page after it ended.
     """
 
-    polled_peers: Mapping[str, PeerPollState] = field(default_factory=dict)
     contradictions: tuple[Contradiction, ...] = ()
     dual_run: DualRun | None = None
     _view_cache: dict[str, NodeView] = field(default_factory=dict)  # by target
 
     def by_node(self, store: StatusStore) -> dict[str, NodeView]:
-        """Return each node's newest own status by node name, from either a direct connection or background polling."""
-        views = {node: peer.view for node, peer in self.polled_peers.items() if peer.view is not None}
+        """Return each node's newest own status by node name."""
+        views: dict[str, NodeView] = {}
         for target, source in store.sources.items():
             if source.status is None:
                 continue
             view = self._view_cache.get(target)
             if view is None or view.status is not source.status:
-                view = self._view_cache[target] = build_node_view(source.status, source.received_at)
+                view = self._view_cache[target] = build_node_view(source.status, source.received_at, source.interval_s)
             existing = views.get(view.node)
             if existing is None or existing.received_at < view.received_at:
                 views[view.node] = view
@@ -97,39 +100,57 @@ class NodeViewSet(Struct):
         if not any(contradiction.confirmed and contradiction.kind == "owners" for contradiction in self.contradictions):
             self.dual_run = None
 
+    def list_options(self, store: StatusStore) -> list[RecoveryOption]:
+        """Return the ways to resolve the most serious confirmed contradiction, least invasive first."""
+        return list_recovery_options(list(self.by_node(store).values()), self.contradictions)
+
     def list_alarms(self, store: StatusStore, source: StatusSource, now: float) -> list[AlarmEntry]:
-        """Return the alarms found by comparing the nodes' statuses, then the nodes' own, each most severe first."""
+        """Return the alarms found by comparing the nodes' statuses, then the nodes' own, each most severe first.
+
+        An alarm that several nodes report is listed once. In history, there is only the status in `source`.
+        """
         if source.status is None:
             return []
-        views = self.by_node(store)
-        statuses = [view.status for view in views.values()]
-        node_alarms = sort_alarms([*source.status.alarms, *_iter_peer_alarms(source, views, now)])
-        comparison_alarms = build_split_brain_alarms(
-            list(views.values()), self.contradictions, build_node_view(source.status, source.received_at)
+        views = list(self.by_node(store).values()) if source.phase != "history" else []
+        statuses = [source.status, *(view.status for view in views)]
+        comparison_alarms = (
+            build_split_brain_alarms(views, self.contradictions, build_node_view(source.status, source.received_at))
+            if views and self.contradictions
+            else []
         )
+        alarms: dict[tuple[str, str, str], Alarm] = {}
+        reporters: dict[tuple[str, str, str], set[str]] = {}
+        for node, alarm in _iter_node_alarms(store, source, now):
+            alarms.setdefault(_identify(alarm), alarm)
+            reporters.setdefault(_identify(alarm), set()).add(node)
         return [
+            *(AlarmEntry(alarm, find_acknowledgment(alarm, statuses), True) for alarm in comparison_alarms),
             *(
-                AlarmEntry(alarm, find_acknowledgment(alarm, statuses), from_comparison=True)
-                for alarm in comparison_alarms
+                AlarmEntry(
+                    alarm, find_acknowledgment(alarm, statuses), False, tuple(sorted(reporters[_identify(alarm)]))
+                )
+                for alarm in sort_alarms(alarms.values())
             ),
-            *(AlarmEntry(alarm, find_acknowledgment(alarm, statuses), from_comparison=False) for alarm in node_alarms),
         ]
 
 
-def _iter_peer_alarms(source: StatusSource, views: Mapping[str, NodeView], now: float) -> Iterator[Alarm]:
-    """Yield the alarms of all nodes except the one whose status is displayed (`source`).
+def _identify(alarm: Alarm) -> tuple[str, str, str]:
+    """Return what makes two nodes' alarms the same. The subject alone does not: each node has its own "eth0"."""
+    return alarm.code, alarm.subject, alarm.text
 
-    A node's alarms come from its own status in `views` if that is fresh, and otherwise from the summary in its
-    heartbeats. While `source` is stale, it cannot tell which nodes have alarms, so every fresh status is checked.
+
+def _iter_node_alarms(store: StatusStore, source: StatusSource, now: float) -> Iterator[tuple[str, Alarm]]:
+    """Yield each node's alarms with its name, beginning with the node whose status is displayed (`source`).
+
+    They come from the node's own status if that is current, and otherwise from the summary in its heartbeats.
     """
     assert source.status is not None
-    listed = {(alarm.code, alarm.subject) for alarm in source.status.alarms}
+    statuses = {source.status.node: source.status}
+    for other in store.sources.values() if source.phase != "history" else ():
+        if other.status is not None and other.phase == "live" and other.age(now) < other.max_age_s:
+            statuses.setdefault(other.status.node, other.status)
+    for name, status in statuses.items():
+        yield from ((name, alarm) for alarm in status.alarms)
     for node in source.status.nodes:
-        view = views.get(node.name)
-        if view is None or view.is_stale(now) or source.phase == "history":
-            yield from node.alarms
-        elif node.name != source.status.node and (node.alarms or not source.is_fresh(now)):
-            for alarm in view.status.alarms:
-                if (alarm.code, alarm.subject) not in listed:
-                    listed.add((alarm.code, alarm.subject))
-                    yield replace(alarm, text=format_message("alarm-on-node", node=node.name, text=alarm.text))
+        if node.name not in statuses:
+            yield from ((node.name, alarm) for alarm in node.alarms)

@@ -12,6 +12,7 @@ from typing import Literal
 
 from msgspec import Struct, field
 
+from hbcore.api.client.public import FailoverTracker
 from hbcore.api.schema import Alarm, BackendCapabilities, ClusterEvent, ClusterStatus, Role
 from hbtui.data.latency_history import LatencyHistory
 
@@ -25,7 +26,7 @@ class StatusSource(Struct):
     """One target's connection state and latest status.
 
     Attributes:
-        target: The target as the user gave it; "" is the local daemon.
+        target: The target as the user gave it; "" is the local daemon. For a discovered node, its first route.
         phase: The state of the connection.
         node: The name of the target's node, or "" until it is known.
         transport: The connection type to display: "local", "ssh" or "demo".
@@ -36,6 +37,11 @@ class StatusSource(Struct):
         reason: Why the connection was lost.
         retry_at: When the next connection attempt is due, in monotonic seconds; infinite if there will be none.
         attempts: The number of failed connection attempts in a row.
+        error_code: The message code of `reason`.
+        discovered: The user did not name this target.
+        interval_s: The expected time between two statuses.
+        outdated: Since `status` arrived, a node with which it claims contact has reported this node as gone.
+        contacts: `NodeStatus.contact` in `status`, by node.
     """
 
     target: str
@@ -49,15 +55,34 @@ class StatusSource(Struct):
     reason: str = ""
     retry_at: float = 0.0
     attempts: int = 0
+    error_code: str = ""
+    discovered: bool = False
+    interval_s: float = 1.0
+    outdated: bool = False
+    contacts: dict[str, str] = field(default_factory=dict)
 
     def age(self, now: float) -> float:
         return now - self.received_at
 
     def is_fresh(self, now: float) -> bool:
-        """True if the status is live and younger than `STALE_AFTER_S`. A historical status is always fresh."""
+        """True if the status is live, not outdated and younger than `STALE_AFTER_S`. A historical one always is."""
         return self.phase == "history" or (
-            self.status is not None and self.phase == "live" and self.age(now) < STALE_AFTER_S
+            self.status is not None and self.phase == "live" and not self.outdated and self.age(now) < STALE_AFTER_S
         )
+
+    @property
+    def max_age_s(self) -> float:
+        """The age at which the status is overdue. It exceeds `STALE_AFTER_S` for a node that is polled less often."""
+        return STALE_AFTER_S + self.interval_s - 1.0
+
+    @property
+    def is_quorate(self) -> bool:
+        return self.status is not None and self.status.quorum.quorate
+
+    @property
+    def is_untrusted(self) -> bool:
+        """True if the connection needs the user to accept an unknown host key."""
+        return self.phase == "lost" and self.error_code in ("host-key-untrusted", "host-key-refused")
 
     def supports(self, capability: str) -> bool:
         """True if the cluster's backend supports an action, edit or query, named as in `BackendCapabilities`.
@@ -86,6 +111,14 @@ def sort_alarms(alarms: Iterable[Alarm]) -> list[Alarm]:
     return sorted(alarms, key=lambda alarm: (alarm.severity != "critical", -alarm.since))
 
 
+def _may_replace(current: StatusSource, other: StatusSource) -> bool:
+    """True unless `other` is still joining, or claims a contact with the displayed node which that node denies."""
+    assert other.status is not None
+    return not any(node.name == other.node and node.state == "joining" for node in other.status.nodes) and (
+        other.contacts.get(current.node) != "two-way" or current.contacts.get(other.node) == "two-way"
+    )
+
+
 def _event_sort_key(event: ClusterEvent) -> tuple[float, str, int]:
     return event.at, event.node, event.id
 
@@ -97,6 +130,7 @@ class StatusStore(Struct):
     events: list[ClusterEvent] = field(default_factory=list)
     event_count: int = 0  # total ever added, including those since discarded
     latencies: LatencyHistory = field(default_factory=LatencyHistory)
+    failovers: FailoverTracker = field(default_factory=FailoverTracker)
     _current_target: str = ""
 
     def add_source(self, target: str) -> StatusSource:
@@ -106,6 +140,10 @@ class StatusStore(Struct):
         """Store a status that arrived from `target` at `now`."""
         source = self.sources[target]
         source.status, source.received_at, source.node = status, now, status.node
+        source.contacts, source.outdated = {node.name: node.contact for node in status.nodes}, False
+        for other in self.sources.values():
+            if source.contacts.get(other.node) in ("lost", "left") and other.contacts.get(source.node) == "two-way":
+                other.outdated = True
         self.latencies.record(status, now)
 
     def add_events(self, events: Sequence[ClusterEvent]) -> int:
@@ -127,20 +165,32 @@ class StatusStore(Struct):
     def select_source(self, now: float) -> StatusSource | None:
         """Choose and return the connection whose status is displayed, or None if there are no connections.
 
-        The current source is kept while it is fresh, and is otherwise replaced by the most recently updated fresh one.
-        If none is fresh, the current source is kept if it has a status; failing that, the one with the newest status is
-        used.
+        A fresh source is preferred, then one with quorum, then one that the user named; among equals, the current one
+        is kept. If none is fresh, the current source is kept if it has a status; failing that, the one with the newest
+        status is used.
         """
         current = self.sources.get(self._current_target)
-        if current is not None and current.is_fresh(now):
+        if current is not None and not current.discovered and current.is_quorate and current.is_fresh(now):
             return current
         fresh = [source for source in self.sources.values() if source.is_fresh(now)]
+        if current is not None and current.is_fresh(now):
+            fresh = [source for source in fresh if source is current or _may_replace(current, source)]
         candidates = (
             fresh
             or ([current] if current and current.status else [])
             or [source for source in self.sources.values() if source.status]
         )
-        best = max(candidates, key=lambda source: source.received_at, default=None)
+
+        def rank(source: StatusSource) -> tuple[bool, bool, bool, float]:
+            is_fresh = source.is_fresh(now)
+            return (
+                is_fresh and source.is_quorate,
+                is_fresh and not source.discovered,
+                source is current,
+                source.received_at,
+            )
+
+        best = max(candidates, key=rank, default=None)
         if best is None:
             return next(iter(self.sources.values()), None)
         self._current_target = best.target

@@ -14,7 +14,14 @@ from typing import TYPE_CHECKING
 import msgspec
 from msgspec import Struct, field
 
-from hbcore.api.client.public import ApiClient, ControlError, apply_and_follow, build_apply_params
+from hbcore.api.client.public import (
+    ApiClient,
+    ControlError,
+    Failover,
+    FailoverTracker,
+    apply_and_follow,
+    build_apply_params,
+)
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.schema import (
     Action,
@@ -31,13 +38,14 @@ from hbcore.api.schema import (
 )
 from hbcore.messages import format_message
 from hbtui.data import filter
+from hbtui.data.merged_events import merge_events
 from hbtui.data.node_views import AlarmEntry, NodeViewSet
 from hbtui.data.store import STALE_AFTER_S, StatusSource, StatusStore
 from hbtui.state.command_log import CommandLog
 from hbtui.state.history_cursor import HistoryPoint
-from hbtui.views import formatting, split_brain_banner
+from hbtui.views import failover, formatting, split_brain_banner
 from hbtui.views.glyphs import UNICODE, Glyphs
-from hbtui.views.rows import Cell, ViewContext
+from hbtui.views.rows import Cell, ViewContext, get_thresholds
 
 if TYPE_CHECKING:
     from hbtui.wizard.draft import GroupDraft
@@ -77,11 +85,14 @@ class AppModel(Struct):
     expanded_groups: dict[str, bool] = field(default_factory=dict)
     log: CommandLog = field(default_factory=CommandLog)
     group_drafts: dict[str, GroupDraft] = field(default_factory=dict)
+    _history_failovers: FailoverTracker = field(default_factory=FailoverTracker)  # from events alone
+    _merged_events: list[ClusterEvent] = field(default_factory=list)
+    _merged_key: object = None
 
     def reset(self) -> None:
         """Discard the previous cluster's state, selection and undo steps before connecting to another."""
-        self.store = StatusStore()
-        self.node_views = NodeViewSet(polled_peers=self.node_views.polled_peers)
+        self.store, self._merged_key = StatusStore(), None
+        self.node_views = NodeViewSet()
         self.selection, self.overview_selection, self.history_point = "", "", None
         self.expanded_groups.clear()
         self.group_drafts.clear()
@@ -106,14 +117,38 @@ class AppModel(Struct):
         return source
 
     @property
-    def events(self) -> Sequence[ClusterEvent]:
+    def _reported_events(self) -> Sequence[ClusterEvent]:
         return self.store.events if self.history_point is None else self.history_point.past_events
+
+    @property
+    def events(self) -> Sequence[ClusterEvent]:
+        """The events of all nodes without duplicates, and a summary of each finished failover, oldest first."""
+        reported, finished = self._reported_events, [item for item in self.failovers if item.until is not None]
+        key = self.store.event_count, len(reported), reported[-1:], len(finished), finished[-1:], self.glyphs
+        if key != self._merged_key:
+            names = self.display_names
+            summaries = [failover.build_event(item, names, self.glyphs) for item in finished]
+            self._merged_events = sorted([*merge_events(reported), *summaries], key=lambda event: event.at)
+            self._merged_key = key
+        return self._merged_events
+
+    @property
+    def failovers(self) -> list[Failover]:
+        """The finished failovers and planned moves, oldest first, followed by those in progress."""
+        if (status := self.status) is None:
+            return []
+        tracker = self.store.failovers if self.history_point is None else self._history_failovers
+        return tracker.list_failovers(self._reported_events, status, get_thresholds(status)[1] / 1000)
 
     @property
     def events_version(self) -> object:
         """A value that changes whenever `events` does, so that views need not rebuild thousands of rows."""
-        events = self.events
-        return self.store.event_count, len(events), events[-1] if events else None
+        return len(self.events), self._merged_key
+
+    @property
+    def targets(self) -> list[str]:
+        """The targets that the user named, without the nodes that were discovered through them."""
+        return [target for target, source in self.store.sources.items() if not source.discovered]
 
     @property
     def status(self) -> ClusterStatus | None:
@@ -324,6 +359,12 @@ class AppModel(Struct):
         if self.history_point is not None:
             raise ControlError("tui-history-read-only")
 
+    def _require_role(self, target: str) -> None:
+        """Raise `ControlError` unless the target is still a node of this cluster and has granted more than viewer."""
+        source = self.store.sources.get(target)
+        if source is None or source.role == "viewer":
+            raise ControlError("tui-not-connected" if source is None else "tui-viewer")
+
     async def draft(self, target: str, request: ChangeRequest) -> DraftResult:
         """Preview a configuration change without applying it.
 
@@ -353,8 +394,7 @@ class AppModel(Struct):
             ControlError: History is displayed, or the role is viewer.
         """
         self._require_live()
-        if self.store.sources[target].role == "viewer":
-            raise ControlError("tui-viewer")
+        self._require_role(target)
 
         async def get_client() -> ApiClient:
             return self.get_client(target)  # the feed reconnects by itself
@@ -387,8 +427,7 @@ class AppModel(Struct):
                 or the request failed.
         """
         self._require_live()
-        if self.store.sources[target].role == "viewer":
-            raise ControlError("tui-viewer")
+        self._require_role(target)
         if action.verb == "fence" and action.confirm_off and self.is_responding(action.node or ""):
             raise ControlError("tui-node-still-up", node=self.short_name(action.node or ""))
         outcome = await self.get_client(target).execute_action(msgspec.structs.replace(action, tool=TOOL_NAME))

@@ -5,18 +5,16 @@ If a node's view is unavailable, the page shows the reason and never guesses.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from rich.cells import cell_len
 
 from hbcore.api.client.public import (
     Contradiction,
     NodeView,
-    PeerPollState,
     RecoveryOption,
     find_partitions,
     format_acknowledgment,
-    list_recovery_options,
     recommend_survivor,
 )
 from hbcore.api.schema import ClusterStatus
@@ -24,132 +22,136 @@ from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
 from hbcore.messages.time_format import format_time
-from hbtui.data.node_views import AlarmEntry, DualRun
-from hbtui.data.store import STALE_AFTER_S
+from hbtui.data.merged_events import add_reporters
+from hbtui.data.node_views import AlarmEntry, DualRun, NodeViewSet
+from hbtui.data.store import STALE_AFTER_S, StatusStore
 from hbtui.views import formatting
-from hbtui.views.glyphs import CONTACT_STYLES, Glyphs
-from hbtui.views.rows import Cell
+from hbtui.views.glyphs import CONTACT_STYLES
+from hbtui.views.rows import Cell, Column, Row, ViewContext, cell, seconds_since
 
 Lines = list[Cell]
+MAX_NODE_WIDTH = 18
 
 
-def list_options(views: Mapping[str, NodeView], contradictions: Sequence[Contradiction]) -> list[RecoveryOption]:
-    """Return the split-brain recovery options, in the order in which the page numbers them."""
-    return list_recovery_options(list(views.values()), contradictions)
+def get_alarm_key(entry: AlarmEntry) -> str:
+    """Return a row key, which survives a change of the alarm's text."""
+    return f"alarm:{entry.alarm.code}/{entry.alarm.subject}/{','.join(entry.nodes)}"
 
 
-def render_page(
-    status: ClusterStatus,
-    entries: Sequence[AlarmEntry],
-    views: Mapping[str, NodeView],
-    polled_peers: Mapping[str, PeerPollState],
-    contradictions: Sequence[Contradiction],
-    dual_run: DualRun | None,
-    glyphs: Glyphs,
-    now: float,
-    lag: float,
-    *,
-    stale: bool = False,
-) -> Lines:
-    """Return the lines of the alarms page.
+def _format_nodes(entry: AlarmEntry, nodes: Sequence[str]) -> str:
+    short_names = formatting.build_short_names(nodes)
+    text = ", ".join(short_names.get(node, node) for node in entry.nodes) or "-"
+    is_long = cell_len(text) > MAX_NODE_WIDTH and len(entry.nodes) > 1
+    return format_message("tui-nodes", count=len(entry.nodes)) if is_long else text
 
-    Args:
-        status: The displayed status.
-        entries: All alarms, most severe first.
-        views: Each node's own view, by node name.
-        polled_peers: The polling state by node name, which explains missing views.
-        contradictions: The current contradictions between the views.
-        dual_run: The last time a group ran on two nodes, unless it has been dismissed.
-        glyphs: The glyph set.
-        now: The TUI's clock, in monotonic seconds.
-        lag: The age of `status`, in seconds.
-        stale: Whether `status` is too old to conclude that there are no alarms.
-    """
-    short_names = formatting.build_short_names([node.name for node in status.nodes])
-    wall_time = status.at + lag
-    lines: Lines = []
-    for item in entries:
-        if item.from_comparison:
-            lines += _render_alarm(item, wall_time, short_names, glyphs)
-    confirmed = [item for item in contradictions if item.confirmed]
-    if dual_run is not None and not confirmed:
-        nodes = format_message("tui-and").join(short_names.get(node, node) for node in dual_run.nodes)
-        since, until = format_time(wall_time - now + dual_run.since), format_time(wall_time - now + dual_run.until)
-        lines.append(
+
+def build_columns(entries: Iterable[AlarmEntry], nodes: Sequence[str]) -> tuple[Column, ...]:
+    node_width = min(MAX_NODE_WIDTH, max([5, *(cell_len(_format_nodes(entry, nodes)) for entry in entries)]))
+    return Column("ALARM", 0), Column("NODE", node_width), Column("AGE", 6), Column("ACK", 4)
+
+
+def build_rows(
+    status: ClusterStatus, entries: Mapping[str, AlarmEntry], options: Mapping[str, RecoveryOption], view: ViewContext
+) -> list[Row]:
+    """Return the split-brain alarms, their recovery options and then the other alarms. The mappings are by row key."""
+    nodes, glyphs = [node.name for node in status.nodes], view.glyphs
+    short_names = formatting.build_short_names(nodes)
+
+    def build_alarm_row(key: str, entry: AlarmEntry) -> Row:
+        alarm = entry.alarm
+        glyph, tone = (glyphs.bad, "bad") if alarm.severity == "critical" else (glyphs.warn, "warn")
+        text = formatting.shorten_node_names(alarm.text, short_names)
+        return Row(
+            key,
             (
-                (
-                    format_message(
-                        "tui-split-brain-resolved",
-                        group=dual_run.group.display_name,
-                        nodes=nodes,
-                        since=since,
-                        until=until,
-                    ),
-                    "warn",
-                ),
-            )
+                ((f"{glyph} ", tone), (text, "text" if entry.acknowledgment else tone)),
+                cell(_format_nodes(entry, nodes)),
+                cell(formatting.format_duration(seconds_since(status, view, alarm.since)), "muted"),
+                cell(glyphs.ok, "calm") if entry.acknowledgment else cell("-", "muted"),
+            ),
         )
-        if dual_run.group.exclusive:
-            lines.append(((format_message("tui-split-brain-data"), "text"),))
-    if confirmed:
-        lines += [
-            _blank_line(),
-            *render_matrix(status, views, polled_peers, contradictions, short_names, now),
-            _blank_line(),
+
+    rows = [build_alarm_row(key, entry) for key, entry in entries.items() if entry.from_comparison]
+    others = [build_alarm_row(key, entry) for key, entry in entries.items() if not entry.from_comparison]
+    if options:
+        rows.append(Row("heading:options", (cell(format_message("tui-recovery-options"), "title"),), is_note=True))
+        for key, option in options.items():
+            title = (
+                (f"{glyphs.collapsed} ", "key"),
+                (formatting.shorten_node_names(option.title, short_names), "strong"),
+            )
+            rows.append(Row(key, (title, (), (), ())))
+        if others:
+            rows.append(Row("heading:others", (cell(format_message("tui-other-alarms"), "title"),), is_note=True))
+    return [*rows, *others]
+
+
+def render_selected(selected: AlarmEntry | RecoveryOption | None, status: ClusterStatus, view: ViewContext) -> Lines:
+    """Return the full text of an alarm with its acknowledgment, or the consequence and command of an option."""
+    lines: Lines = []
+    if isinstance(selected, RecoveryOption):
+        lines = [cell(selected.consequence), *([cell(f"$ {selected.command}", "calm")] if selected.command else [])]
+    elif selected is not None:
+        alarm = selected.alarm
+        since = format_message("tui-alarm-since", at=format_time(alarm.since))
+        lines = [
+            ((alarm.text, "text"), (f"  {add_reporters(since, selected.nodes) if selected.nodes else since}", "muted"))
         ]
-        lines += _render_options(list(views.values()), contradictions, short_names)
-        lines.append(_blank_line())
-    else:
-        lines += [
-            *([_blank_line()] if lines else []),
-            *render_matrix(status, views, polled_peers, contradictions, short_names, now),
-            _blank_line(),
-        ]
-    node_alarms = [item for item in entries if not item.from_comparison]
-    lines += (
-        [((format_message("tui-alarms-of", node=short_names.get(status.node, status.node)), "title"),)]
-        if node_alarms and confirmed
-        else []
-    )
-    for item in node_alarms:
-        lines += _render_alarm(item, wall_time, short_names, glyphs)
-    if entries or dual_run is not None:
-        return lines
+        if selected.acknowledgment is not None:
+            lines.append(cell(f"{view.glyphs.ok} {format_acknowledgment(selected.acknowledgment)}", "calm"))
+    short_names = formatting.build_short_names([node.name for node in status.nodes])
+    return [tuple((formatting.shorten_node_names(text, short_names), tone) for text, tone in line) for line in lines]
+
+
+def render_detail(
+    selected: AlarmEntry | RecoveryOption | None,
+    status: ClusterStatus,
+    node_views: NodeViewSet,
+    store: StatusStore,
+    view: ViewContext,
+) -> Lines:
+    """Return the selected row in full, the advice for a split brain, and each node's view."""
+    short_names = formatting.build_short_names([node.name for node in status.nodes])
+    views, contradictions = node_views.by_node(store), node_views.contradictions
+    confirmed = [item for item in contradictions if item.confirmed]
+    lines = render_selected(selected, status, view)
+    if any(item.kind in ("owners", "cut") for item in confirmed):
+        __, advice = recommend_survivor(list(views.values()), contradictions)
+        lines.append(cell(formatting.shorten_node_names(advice, short_names), "strong"))
+    if node_views.dual_run is not None and not confirmed:
+        lines += _render_dual_run(node_views.dual_run, short_names, status.at + view.lag - view.now)
+    errors = {source.node: source.reason for source in store.sources.values() if source.phase == "lost"}
     return [
-        ((format_message("health-stale"), "warn") if stale else (format_message("tui-no-alarms"), "ok"),),
-        _blank_line(),
         *lines,
+        *([()] if lines else []),
+        *render_matrix(status, views, errors, contradictions, short_names, view.now),
     ]
 
 
-def _blank_line() -> Cell:
-    return (("", "text"),)
-
-
-def _render_alarm(entry: AlarmEntry, now: float, short_names: Mapping[str, str], glyphs: Glyphs) -> Lines:
-    alarm = entry.alarm
-    tone = "bad" if alarm.severity == "critical" else "warn"
-    age = formatting.format_duration(now - alarm.since)
-    glyph = glyphs.bad if tone == "bad" else glyphs.warn
-    text, time_text = (
-        formatting.shorten_node_names(alarm.text, short_names),
-        f"  {format_time(alarm.since)}  {format_message('tui-for', age=age)}",
+def _render_dual_run(dual_run: DualRun, short_names: Mapping[str, str], clock_offset_s: float) -> Lines:
+    """Return the notice of a resolved split brain. `clock_offset_s` converts the TUI's clock to Unix time."""
+    text = format_message(
+        "tui-split-brain-resolved",
+        group=dual_run.group.display_name,
+        nodes=format_message("tui-and").join(short_names.get(node, node) for node in dual_run.nodes),
+        since=format_time(dual_run.since + clock_offset_s),
+        until=format_time(dual_run.until + clock_offset_s),
     )
-    lines: Lines = [((f"{glyph} ", tone), (text, tone), (time_text, "muted"))]
-    if entry.acknowledgment is not None:
-        lines.append((("  ", "text"), (f"{glyphs.ok} {format_acknowledgment(entry.acknowledgment)}", "calm")))
-    return lines
+    return [cell(text, "warn"), *([cell(format_message("tui-split-brain-data"))] if dual_run.group.exclusive else [])]
 
 
 def render_matrix(
     status: ClusterStatus,
     views: Mapping[str, NodeView],
-    polled_peers: Mapping[str, PeerPollState],
+    errors: Mapping[str, str],
     contradictions: Sequence[Contradiction],
     short_names: Mapping[str, str],
     now: float,
 ) -> Lines:
-    """Return a table with a line per node: its contact with each peer, its votes, its view's age and its groups."""
+    """Return a table with a line per node: its contact with each peer, its votes, its view's age and its groups.
+
+    `errors` has the reason why a node is not connected.
+    """
     names = [node.name for node in status.nodes]
     partitions = find_partitions(list(views.values()), contradictions)
     letters = {node: chr(ord("A") + number) for number, partition in enumerate(partitions) for node in partition.nodes}
@@ -168,7 +170,7 @@ def render_matrix(
         runs = [(pad(titles[node], title_width + 2), "strong")]
         view = views.get(node)
         if view is None:
-            reason = polled_peers[node].error if node in polled_peers else ""
+            reason = errors.get(node, "")
             lines.append(
                 (
                     *runs,
@@ -181,7 +183,7 @@ def render_matrix(
                 )
             )
             continue
-        stale = now - view.received_at >= STALE_AFTER_S
+        stale = _is_overdue(view, now)
         for other in names:
             tone, label = (
                 ("muted", "self") if other == node else CONTACT_STYLES.get(view.contact.get(other, ""), ("muted", "-"))
@@ -200,7 +202,7 @@ def render_matrix(
             for name, display_name in active_groups.items()
         ]
         lines.append((*runs, *(group_runs or [("-", "muted")])))
-    stale_nodes = [node for node in names if node not in views or now - views[node].received_at >= STALE_AFTER_S]
+    stale_nodes = [node for node in names if node not in views or _is_overdue(views[node], now)]
     lost_nodes = [node for node in stale_nodes if any(view.contact.get(node) == "lost" for view in views.values())]
     return [
         *lines,
@@ -208,19 +210,5 @@ def render_matrix(
     ]
 
 
-def _render_options(
-    views: Sequence[NodeView], contradictions: Sequence[Contradiction], short_names: Mapping[str, str]
-) -> Lines:
-    __, advice = recommend_survivor(views, contradictions)
-    critical = any(
-        contradiction.confirmed and contradiction.kind in ("owners", "cut") for contradiction in contradictions
-    )
-    lines: Lines = [((format_message("tui-recovery-options"), "title"),)]
-    if critical:
-        lines.append(((formatting.shorten_node_names(advice, short_names), "strong"),))
-    for number, option in enumerate(list_recovery_options(views, contradictions), 1):
-        lines.append(((f" {number} ", "key"), (formatting.shorten_node_names(option.title, short_names), "strong")))
-        lines.append((("   ", "text"), (formatting.shorten_node_names(option.consequence, short_names), "text")))
-        if option.command:
-            lines.append((("   ", "text"), (formatting.shorten_node_names(option.command, short_names), "calm")))
-    return lines
+def _is_overdue(view: NodeView, now: float) -> bool:
+    return now - view.received_at >= STALE_AFTER_S + view.interval_s - 1.0

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from itertools import islice
 
-from hbcore.api.client.public import get_fencing_state
+from hbcore.api.client.public import Failover, get_fencing_state
 from hbcore.api.schema import (
     CheckStatus,
     ClusterEvent,
@@ -25,7 +25,7 @@ from hbcore.messages import format_exclusivity, format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
 from hbcore.messages.time_format import format_datetime, format_iso_datetime, format_time
-from hbtui.views import formatting
+from hbtui.views import failover, formatting
 from hbtui.views.events import describe, event_key, select_related
 from hbtui.views.glyphs import (
     CHECK_STYLES,
@@ -90,12 +90,24 @@ def render_detail(status: ClusterStatus, events: Sequence[ClusterEvent], key: st
 
 
 def render_page(
-    status: ClusterStatus, events: Sequence[ClusterEvent], key: str, view: ViewContext, max_events: int
+    status: ClusterStatus,
+    events: Sequence[ClusterEvent],
+    key: str,
+    view: ViewContext,
+    max_events: int,
+    failovers: Sequence[Failover] = (),
 ) -> Lines:
-    """Return an object's details followed by its most recent events, newest first."""
+    """Return an object's details followed by its last failover and its most recent events, newest first."""
     lines = render_detail(status, events, key, view)
-    if key.startswith("event:"):
-        return lines
+    kind, __, name = key.partition(":")
+    if kind == "event":
+        event = next((event for event in reversed(events) if event_key(event) == key), None)
+        summarized = failover.find_by_event(failovers, event) if event is not None else None
+        return failover.render_steps(summarized, status, view) if summarized is not None else lines
+    if last := next((item for item in reversed(failovers) if kind == "group" and item.group == name), None):
+        lines += _render_section(
+            "LAST MOVE" if last.planned else "LAST FAILOVER", failover.render_steps(last, status, view)
+        )
     short_names = formatting.build_short_names([node.name for node in status.nodes])
     related: Lines = [
         (

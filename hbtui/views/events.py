@@ -19,7 +19,8 @@ BRIEF_COLUMNS = (Column("TIME", 8), Column("LEVEL", 5), Column("EVENT", 0))
 
 
 def event_key(event: ClusterEvent) -> str:
-    return f"event:{event.node}/{event.id}/{event.at:.6f}"
+    # The TUI's own summaries all have the ID 0.
+    return f"event:{event.node}/{event.id or event.subject}/{event.at:.6f}"
 
 
 def actor_name(event: ClusterEvent) -> str:

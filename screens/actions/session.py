@@ -91,6 +91,8 @@ ACTIONS = (
     UiAction("ui.clusters", "0", "Clusters",
              lambda app: app.open_page(ClustersPage(app.model, settings.default_path())),
              "List saved clusters; Enter switches to one", "session"),
+    UiAction("ui.reconnect", "ctrl+r", "Reconnect", lambda app: app.reconnect_now(refused_too=True),
+             "Retry lost connections now, and review an unknown host key", "session"),
     UiAction("ui.settings", "comma", "Settings",
              lambda app: app.open_page(SettingsPage(app.model, settings.default_path())),
              "Theme, glyphs and keys", "session"),

@@ -5,9 +5,10 @@ A key is trusted only by an explicit choice, so Cancel has the initial focus.
 
 from __future__ import annotations
 
+from textual import getters
 from textual.app import ComposeResult
 from textual.binding import Binding
-from textual.containers import Horizontal, Vertical
+from textual.containers import Horizontal, VerticalScroll
 from textual.content import Content
 from textual.screen import ModalScreen
 from textual.widgets import Button
@@ -16,41 +17,71 @@ from hbcore.api.client.public import UnknownHostKey
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.terminal.typeahead import discard_typeahead
+from hbtui.views.rows import Cell
 from hbtui.widgets.bar import Bar
+from screens.base import BaseApp
+from screens.dialogs.confirm import SingleClickButton
 
 
 class HostKeyDialog(ModalScreen[str]):
     """A dialog that shows a host key's fingerprint and is dismissed with "once", "save" or "abort"."""
 
+    DEFAULT_CSS = """
+    HostKeyDialog #host-key {
+        width: 76; max-width: 100%; height: auto; max-height: 100%; padding: 1 2 0 2; background: $surface;
+        border: round $primary; border-title-style: bold; scrollbar-size-vertical: 1;
+    }
+    HostKeyDialog.-ascii #host-key { border: ascii $primary; }
+    HostKeyDialog #host-key > #question { text-wrap: wrap; }
+    HostKeyDialog Horizontal { height: 1; margin-top: 1; }
+    HostKeyDialog Button { min-width: 0; margin-right: 2; background: $panel; }
+    """
     BINDINGS = [
-        Binding("escape", "answer('abort')", id="hostkey.abort"),
-        Binding("o", "answer('once')", id="hostkey.once"),
-        Binding("w", "answer('save')", id="hostkey.save"),
-        Binding("left", "app.focus_previous", id="hostkey.left"),
-        Binding("right", "app.focus_next", id="hostkey.right"),
+        Binding("escape", "answer('abort')", show=False),
+        Binding("o", "answer('once')", show=False),
+        Binding("w", "answer('save')", show=False),
+        Binding("left", "app.focus_previous", show=False),
+        Binding("right", "app.focus_next", show=False),
     ]
+    AUTO_FOCUS = "#abort"
+
+    app = getters.app(BaseApp)
 
     def __init__(self, host_key: UnknownHostKey) -> None:
         super().__init__()
         self.host_key = host_key
 
     def compose(self) -> ComposeResult:
-        with Vertical(id="dialog") as dialog:
+        with VerticalScroll(id="host-key", can_focus=False) as dialog:
             dialog.border_title = Content(format_message("tui-host-title"))
             yield Bar(id="question")
-            with Horizontal(id="buttons"):
-                yield Button(_("Cancel"), id="abort", compact=True)
-                yield Button(_("o Trust once"), id="once", compact=True)
-                yield Button(_("w Save to hbtui's known_hosts"), id="save", compact=True)
+            with Horizontal():
+                yield SingleClickButton(f"w {_('Trust and save')}", id="save", compact=True)
+                yield SingleClickButton(f"o {_('Trust until I quit')}", id="once", compact=True)
+                yield SingleClickButton(f"Esc {_('Cancel')}", id="abort", compact=True)
 
     def on_mount(self) -> None:
-        host_key = self.host_key
-        endpoint = f"[{host_key.host}]:{host_key.port}"
-        text = format_message("tui-host-unknown", target=endpoint)
-        key = ((host_key.key_type + " ", "muted"), (host_key.fingerprint, "strong"))
-        advice = format_message("tui-host-compare")
-        self.query_one("#question", Bar).show([((text, "text"),), (), key, (), ((advice, "muted"),)])
-        self.query_one("#abort").focus()
+        key, model = self.host_key, self.app.model
+        self.set_class(model.glyphs.ascii, "-ascii")
+        purpose = "tui-host-outage" if model.stale else "tui-host-standby"
+        lines: list[Cell] = (
+            [((format_message(purpose, node=model.short_name(key.node)), "text"),), ()] if key.node else []
+        )
+        lines += [
+            (
+                (
+                    format_message(
+                        "tui-host-unknown", target=key.host if key.port == 22 else f"[{key.host}]:{key.port}"
+                    ),
+                    "text",
+                ),
+            ),
+            (),
+            ((f"{key.fingerprint} ", "strong"), (f"({key.key_type})", "muted")),
+            (),
+            ((format_message("tui-host-compare"), "muted"),),
+        ]
+        self.query_one("#question", Bar).show(lines)
         discard_typeahead(self)
 
     def on_button_pressed(self, event: Button.Pressed) -> None:

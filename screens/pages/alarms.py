@@ -1,103 +1,161 @@
-"""The alarms page: active alarms, each node's view of the cluster, and numbered recovery options.
+"""The alarms page: the alarms of all nodes, recovery options for a split brain, and each node's view of the cluster.
 
-Choosing an option never changes the cluster directly: it opens the plan dialog or copies the option's command. Alarms
-can also be acknowledged here.
+Choosing an option never changes the cluster directly: it opens the confirmation dialog or copies the option's command.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from textual import work
-from textual.binding import Binding
 from textual.widgets import Input
 
-from hbcore.api.client.public import ControlError
+from hbcore.api.client.public import ControlError, RecoveryOption
 from hbcore.api.schema import Action, Alarm
 from hbcore.messages import format_message
+from hbtui.data.node_views import AlarmEntry
 from hbtui.state.model import AppModel
 from hbtui.terminal.clipboard import copy_to_clipboard
 from hbtui.views import alarm_list, detail
-from hbtui.views.rows import ViewContext
-from screens.view_types import InputView, TextView
+from hbtui.views.rows import Column, Row, ViewContext
+from hbtui.widgets.live_table import LiveTable
+from screens.base import BaseApp, UiAction
+from screens.view_types import InputView, TableDetailView
 
 
-class AlarmsPage(InputView, TextView):
+def _get_page(app: BaseApp) -> AlarmsPage:
+    return app.get_view(AlarmsPage)
+
+
+def _find_acknowledge_blocker(app: BaseApp) -> str | None:
+    entry = _get_page(app).selected_entry
+    return format_message("tui-already-acknowledged") if entry is not None and entry.acknowledgment else None
+
+
+def _find_option_blocker(app: BaseApp) -> str | None:
+    option = _get_page(app).selected_option
+    return None if option is not None and option.command else format_message("tui-option-no-command")
+
+
+class AlarmsPage(InputView, TableDetailView):
     PLACEHOLDER_CODE, MAX_INPUT_LENGTH = "tui-ack-comment", 200
-    BINDINGS = [
-        *(Binding(str(number), f"choose({number})", "Choose", id=f"alarms.choice{number}") for number in range(1, 6)),
-        Binding("a", "acknowledge", "Acknowledge", id="alarms.acknowledge"),
-    ]
+    ACTIONS = (
+        UiAction("alarms.acknowledge", "a", "Acknowledge", lambda app: _get_page(app).ask_for_comment(everything=False),
+                 "Record that you have seen the alarm; it stays active", "cluster", ("alarm",), mutates=True,
+                 requires="acknowledge", footer=1, blocker=_find_acknowledge_blocker),
+        UiAction("alarms.acknowledge_all", "plus", "Acknowledge all",
+                 lambda app: _get_page(app).ask_for_comment(everything=True),
+                 "Record that you have seen all alarms; they stay active", "cluster", mutates=True,
+                 requires="acknowledge", footer=2, when=lambda app: len(_get_page(app).unacknowledged) > 1),
+        UiAction("alarms.recover", "enter", "Preview", lambda app: _get_page(app).choose_option(),
+                 "Preview the recovery option", "cluster", ("option",), footer=1,
+                 when=lambda app: _get_page(app).find_option_target() is not None),
+        UiAction("alarms.copy_option", "enter", "Copy command", lambda app: _get_page(app).choose_option(),
+                 "Copy the command of the recovery option", "cluster", ("option",), footer=1,
+                 when=lambda app: _get_page(app).find_option_target() is None, blocker=_find_option_blocker),
+    )  # fmt: skip
 
     def __init__(self, model: AppModel) -> None:
-        super().__init__(model, format_message("tui-alarms"))
+        super().__init__(model, format_message("tui-alarms"), "tui-no-alarms", "")
+        self._entries: dict[str, AlarmEntry] = {}  # by row key, as displayed
+        self._options: dict[str, RecoveryOption] = {}
+        self._commented: list[Alarm] = []  # the alarms for which the input field is open
 
-    def build_lines(self, view: ViewContext) -> detail.Lines:
-        model, node_views = self.model, self.model.node_views
-        if model.status is None:
+    # -- Content -------------------------------------------------------------------------------------------------------
+
+    def update_content(self) -> None:
+        model = self.model
+        self._entries = {alarm_list.get_alarm_key(entry): entry for entry in model.list_alarms()}
+        options = model.node_views.list_options(model.store) if model.history_point is None else []
+        self._options = {f"option:{option.title}": option for option in options}
+        self.empty_code = "health-stale" if model.stale else "tui-no-alarms"
+        super().update_content()
+
+    def build_columns(self, view: ViewContext) -> tuple[Column, ...]:
+        return alarm_list.build_columns(self._entries.values(), self.model.node_names) if self._entries else ()
+
+    def build_rows(self, view: ViewContext) -> list[Row]:
+        status = self.model.status
+        return alarm_list.build_rows(status, self._entries, self._options, view) if status is not None else []
+
+    def build_detail(self, view: ViewContext) -> detail.Lines:
+        model, status = self.model, self.model.status
+        if status is None:
             return []
-        now = model.clock()
-        return alarm_list.render_page(
-            model.status,
-            model.list_alarms(),
-            node_views.by_node(model.store),
-            node_views.polled_peers,
-            node_views.contradictions,
-            node_views.dual_run,
-            model.glyphs,
-            now,
-            max(0.0, model.source.age(now)),
-            stale=not model.source.is_fresh(now),
-        )
+        selected = self.selected_option or self.selected_entry
+        if model.history_point is not None:
+            return alarm_list.render_selected(selected, status, view)
+        return alarm_list.render_detail(selected, status, model.node_views, model.store, view)
 
-    # -- Recovery options ----------------------------------------------------------------------------------------------
+    @property
+    def selected_entry(self) -> AlarmEntry | None:
+        return self._entries.get(self.selection)
 
-    def action_choose(self, number: int) -> None:
-        """Open the plan for a recovery option, or copy its command if the TUI cannot run it."""
-        options = alarm_list.list_options(
-            self.model.node_views.by_node(self.model.store), self.model.node_views.contradictions
-        )
-        if number > len(options):
-            return
-        option = options[number - 1]
-        if not option.command:
-            return
-        target = next((s.target for s in self.model.store.sources.values() if s.node == option.via_node), None)
-        if option.action is None or target is None or self.model.read_only_reason():
-            copy_to_clipboard(self.app, option.command)
-            return
-        # Use the surviving node, because the other one would not fence itself.
-        self.app.confirm(option.action, target=target)
+    @property
+    def selected_option(self) -> RecoveryOption | None:
+        return self._options.get(self.selection)
 
-    # -- Acknowledgment ------------------------------------------------------------------------------------------------
-
-    def action_acknowledge(self) -> None:
-        if (blocker := self.model.read_only_reason()) is not None:
-            self.notify(format_message(blocker), severity="warning", markup=False)
-        elif self.model.source.supports("acknowledge") and any(
-            entry.acknowledgment is None for entry in self.model.list_alarms()
-        ):
-            self.open_input()
-
-    def on_input_submitted(self, event: Input.Submitted) -> None:
-        self.close_input()
-        self.acknowledge(
-            [entry.alarm for entry in self.model.list_alarms() if entry.acknowledgment is None], event.value.strip()
-        )
-
-    @work(group="seen", exit_on_error=False)
-    async def acknowledge(self, alarms: list[Alarm], reason: str) -> None:
-        """Acknowledge the alarms in order, stopping at the first refusal or error."""
-        target = self.model.source.target
-        try:
-            for alarm in alarms:
-                action = Action(verb="acknowledge", alarm=f"{alarm.code} {alarm.subject}", reason=reason)
-                outcome = await self.model.act(target, action)
-                if outcome.plan.refusal is not None:
-                    self.notify(outcome.plan.refusal.text, severity="warning", markup=False)
-                    return
-        except ControlError as error:
-            self.notify(str(error), severity="warning", markup=False)
+    def clipboard_text(self) -> str:
+        if (option := self.selected_option) is not None:
+            return option.command or option.title
+        return entry.alarm.text if (entry := self.selected_entry) is not None else ""
 
     def go_back(self) -> bool:
         if not self.input.display:
             self.model.node_views.dismiss_dual_run()
         return super().go_back()
+
+    # -- Recovery options ----------------------------------------------------------------------------------------------
+
+    def on_live_table_opened(self, message: LiveTable.Opened) -> None:
+        message.stop()
+        offered = self.app.list_offered_actions()
+        if action := next((action for action in self.ACTIONS if action.keys == "enter" and action in offered), None):
+            self.app.perform(action)
+
+    def find_option_target(self) -> str | None:
+        """Return the connection through which the selected option can be applied, or None if there is none.
+
+        It is that of the surviving node, because the other one would not fence itself.
+        """
+        model, option = self.model, self.selected_option
+        if option is None or option.action is None or model.read_only_reason():
+            return None
+        sources = model.store.sources.values()
+        return next((s.target for s in sources if s.node == option.via_node and model.find_client(s.target)), None)
+
+    def choose_option(self) -> None:
+        option, target = self.selected_option, self.find_option_target()
+        if option is not None and option.action is not None and target is not None:
+            self.app.confirm(option.action, target=target)
+        elif option is not None:
+            copy_to_clipboard(self.app, option.command)
+
+    # -- Acknowledgment ------------------------------------------------------------------------------------------------
+
+    @property
+    def unacknowledged(self) -> list[AlarmEntry]:
+        return [entry for entry in self._entries.values() if entry.acknowledgment is None]
+
+    def ask_for_comment(self, *, everything: bool) -> None:
+        """Open the input field. An alarm that appears while the user is typing is not acknowledged."""
+        self._commented = [entry.alarm for entry in self.unacknowledged if everything or entry is self.selected_entry]
+        self.open_input()
+
+    def on_input_submitted(self, event: Input.Submitted) -> None:
+        event.stop()
+        self.close_input()
+        self._acknowledge(self._commented, event.value.strip())
+
+    @work(group="acknowledge", exit_on_error=False)
+    async def _acknowledge(self, alarms: Sequence[Alarm], reason: str) -> None:
+        """Acknowledge the alarms in order, stopping at the first refusal or error."""
+        target = self.model.source.target
+        try:
+            for name in dict.fromkeys(f"{alarm.code} {alarm.subject}" for alarm in alarms):
+                outcome = await self.model.act(target, Action(verb="acknowledge", alarm=name, reason=reason))
+                if outcome.plan.refusal is not None:
+                    self.notify(outcome.plan.refusal.text, severity="warning", markup=False)
+                    return
+        except ControlError as error:
+            self.notify(str(error), severity="warning", markup=False)

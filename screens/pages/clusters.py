@@ -10,10 +10,10 @@ import asyncio
 from collections.abc import Sequence
 from pathlib import Path
 
-from textual.binding import Binding
+from msgspec.structs import replace
 from textual.widgets import Input
 
-from hbcore.api.client.public import ControlError
+from hbcore.api.client.public import ControlError, parse_target
 from hbcore.messages import format_message
 from hbtui import settings
 from hbtui.data.store import StatusSource
@@ -22,21 +22,35 @@ from hbtui.state.model import AppModel
 from hbtui.views import clusters
 from hbtui.views.rows import Column, Row, ViewContext
 from hbtui.widgets.live_table import LiveTable
+from screens.base import BaseApp, UiAction
 from screens.view_types import InputView, TableView
+
+
+def _find_unsaved_blocker(app: BaseApp) -> str | None:
+    return None if app.get_view(ClustersPage).selected_cluster else format_message("tui-clusters-unsaved")
 
 
 class ClustersPage(InputView, TableView):
     PLACEHOLDER_CODE, MAX_INPUT_LENGTH = "tui-clusters-add", 300
-    BINDINGS = [
-        Binding("a", "add", "Add", id="clusters.add"),
-        Binding("delete", "forget", "Remove", id="clusters.remove"),
-    ]
+    ACTIONS = (
+        UiAction("clusters.switch", "enter", "Switch", lambda app: app.get_view(ClustersPage).switch_to_selected(),
+                 "Show the selected cluster", "session", ("cluster",), footer=1),
+        UiAction("clusters.add", "a", "Add", lambda app: app.get_view(ClustersPage).open_input(),
+                 "Save a cluster under a name", "session", footer=2),
+        UiAction("clusters.edit", "e", "Edit", lambda app: app.get_view(ClustersPage).edit_selected(),
+                 "Change the name or the nodes of the saved cluster", "session", ("cluster",), footer=3,
+                 blocker=_find_unsaved_blocker),
+        UiAction("clusters.remove", "delete", "Remove", lambda app: app.get_view(ClustersPage).remove_selected(),
+                 "Remove the cluster from this list; the cluster itself is not changed", "session", ("cluster",),
+                 footer=4, blocker=_find_unsaved_blocker),
+    )  # fmt: skip
 
     def __init__(self, model: AppModel, path: Path) -> None:
         super().__init__(model, format_message("tui-clusters"), "tui-clusters-empty")
         self.path = path
         self.clusters: dict[str, list[str]] = {}
-        self.feeds: dict[str, tuple[AppModel, StatusFeed]] = {}
+        self.feeds: dict[tuple[str, ...], tuple[AppModel, StatusFeed]] = {}  # by targets
+        self._edited = ""  # the saved cluster for which the input field is open
 
     def on_mount(self) -> None:
         self.load_clusters()
@@ -47,21 +61,23 @@ class ClustersPage(InputView, TableView):
     @property
     def current_targets(self) -> list[str]:
         """The connection targets of the cluster that the TUI is showing."""
-        return list(self.model.store.sources)
+        return self.model.targets
 
     def load_clusters(self) -> None:
-        """Load the saved clusters from the settings file and connect to any new ones."""
+        """Load the saved clusters from the settings file, and keep a feed for exactly those that are not displayed."""
         self.clusters = settings.load(self.path).clusters
-        for name, targets in self.clusters.items():
-            if name not in self.feeds and targets != self.current_targets:
-                model = AppModel(clock=self.model.clock)
-                feed = StatusFeed(model, self.paint, role="viewer")
-                try:
-                    feed.set_targets(targets)
-                except ControlError as error:
-                    model.store.add_source(targets[0]).reason = str(error)
-                feed.start()
-                self.feeds[name] = model, feed
+        wanted = {tuple(targets) for targets in self.clusters.values() if targets != self.current_targets}
+        for targets in self.feeds.keys() - wanted:
+            self.app.run_worker(self.feeds.pop(targets)[1].close(), exit_on_error=False)
+        for targets in wanted - self.feeds.keys():
+            model = AppModel(clock=self.model.clock)
+            feed = StatusFeed(model, self.paint, role="viewer", discover=False)
+            try:
+                feed.set_targets(targets)
+            except ControlError as error:
+                model.store.add_source(targets[0]).reason = str(error)
+            feed.start()
+            self.feeds[targets] = model, feed
 
     # -- Content -------------------------------------------------------------------------------------------------------
 
@@ -75,11 +91,13 @@ class ClustersPage(InputView, TableView):
         ]
         if self.current_targets not in self.clusters.values():
             name = self.model.status.cluster if self.model.status else format_message("tui-clusters-current")
-            rows.insert(0, clusters.build_row(name, self.model.source, True, view))
+            row = clusters.build_row(name, self.model.live_source, True, view)
+            rows.insert(0, replace(row, key="cluster:"))  # a saved cluster may have the same name
         return rows
 
     def get_source(self, name: str) -> StatusSource:
-        return self.feeds[name][0].source if name in self.feeds else self.model.source
+        targets = tuple(self.clusters[name])
+        return (self.feeds[targets][0] if targets in self.feeds else self.model).live_source
 
     # -- Switching, adding and removing --------------------------------------------------------------------------------
 
@@ -90,23 +108,42 @@ class ClustersPage(InputView, TableView):
         return name if name in self.clusters else ""
 
     def on_live_table_opened(self, message: LiveTable.Opened) -> None:
+        message.stop()
+        self.switch_to_selected()
+
+    def switch_to_selected(self) -> None:
         if self.selected_cluster and self.clusters[self.selected_cluster] != self.current_targets:
             self.app.switch_cluster(self.clusters[self.selected_cluster])
         else:
             self.app.close_page()
 
-    def action_add(self) -> None:
+    def open_input(self) -> None:
+        self._edited = ""
+        super().open_input()
+
+    def edit_selected(self) -> None:
         self.open_input()
+        self._edited = self.selected_cluster
+        self.input.value = " ".join([self._edited, *self.clusters[self._edited]]).rstrip()
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
+        """Save the cluster. The field stays open if a target is invalid."""
+        event.stop()
         name, *targets = event.value.split() or [""]
+        try:
+            for target in targets:
+                parse_target(target)
+        except ControlError as error:
+            self.notify(str(error), severity="warning", markup=False)
+            return
         self.close_input()
         if name:
-            self.save_cluster(name, targets or self.current_targets)
+            self.save_cluster(name, targets or self.clusters.get(self._edited) or self.current_targets)
+            if self._edited not in ("", name) and name in self.clusters:
+                self.save_cluster(self._edited, [])
 
-    def action_forget(self) -> None:
-        if self.selected_cluster:
-            self.save_cluster(self.selected_cluster, [])
+    def remove_selected(self) -> None:
+        self.save_cluster(self.selected_cluster, [])
 
     def save_cluster(self, name: str, targets: Sequence[str]) -> None:
         """Save a cluster's targets in the settings file, or remove the cluster if `targets` is empty."""

@@ -8,7 +8,7 @@ from hbcore.api.schema import ClusterEvent
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.state.model import AppModel
-from hbtui.views import detail, events
+from hbtui.views import detail, events, failover
 from hbtui.views.rows import Column, Row, ViewContext
 from hbtui.widgets.live_table import LiveTable
 from screens.base import BaseApp, UiAction
@@ -116,5 +116,7 @@ class EventsTab(TableDetailView):
         return rows  # `build_rows` filters by the fields of each event
 
     def build_detail(self, view: ViewContext) -> detail.Lines:
-        event = self.selected_event
+        event, status = self.selected_event, self.model.status
+        if event is not None and status is not None and (item := failover.find_by_event(self.model.failovers, event)):
+            return failover.render_steps(item, status, view)
         return detail.render_event(event, view) if event is not None else []

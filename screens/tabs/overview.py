@@ -12,7 +12,7 @@ from hbcore.api.schema import ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.state.model import AppModel
-from hbtui.views import events, overview
+from hbtui.views import events, failover, overview
 from hbtui.views.rows import Cell, Row
 from hbtui.widgets.live_table import LiveTable
 from screens.base import BaseApp, UiAction, View
@@ -191,7 +191,7 @@ class OverviewTab(View):
         view = model.build_view(width - 2)  # without the marker and the scrollbar
         node_columns, node_rows = overview.build_node_table(status, view)
         matches = overview.filter_groups(status.groups, view.row_filter)
-        failover_lines = self._render_failovers(view.width)
+        failover_lines = failover.render_summary(model.failovers, status, view)
         nodes_height, max_groups_height = overview.split_height(
             height, len(node_rows), len(matches), len(failover_lines)
         )
@@ -212,14 +212,13 @@ class OverviewTab(View):
         self.groups.empty_text = self.describe_empty("tui-no-groups")
         self._update_events(failover_lines)
 
-    def _render_failovers(self, width: int) -> list[Cell]:
-        return []
-
     def _update_events(self, failover_lines: list[Cell]) -> None:
         model = self.model
         if (key := (model.events_version, model.node_names, failover_lines)) != self._events_key:
             self._events_key = key
             rows = [Row(f"failover:{index}", (line,), is_note=True) for index, line in enumerate(failover_lines)]
-            rows += events.build_rows(reversed(model.events[-LATEST_EVENTS:]), model.node_names)
+            hidden_code = failover.SUMMARY_EVENT if failover_lines else None  # the lines above have the same
+            latest = [event for event in model.events[-LATEST_EVENTS:] if event.code != hidden_code]
+            rows += events.build_rows(reversed(latest), model.node_names)
             self.events.show(events.BRIEF_COLUMNS, rows)
             self.events.empty_text = format_message("tui-no-events")

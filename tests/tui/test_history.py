@@ -50,7 +50,7 @@ async def test_history_steps_through_events_and_returns_to_live(size: tuple[int,
         start = record_incident(tui)
         await tui.press("left_square_bracket")
         await tui.shows("HISTORY", time.strftime("%H:%M:%S", time.localtime(start + 600)), "it is mended")
-        assert "heard one-way" not in tui.text and "live 0" not in tui.text
+        assert "heard one-way" not in tui.text and "via node1" not in tui.text
         await tui.press("left_square_bracket", "left_square_bracket")  # faster than the repaint
         await tui.shows(time.strftime("%H:%M:%S", time.localtime(start)), "is heard one-way on every link")
         assert "it is mended" not in tui.text, "later events must be hidden"
@@ -59,12 +59,12 @@ async def test_history_steps_through_events_and_returns_to_live(size: tuple[int,
         await tui.press("right_square_bracket")
         await tui.shows("somebody looked")
         await tui.press("L")
-        await tui.shows("live")
+        await tui.shows("via node1")
         assert "HISTORY" not in tui.text
         await tui.press("left_curly_bracket")
         await tui.shows("HISTORY", "is heard one-way on every link")
         await tui.press("right_curly_bracket")
-        await tui.shows("live")
+        await tui.shows("via node1")
 
 
 async def test_palette_jumps_to_a_typed_time() -> None:
@@ -95,9 +95,21 @@ async def test_actions_are_refused_in_history_mode() -> None:
             await model.act(model.source.target, Action(verb="standby", node=NODE1))
         assert tui.cluster.actions == []
         await tui.press("escape")
-        await tui.shows("live")
+        await tui.shows("via node1")
         await tui.press("s")
-        await tui.shows("Apply")
+        await tui.wait_for_preview()
+
+
+async def test_switching_clusters_leaves_history() -> None:
+    async with running_tui(NARROW) as tui:
+        record_incident(tui)
+        await tui.press("left_square_bracket")
+        await tui.shows("HISTORY")
+        tui.cluster.records = []
+        tui.app.switch_cluster([str(tui.socket)])
+        await tui.shows("via node1")
+        await tui.press("left_square_bracket")
+        await tui.shows("No history was recorded")
 
 
 async def test_timeline_has_a_row_per_node() -> None:
@@ -105,8 +117,8 @@ async def test_timeline_has_a_row_per_node() -> None:
         record_incident(tui)
         await tui.press("left_curly_bracket")
         await tui.shows("HISTORY")
-        (line,) = (text for text in tui.lines[2:6] if text.startswith(" node1"))
-        assert "!" in line and any(text.startswith(" node2") for text in tui.lines[2:6])
+        (line,) = (text for text in tui.lines[2:7] if text.startswith(" node1"))
+        assert "!" in line and any(text.startswith(" node2") for text in tui.lines[2:7])
 
 
 async def test_history_comes_from_a_peer_while_the_local_node_was_down() -> None:

@@ -15,13 +15,13 @@ from typing import Literal
 from msgspec import Struct, field
 
 from hbcore.alerts.incidents import CONSEQUENCE_CODES, CONTACT_LOST_CODES, DELAY_BY_SEVERITY_S, SUPPRESSED_CODES
+from hbcore.api.analysis.failover import FAILURE_EVENTS, PLANNED_STOP_CAUSES, get_stop_cause
 from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus, GroupStatus, LinkStatus
 from hbcore.messages import format_message
-from hbcore.messages.coded_text import get_argument, ref_of, remove_subject
+from hbcore.messages.coded_text import get_argument, remove_subject
 
 FaultKind = Literal["node", "service", "link", "alarm"]
 
-FAILURE_EVENTS = ("resource-failed", "start-failed", "stop-failed", "stop-blocked")
 NO_FAILOVER_ALARMS = ("why-start-failed-here", "alarm-no-failover-target", "group-blocked")  # raised after a failure
 FAILURE_DETAILS = {"start-failed": "unstartable", "stop-failed": "stuck", "stop-blocked": "stuck"}
 SPLIT_BRAIN_CODES = ("both-hold", "yielded", "peer-answers")  # a service ran on two nodes
@@ -38,7 +38,6 @@ SECONDARY_ALARMS = (
     "alarm-link",
     "alarm-interface-missing",
 )
-PLANNED_STOP_CAUSES = ("stopped-by-operator", "pinned", "standby-here", "leaving", "failback")
 ABSENT_STATES = ("lost", "left", "never")
 CORRELATION_WINDOW_S = 3.0  # nodes detect a partition at different times
 STATUS_LAG_S = 1.5  # a status is recorded up to a second after the event that changed it
@@ -378,7 +377,8 @@ def _find_outages(
             case "resource-failed" | "start-failed" | "stop-failed":
                 ongoing.setdefault(group, ServiceOutage(group, event.at)).planned = False
             case "group-stopped":
-                ongoing.setdefault(group, ServiceOutage(group, event.at, planned=_is_planned_stop(event)))
+                planned = get_stop_cause(event) in PLANNED_STOP_CAUSES
+                ongoing.setdefault(group, ServiceOutage(group, event.at, planned=planned))
             case "taken-over":
                 ongoing.setdefault(group, ServiceOutage(group, find_owner_loss_time(event)))
             case "group-started":
@@ -396,11 +396,6 @@ def _find_outages(
             if history.snapshots
         ):
             yield outage
-
-
-def _is_planned_stop(event: ClusterEvent) -> bool:
-    cause = ref_of(get_argument(event.coded, "why"))
-    return cause is not None and cause["code"].removeprefix("cause-") in PLANNED_STOP_CAUSES
 
 
 def _is_group_started(groups: Iterable[GroupStatus], name: str) -> bool:

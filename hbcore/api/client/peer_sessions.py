@@ -1,54 +1,40 @@
-"""Poll the status of every node, not only the one that the user connected to, in order to detect a split brain.
+"""Sessions with the nodes that the user did not name, to continue when the named one fails and to detect a split brain.
 
-The other nodes are reached through the daemons' tunnel when the client runs on a cluster node, and otherwise by SSH to
-their names. These connections are read-only, never prompt the user and never block the TUI. If a node is unreachable,
-its `PeerPollState` records the error. `add_split_brain_alarms` runs the comparison once, so that hbctl shows the same
-alarms as the TUI.
+A client on a cluster node reaches the others through the daemons' tunnel. Any other client uses SSH, to a node's name
+or else to the addresses from which its heartbeats come. `add_split_brain_alarms` compares the nodes' statuses once, so
+that hbctl shows the same alarms as the TUI.
 """
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Sequence
+from ipaddress import ip_address
 from pathlib import Path
 
-import msgspec
-from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.api.analysis.split_brain import Contradiction, NodeView, build_node_view, find_contradictions
 from hbcore.api.analysis.split_brain_advice import build_split_brain_alarms
-from hbcore.api.client.connection import ApiClient, connect
+from hbcore.api.client.connection import ApiClient, StatusUpdate, connect
+from hbcore.api.client.session import MANUAL_RETRY_CODES, ClientSession, Disconnected
 from hbcore.api.client.target import ConnectionTarget, parse_host, parse_target
+from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema import ClusterEvent, ClusterStatus, NodeStatus, Role
 from hbcore.api.server.listener import default_socket_path
+from hbcore.api.tasks import run_until_first_done
 
 POLL_INTERVAL_S = 1.0  # the rate at which hbcored sends status notifications
-MAX_FULL_RATE_NODES = 8  # with more nodes than this, each is polled less often
+MIN_POLL_INTERVAL_S = 0.1  # during a burst of events
 RETRY_DELAYS_S = (1.0, 2.0, 5.0, 10.0)
-PERMANENT_ERROR_CODES = frozenset(
-    {"bad-target", "no-ssh", "host-key-unknown", "host-key-refused", "host-key-changed", "ssh-auth", "tui-another-node"}
-)
+MAX_ADDRESSES = 3  # per node; each unreachable one costs a connection timeout
 
 COMPARE_INTERVAL_S = 0.05
 REPLY_TIMEOUT_S = 1.0  # for the first status of the other nodes
 COMPARE_TIMEOUT_S = 3.0
-
-
-class PeerPollState(Struct):
-    """The result of polling one node.
-
-    Attributes:
-        target_name: The target through which the node is reached, for use in messages.
-        view: Its latest view, which is kept after an error; None if it has never responded.
-        error: Why there is no current view, or "".
-    """
-
-    target_name: str
-    view: NodeView | None = None
-    error: str = ""
 
 
 def resolve_node_target(node: str, target: ConnectionTarget | str) -> ConnectionTarget:
@@ -68,88 +54,166 @@ def resolve_node_target(node: str, target: ConnectionTarget | str) -> Connection
     host = parse_host(node).host  # the name came from a node, so allow only a host name
     if entry_target.is_local:
         directory = Path(entry_target.socket or default_socket_path()).parent
-        return msgspec.structs.replace(parse_target(str(directory / "nodes" / host)), sudo=entry_target.sudo)
-    return msgspec.structs.replace(entry_target, host=host)
+        return replace(parse_target(str(directory / "nodes" / host)), sudo=entry_target.sudo)
+    return replace(entry_target, host=host)
 
 
-class PeerStatusPoller:
-    """Background tasks that poll the status of a set of nodes.
+def list_ssh_routes(node: NodeStatus, entry: ConnectionTarget, entry_node: str) -> list[ConnectionTarget]:
+    """Return the SSH targets that may lead to a node, beginning with those that resemble the user's own.
+
+    Args:
+        node: The node, as another one reports it.
+        entry: The target to which the user connected. An address is tried with its ssh_config settings.
+        entry_node: The name of the node to which `entry` leads.
+    """
+    names = [node.name]
+    if entry.host != entry_node and entry.host == entry_node.partition(".")[0]:
+        names.insert(0, node.name.partition(".")[0])
+    names = [name for name in dict.fromkeys(names) if _is_host(name)]
+    base = ConnectionTarget(host=node.name, sudo=entry.sudo) if entry.is_local else entry
+    by_name = [replace(base, host=name) for name in names]
+    addresses = [address for address in node.addresses if _is_host(address) and not address.startswith("fe80:")]
+    by_address = [
+        replace(base, address=address, known_as=tuple(names)) for address in addresses[:MAX_ADDRESSES] if names
+    ]
+    return [*by_address, *by_name] if _is_address(entry.host) else [*by_name, *by_address]
+
+
+def _is_host(text: str) -> bool:
+    """True if the text, which came from a node, is nothing but a host name or address."""
+    try:
+        return parse_host(text).host == text and "%" not in text
+    except ControlError:
+        return False
+
+
+def _is_address(text: str) -> bool:
+    try:
+        ip_address(text)
+    except ValueError:
+        return False
+    return True
+
+
+class PeerSession(ClientSession):
+    """A session that tries several routes to a node, and verifies that it has reached that node.
 
     Attributes:
-        peers: The state of each polled node, by name.
+        subscribes: Whether it receives events and every change of status. Once it does, it continues to until it
+            reconnects. Otherwise it only polls the status.
+        poll_interval_s: The time between two requests for the status.
     """
 
     def __init__(
         self,
+        node: str,
+        list_routes: Callable[[], Sequence[ConnectionTarget]],
+        *,
         tool: str,
-        clock: Callable[[], float],
-        on_change: Callable[[], None],
-        on_status: Callable[[ClusterStatus], None] = lambda status: None,
+        role: Role | None,
+        get_cluster: Callable[[], str] = lambda: "",
+        host_key_prompt: HostKeyPrompt | None = None,
     ) -> None:
-        """Create a poller without any nodes.
+        """Create a session without connecting yet.
 
         Args:
-            tool: The name of this program, for "hello".
-            clock: Returns the time in seconds with which views are stamped.
-            on_change: Called when a node starts responding or its error changes. It is not called for every status: the
-                TUI redraws once a second anyway, and each node would add another redraw.
-            on_status: Called with every status received.
+            node: The name of the node; "" accepts any.
+            list_routes: Returns at least one target to try, in order. It is called for each attempt.
+            tool: As in `connect`.
+            role: As in `connect`.
+            get_cluster: Returns the name of the cluster to which the node must belong; "" accepts any.
+            host_key_prompt: As in `connect`.
         """
-        self.peers: dict[str, PeerPollState] = {}
-        self._tool, self._clock, self._on_change, self._on_status = tool, clock, on_change, on_status
-        self._tasks: dict[str, asyncio.Task[None]] = {}
+        super().__init__(
+            list_routes()[0], tool=tool, role=role, host_key_prompt=host_key_prompt, backoff_s=RETRY_DELAYS_S
+        )
+        self.subscribes = False
+        self.poll_interval_s = POLL_INTERVAL_S
+        self._node = node
+        self._list_routes = list_routes
+        self._get_cluster = get_cluster
+        self._last_route: ConnectionTarget | None = None
+        self._rejected_routes: set[ConnectionTarget] = set()  # repeated failed logins could lock the account
+        self._poll_due = asyncio.Event()
 
-    def set_nodes(self, nodes: Iterable[str], target: ConnectionTarget | str) -> None:
-        """Poll exactly these nodes from now on, reaching them by way of `target`, to which the user connected."""
-        wanted = set(nodes)
-        for node in self._tasks.keys() - wanted:
-            self._tasks.pop(node).cancel()
-            del self.peers[node]
-        for node in wanted - self._tasks.keys():
-            self.peers[node] = PeerPollState(node)
-            self._tasks[node] = asyncio.create_task(self._poll_with_retry(node, target))
+    def subscribe(self) -> None:
+        """Begin to receive events and every change of status."""
+        if not self.subscribes:
+            self.subscribes = True
+            self._poll_due.set()
 
-    async def close(self) -> None:
-        for task in self._tasks.values():
-            task.cancel()
-        if self._tasks:
-            await asyncio.wait(self._tasks.values(), timeout=0.8)
+    @contextlib.asynccontextmanager
+    async def _connect(self) -> AsyncIterator[ApiClient]:
+        """Connect by the first route that works, beginning with the one that worked last.
 
-    async def _poll_with_retry(self, node: str, target: ConnectionTarget | str) -> None:
-        peer, failures = self.peers[node], 0
-        while True:
-            try:
-                node_target = resolve_node_target(node, target)
-                peer.target_name = str(node_target)
-                async with connect(node_target, tool=self._tool, role="viewer") as client:
-                    failures = 0
-                    await self._poll_status(client, node, peer)
-            except ControlError as error:
-                changed, peer.error = peer.error != error.text, error.text
-                if changed:
-                    self._on_change()
-                if error.code in PERMANENT_ERROR_CODES:  # repeated failed logins could lock the account
-                    return
-            await asyncio.sleep(RETRY_DELAYS_S[min(failures, len(RETRY_DELAYS_S) - 1)] * self._interval_factor)
-            failures += 1
+        A host key that is not trusted ends the attempt, so that another route cannot be used to bypass it.
+        """
+        errors: list[ControlError] = []
+        routes = [route for route in self._list_routes() if route not in self._rejected_routes]
+        for route in sorted(routes or self._list_routes(), key=lambda route: route != self._last_route):
+            async with contextlib.AsyncExitStack() as stack:
+                try:
+                    client = await stack.enter_async_context(
+                        connect(route, tool=self._tool, role=self._role, host_key_prompt=self._host_key_prompt)
+                    )
+                    self._verify(client, route)
+                except ControlError as error:
+                    errors.append(error)
+                    if error.code in MANUAL_RETRY_CODES:
+                        self._rejected_routes.add(route)
+                    if error.code.startswith("host-key-"):
+                        break
+                    continue
+                self.target = self._last_route = route
+                yield client
+                return
+        raise self._select_error(errors, routes)
 
-    @property
-    def _interval_factor(self) -> float:
-        """The factor by which poll and retry intervals are lengthened in a large cluster."""
-        return max(1.0, len(self._tasks) / MAX_FULL_RATE_NODES)
+    def _verify(self, client: ApiClient, route: ConnectionTarget) -> None:
+        hello = client.hello
+        if self._node not in ("", hello.node):
+            raise ControlError("tui-another-node", target=route, node=hello.node)
+        if self._get_cluster() not in ("", hello.cluster):
+            raise ControlError("tui-another-node", target=route, node=f"{hello.node}, {hello.cluster}")
 
-    async def _poll_status(self, client: ApiClient, node: str, peer: PeerPollState) -> None:
-        while True:
-            interval_s = POLL_INTERVAL_S * self._interval_factor
-            status = await client.get_status()
-            if node not in ("", status.node):  # on this host, the name resolves to a different node
-                raise ControlError("tui-another-node", target=peer.target_name, node=status.node)
-            changed = peer.view is None or bool(peer.error)
-            peer.view, peer.error = build_node_view(status, self._clock(), interval_s), ""
-            self._on_status(status)
-            if changed:
-                self._on_change()
-            await asyncio.sleep(interval_s)
+    def _select_error(self, errors: Sequence[ControlError], routes: Sequence[ConnectionTarget]) -> ControlError:
+        """Return the most informative error of an attempt. It also determines whether there is another attempt."""
+        is_transient = self._last_route in routes and errors[0].code not in MANUAL_RETRY_CODES
+        if is_transient and errors[-1].code != "host-key-changed":
+            return errors[0]  # the node is probably down, and will be back on the same route
+        error = min(
+            errors,
+            key=lambda error: (
+                not error.code.startswith("host-key-"),
+                error.code not in MANUAL_RETRY_CODES,
+                error.code == "unknown-host",
+            ),
+        )
+        if error.code in MANUAL_RETRY_CODES:
+            self._rejected_routes.clear()  # only the user starts the next attempt
+        return error
+
+    async def _forward_notifications(self, client: ApiClient) -> None:
+        await self._poll_status(client, until_subscribed=True)
+        if self.target.is_local:  # the tunnel carries events, but no status notifications
+            error = await run_until_first_done(super()._forward_notifications(client), self._poll_status(client))
+            if error is not None:
+                raise error
+        else:
+            await super()._forward_notifications(client)
+
+    async def _poll_status(self, client: ApiClient, *, until_subscribed: bool = False) -> None:
+        while not (until_subscribed and self.subscribes):
+            self._poll_due.clear()
+            self._enqueue(StatusUpdate(await client.get_status(), time.monotonic()))
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(self.poll_interval_s):
+                    await self._poll_due.wait()
+                    await asyncio.sleep(MIN_POLL_INTERVAL_S)
+
+    def _enqueue_event(self, event: ClusterEvent) -> None:
+        super()._enqueue_event(event)
+        self._poll_due.set()
 
 
 async def add_split_brain_alarms(
@@ -168,20 +232,36 @@ async def add_split_brain_alarms(
     """
     if client.hello.capabilities is not None and client.hello.capabilities.engine != "hbcore":
         return status
-    poller, started_at = PeerStatusPoller(tool, time.monotonic, lambda: None), time.monotonic()
-    poller.set_nodes(["", *(node.name for node in status.nodes if node.name != status.node)], target)
+    waiting = {"", *(node.name for node in status.nodes if node.name != status.node)}
+    views_by_node: dict[str, NodeView] = {}
+
+    async def follow(node: str) -> None:
+        with contextlib.suppress(ControlError):
+            route = resolve_node_target(node, target)
+            session = PeerSession(node, lambda: [route], tool=tool, role="viewer")
+            async with contextlib.aclosing(session.stream_updates()) as updates:
+                async for update in updates:
+                    if isinstance(update, StatusUpdate):
+                        views_by_node[node] = build_node_view(update.status, update.received_at)
+                    if isinstance(update, StatusUpdate | Disconnected):
+                        waiting.discard(node)
+        waiting.discard(node)
+
+    tasks, started_at = [asyncio.create_task(follow(node)) for node in waiting], time.monotonic()
     contradictions: tuple[Contradiction, ...] = ()
-    while True:
-        await asyncio.sleep(COMPARE_INTERVAL_S)
-        now = time.monotonic()
-        views = [peer.view for peer in poller.peers.values() if peer.view is not None]
-        contradictions = find_contradictions(views, contradictions, now)
-        waiting = any(peer.view is None and not peer.error for peer in poller.peers.values())
-        if now - started_at > (COMPARE_TIMEOUT_S if contradictions else REPLY_TIMEOUT_S) or (
-            not waiting and all(contradiction.confirmed for contradiction in contradictions)
-        ):
-            break
-    await poller.close()
+    try:
+        while True:
+            await asyncio.sleep(COMPARE_INTERVAL_S)
+            now, views = time.monotonic(), list(views_by_node.values())
+            contradictions = find_contradictions(views, contradictions, now)
+            if now - started_at > (COMPARE_TIMEOUT_S if contradictions else REPLY_TIMEOUT_S) or (
+                not waiting and all(contradiction.confirmed for contradiction in contradictions)
+            ):
+                break
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait(tasks, timeout=1.0)
     return replace(
         status, alarms=[*build_split_brain_alarms(views, contradictions, build_node_view(status, now)), *status.alarms]
     )

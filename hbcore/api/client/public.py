@@ -4,6 +4,7 @@
 """
 
 from hbcore.api.action_commands import format_action
+from hbcore.api.analysis.failover import Failover, FailoverStep, FailoverTracker
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.risks import Risk, describe_acceptance, describe_risk, list_open_risks, list_risks
 from hbcore.api.analysis.split_brain import Contradiction, NodeView, build_node_view, find_contradictions
@@ -29,7 +30,13 @@ from hbcore.api.analysis.summary import (
 )
 from hbcore.api.client.changes import apply_and_follow, build_apply_params
 from hbcore.api.client.connection import RELOAD_TIMEOUT_S, ApiClient, EventUpdate, Notification, StatusUpdate, connect
-from hbcore.api.client.peer_sessions import PeerPollState, PeerStatusPoller, add_split_brain_alarms, resolve_node_target
+from hbcore.api.client.peer_sessions import (
+    POLL_INTERVAL_S,
+    PeerSession,
+    add_split_brain_alarms,
+    list_ssh_routes,
+    resolve_node_target,
+)
 from hbcore.api.client.session import ClientSession, Connected, Disconnected, SessionUpdate
 from hbcore.api.client.ssh import build_remote_command, build_sudo_argv
 from hbcore.api.client.ssh_config import list_ssh_hosts
@@ -40,6 +47,7 @@ from hbcore.redact import MASK, find_secrets, is_secret_name, mask_secrets, spli
 
 __all__ = [
     "MASK",
+    "POLL_INTERVAL_S",
     "RELOAD_TIMEOUT_S",
     "ApiClient",
     "ClientSession",
@@ -50,11 +58,13 @@ __all__ = [
     "ControlError",
     "Disconnected",
     "EventUpdate",
+    "Failover",
+    "FailoverStep",
+    "FailoverTracker",
     "HostKeyPrompt",
     "NodeView",
     "Notification",
-    "PeerPollState",
-    "PeerStatusPoller",
+    "PeerSession",
     "RecoveryOption",
     "Risk",
     "SessionUpdate",
@@ -89,6 +99,7 @@ __all__ = [
     "list_recovery_options",
     "list_risks",
     "list_ssh_hosts",
+    "list_ssh_routes",
     "mask_secrets",
     "parse_host",
     "parse_target",

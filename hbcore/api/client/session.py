@@ -11,7 +11,7 @@ import contextlib
 import random
 import time
 from collections import deque
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, Sequence
 
 from msgspec import Struct
 
@@ -26,7 +26,17 @@ BACKOFF_S = (0.5, 1.0, 2.0, 5.0, 10.0)
 BACKOFF_LOCAL_S = (0.2, 0.4, 0.6, 0.8, 1.0)
 # An automatic retry after these errors would repeat a prompt or lock an account.
 MANUAL_RETRY_CODES = frozenset(
-    {"bad-target", "no-ssh", "host-key-unknown", "host-key-refused", "host-key-changed", "ssh-auth", "sudo-failed"}
+    {
+        "bad-target",
+        "no-ssh",
+        "host-key-unknown",
+        "host-key-untrusted",
+        "host-key-refused",
+        "host-key-changed",
+        "ssh-auth",
+        "sudo-failed",
+        "tui-another-node",
+    }
 )
 PING_AFTER_IDLE_S = 20.0  # SSH only: a hung local daemon stays connected, and the TUI shows the status's age
 _PING_TIMEOUT_S = 3.0
@@ -109,7 +119,7 @@ class ClientSession:
         """Reconnect immediately instead of waiting for the backoff delay."""
         self._retry_requested.set()
 
-    async def stream_updates(self) -> AsyncIterator[SessionUpdate]:
+    async def stream_updates(self) -> AsyncGenerator[SessionUpdate, None]:
         """Connect, and yield connection changes, statuses and events until `close` is called."""
         self._task = asyncio.create_task(self._run())
         try:
@@ -136,15 +146,16 @@ class ClientSession:
         self._updates.append(update)
         self._ready.set()
 
+    def _connect(self) -> contextlib.AbstractAsyncContextManager[ApiClient]:
+        return connect(self.target, tool=self._tool, role=self._role, host_key_prompt=self._host_key_prompt)
+
     async def _run(self) -> None:
         attempt = 0
         delays = self._backoff_s
         while True:
             self._retry_requested.clear()
             try:
-                async with connect(
-                    self.target, tool=self._tool, role=self._role, host_key_prompt=self._host_key_prompt
-                ) as client:
+                async with self._connect() as client:
                     self.client = client
                     self._enqueue(Connected(client.hello))
                     attempt = 0

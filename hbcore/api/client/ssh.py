@@ -142,6 +142,8 @@ class OpenSshTransport(ProcessTransport):
         argv = ["ssh", "-T", *(["-F", config] if config else []), "-o", "BatchMode=yes"]
         argv += ["-o", f"ConnectTimeout={SSH_CONNECT_TIMEOUT_S:.0f}", "-o", f"ServerAliveInterval={SSH_KEEPALIVE_S}"]
         argv += [*(["-p", str(target.port)] if target.port else []), *(["-l", target.user] if target.user else [])]
+        if target.address:  # a shared connection to `target.host` would lead to another node
+            argv += ["-o", f"HostName={target.address}", "-o", "ControlPath=none"]
         super().__init__(target, [*argv, "--", target.host, *shlex.split(command)], "no-ssh")
 
 

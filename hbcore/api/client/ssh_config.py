@@ -135,7 +135,7 @@ def _build_settings(target: ConnectionTarget, options: Mapping[str, list[str]]) 
         value = options.get(keyword, [default])[0]
         return default if value in _UNSET_VALUES else value
 
-    host = get_option("hostname", target.host)
+    host = target.address or get_option("hostname", target.host)
     ssh_dir = Path.home() / ".ssh"
     identities = [_expand_path(value) for value in options.get("identityfile", []) if value not in _UNSET_VALUES]
     known_hosts = get_option("userknownhostsfile", str(ssh_dir / "known_hosts")).split()
@@ -144,7 +144,7 @@ def _build_settings(target: ConnectionTarget, options: Mapping[str, list[str]]) 
         host=host,
         port=int(get_option("port", "22")),
         user=target.user or get_option("user") or getpass.getuser(),
-        host_key_name=get_option("hostkeyalias", host),
+        host_key_name=target.address or get_option("hostkeyalias", host),
         identities=tuple(identities or [ssh_dir / name for name in _DEFAULT_IDENTITIES]),
         identities_only=get_option("identitiesonly") == "yes",
         known_hosts=tuple(_expand_path(value) for value in known_hosts),

@@ -18,11 +18,12 @@ import queue
 import socket
 import subprocess
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
 import paramiko
+from msgspec.structs import replace
 from paramiko.auth_strategy import AuthSource, AuthStrategy, InMemoryPrivateKey, OnDiskPrivateKey
 
 from hbcore.api.client.ssh_config import SshSettings, load_ssh_settings
@@ -178,10 +179,12 @@ class ParamikoTransport:
         for path in (*settings.known_hosts, hbtui_known_hosts_path()):
             with contextlib.suppress(OSError):
                 client.load_system_host_keys(str(path))
-        client.set_missing_host_key_policy(_PromptHostKeyPolicy(self, settings))
-        auth = _PublicKeyAuth(settings)
         # A known_hosts entry includes the port only if it is not 22 and there is no HostKeyAlias.
         port = settings.port if settings.host_key_name == settings.host else 22
+        if known_name := _find_known_name(target.known_as, settings):
+            settings = replace(settings, host_key_name=known_name)
+        client.set_missing_host_key_policy(_PromptHostKeyPolicy(self, settings))
+        auth = _PublicKeyAuth(settings)
         try:
             client.connect(
                 settings.host_key_name,
@@ -337,6 +340,17 @@ def _read_public_key(path: Path) -> bytes | None:
 
 def _make_auth_error(settings: SshSettings, auth: _PublicKeyAuth) -> ControlError:
     return ControlError("ssh-auth", user=settings.user, host=settings.host_key_name, tried=", ".join(auth.tried) or "-")
+
+
+def _find_known_name(names: Sequence[str], settings: SshSettings) -> str:
+    """Return the first of a host's names for which known_hosts has a key, or ""."""
+    known = paramiko.HostKeys()
+    for path in (*settings.known_hosts, hbtui_known_hosts_path()) if names else ():
+        with contextlib.suppress(OSError):
+            known.load(str(path))
+    return next(
+        (name for name in names if known.lookup(name if settings.port == 22 else f"[{name}]:{settings.port}")), ""
+    )
 
 
 def _matches_known_hosts_pattern(settings: SshSettings, name: str) -> bool:

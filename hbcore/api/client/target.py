@@ -23,6 +23,9 @@ class ConnectionTarget(Struct, frozen=True):
     """A local socket or an SSH host. With `sudo` and neither of them, it is this host.
 
     If `user` or `port` is None, ssh_config determines it. With `sudo`, hbctl runs there as root and relays the calls.
+
+    With `address`, the connection goes there instead, but with the ssh_config settings of `host`. Its host key is
+    looked up under the names in `known_as`, and under the address if known_hosts has none of them.
     """
 
     socket: Path | None = None
@@ -30,6 +33,8 @@ class ConnectionTarget(Struct, frozen=True):
     user: str | None = None
     port: int | None = None
     sudo: bool = False
+    address: str = ""
+    known_as: tuple[str, ...] = ()
 
     @property
     def is_local(self) -> bool:
@@ -38,7 +43,8 @@ class ConnectionTarget(Struct, frozen=True):
     def __str__(self) -> str:
         if self.socket is not None:
             return str(self.socket)
-        host = f"[{self.host}]" if ":" in self.host else self.host or "localhost"
+        host = self.address or self.host or "localhost"
+        host = f"[{host}]" if ":" in host else host
         return (f"{self.user}@" if self.user else "") + host + (f":{self.port}" if self.port else "")
 
 

@@ -27,12 +27,18 @@ SSH_KEEPALIVE_S = 5
 
 
 class UnknownHostKey(Struct, frozen=True):
-    """An SSH host key that is not in known_hosts. `fingerprint` is SHA256, as shown by `ssh-keygen -l`."""
+    """An SSH host key that is not in known_hosts.
+
+    Attributes:
+        fingerprint: Its SHA256 fingerprint, as shown by `ssh-keygen -l`.
+        node: The node that the host is expected to be, if the user did not ask for this connection.
+    """
 
     host: str
     port: int
     key_type: str
     fingerprint: str
+    node: str = ""
 
 
 # Returns "once", "save" (to hbtui's own known_hosts) or "abort".

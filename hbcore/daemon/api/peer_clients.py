@@ -124,6 +124,11 @@ class PeerClients:
             self._send_addresses()
 
     @property
+    def addresses(self) -> dict[str, list[str]]:
+        """The source addresses of each peer's latest heartbeats."""
+        return {node: list(dict.fromkeys(ip for ip, _ in endpoints)) for node, endpoints in self._addresses.items()}
+
+    @property
     def unreachable(self) -> dict[str, Message]:
         """The reason why each unreachable peer cannot be queried. Brief outages such as restarts are omitted."""
         now = time.monotonic()

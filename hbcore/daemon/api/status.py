@@ -93,6 +93,7 @@ class StatusInputs(Struct):
     failures: Mapping[tuple[str, str], str] = field(default_factory=dict)  # EventLog.failures
     uptimes: Uptimes = field(default_factory=Uptimes)
     unreachable: Mapping[str, Message] = field(default_factory=dict)  # PeerClients.unreachable
+    addresses: Mapping[str, list[str]] = field(default_factory=dict)  # PeerClients.addresses
     acks: Mapping[str, ClusterEvent] = field(default_factory=dict)  # EventLog.acks
     versioned: bool = False  # ConfigWorkerClient.versioned
     accepted_risks: tuple[AcceptedRisk, ...] = ()  # the engine's configuration lacks them
@@ -212,6 +213,7 @@ def _build_node(state: EngineState, name: str, inputs: StatusInputs, now_ns: int
         "failures": failures,
         "connectivity": CONNECTIVITY_LABELS[worst],
         "unreachable": inputs.unreachable.get(name),
+        "addresses": inputs.addresses.get(name, []),
         "config_digest": f"{state.config.digest() if peer is None else peer.report.config_digest:08x}",
     }
 

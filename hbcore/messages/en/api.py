@@ -77,6 +77,7 @@ MESSAGES: dict[str, str] = {
     "ssh-auth": "SSH authentication failed for {user}@{host} (keys tried: {tried}). Load the right key with ssh-add.",
     "host-key-unknown": "{name} is not in known_hosts; its {kind} key fingerprint is {fingerprint}. Verify it on the "
     "node (ssh-keygen -lf /etc/ssh/ssh_host_*_key.pub), then connect once with ssh.",
+    "host-key-untrusted": "The host key of {name} is not in known_hosts. Press Ctrl+R to review it.",
     "host-key-refused": "The host key of {name} was not accepted.",
     "host-key-changed": "The host key of {name} has CHANGED to {fingerprint}: someone may be intercepting the "
     "connection. If the node was reinstalled, run: ssh-keygen -R '{name}'",

@@ -41,7 +41,6 @@ For Nagios and Icinga: hbctl health""",
     "alarm-real-server": "virtual service {service} has real servers that fail their checks from {node}: {servers}",
     "alarm-director": "the load balancer for {file} on {node} reports an error: {reason}",
     # Alarms of other nodes
-    "alarm-on-node": "on {node}: {text}",
     "peer-alarm": "{node} reports {alarm}. Run `hbctl status` on {node} for details",
     "peer-alarm-contact": "an unreachable node or a failed heartbeat link",
     "peer-alarm-ping": "an unreachable or unreliable ping node",

@@ -83,7 +83,7 @@ MESSAGES: dict[str, str] = {
     "confirmation.",
     "pcmk-gap-stopped": "No fence device is running: an unreachable node cannot be fenced.",
     # Events
-    "pcmk-done": "{resource}: {task} on {node}",
+    "pcmk-done": "{resource}: {task} on {node} ({seconds} s)",
     "pcmk-failed": "{resource}: {task} on {node} failed: {reason}",
     "pcmk-fenced": "{node}: {action} requested by {by}: {state}",
     "pcmk-changed": "The configuration was changed with {tool} on {node}",

@@ -58,13 +58,41 @@ MESSAGES: dict[str, str] = {
     "tui-plan-timeout": "Still running after {elapsed}.",
     "tui-plan-unknown": "Connection lost during the operation ({reason}); check the dashboard for the result.",
     "tui-fence-why": "Continue only if you have verified that {node} is powered off.",
+    # Failovers and planned moves
+    "tui-failover-done": "{groups} failed over {route}",
+    "tui-failover-moved": "{groups} moved {route}",
+    "tui-failover-recovered": "{groups} recovered on {node}",
+    "tui-failover-down": "down {duration}",
+    "tui-failover-down-up-to": "down up to {duration}",
+    "tui-failover-down-about": "down about {duration}",
+    "tui-failover-waiting": "waiting: {reason}",
+    "tui-failover-groups": Plural("{count} group", "{count} groups"),
+    "tui-failover-more": Plural("{count} more group is not running yet", "{count} more groups are not running yet"),
+    "tui-step-last-heartbeat": "last heartbeat from {node}",
+    "tui-step-lost": "{node} is unreachable",
+    "tui-step-fencing": "fencing {node}",
+    "tui-step-fenced": "{node} is confirmed off",
+    "tui-step-leaving": "hbcored is shutting down on {node}",
+    "tui-step-moving": "moving to {peer}",
+    "tui-step-resource-stopping": "stopping {resource} on {node}",
+    "tui-step-resource-stopped": "{resource} stopped on {node}",
+    "tui-step-stopped": "stopped on {node}",
+    "tui-step-takeover": "{node} takes over",
+    "tui-step-resource-starting": "starting {resource} on {node}",
+    "tui-step-resource-started": "{resource} started on {node}",
+    "tui-step-running": "running on {node}",
+    "tui-reported-by": "{text} (reported by {nodes})",
     # Unknown SSH hosts
+    "tui-host-standby": "hbtui also connects to {node}, so that it can continue if the current node fails.",
+    "tui-host-outage": "The connection to the cluster is lost. hbtui can continue through {node}.",
     "tui-host-title": "Unknown SSH host",
     "tui-host-unknown": "The host key of {target} is not in known_hosts. Its fingerprint is:",
     "tui-host-compare": "Compare it with `ssh-keygen -lf /etc/ssh/ssh_host_*_key.pub` on the node's console.",
     # Startup
     "tui-dumb-terminal": "hbtui: TERM={term} is not supported; set TERM (for example xterm-256color) or use --once",
     "tui-background": "hbtui: cannot run in the background; start it without & or use --once",
+    "tui-sudo-mixed": "--sudo cannot be used with both local and SSH targets. Name only one node; hbtui finds the "
+    "others.",
     "tui-unreachable": "hbtui: {target}: {reason}",
     # Header texts with arguments
     "tui-live": "live {age}",
@@ -72,7 +100,7 @@ MESSAGES: dict[str, str] = {
     "tui-data-age": ", data {age} old",
     "tui-reconnects": "reconnecting in {seconds} s",
     "tui-reconnects-now": "reconnecting now",
-    "tui-disconnected": "disconnected",
+    "tui-disconnected": "disconnected (Ctrl+R retries)",
     "tui-connecting": "connecting",
     "tui-role-viewer": "VIEWER",
     "tui-role-operator": "OPERATOR",
@@ -128,8 +156,8 @@ MESSAGES: dict[str, str] = {
     "tui-about": "about {name}",
     # hbtui --help
     "hbtui-about": "Monitor and manage a high-availability cluster. TARGET is a socket path, [USER@]HOST for SSH, or "
-    "the name of a saved cluster (key 0); the default is the local node. With several targets from one cluster, the "
-    "TUI switches to another when one stops responding.",
+    "the name of a saved cluster (key 0); the default is the local node. If that node stops responding, the TUI "
+    "continues through another.",
     "hbtui-epilog": "Exit status with --once or without a terminal: 0 ok, 1 warning, 2 critical or no daemon, "
     "3 unknown. "
     "Keys: ? help, : command, / filter, q quit.",
@@ -164,6 +192,7 @@ MESSAGES: dict[str, str] = {
     "tui-settings-unsaved": "The setting could not be saved: {reason}",
     "tui-clusters": "Clusters",
     "tui-clusters-empty": "No saved clusters. Press a to add one.",
+    "tui-clusters-unsaved": "This cluster is not saved. Press a to save it.",
     "tui-clusters-current": "current",
     "tui-clusters-connecting": "connecting ...",
     "tui-clusters-add": "NAME [USER@]HOST ...   (NAME alone: current cluster)   Enter: save   Esc: back",

@@ -38,15 +38,20 @@ def test_partition_shows_split_brain_banner_in_time_with_recovery_advice() -> No
     with Cluster() as c, Tmux([c.socket("node1"), c.socket("node2")], NARROW) as tmux:
         c.start()
         reset_cluster(c)
-        tmux.shows("live", "OK", "httpd")
+        tmux.shows("HEALTHY", "httpd")
         cut_at = partition(c)
         tmux.until(lambda screen: "██ PARTITION" in screen or "██ SPLIT-BRAIN" in screen)
         elapsed = time.monotonic() - cut_at
         print(f"the band came {elapsed:.2f} s after the cut; the bound is {BOUND_S} s")
         assert elapsed <= BOUND_S * BUSY_FACTOR + 2 * c.stalls.longest_ms(cut_at) / 1000
         tmux.shows(f"SPLIT-BRAIN: {GROUP} runs on node1 AND node2")
-        tmux.press_until("!", lambda screen: "node2 sees" in screen)
-        tmux.shows("██ SPLIT-BRAIN", "LOST", "Recovery options", "Repair the network")
+        tmux.press_until("!", lambda screen: "Recovery options" in screen)
+        tmux.shows("██ SPLIT-BRAIN", "node2 sees", "LOST", "Repair the network")
+        print(tmux.screen())
+        tmux.click("Stop the cluster")
+        tmux.shows("hbctl cluster stop --force")
+        print(tmux.screen())
+        tmux.press("Home")
         tmux.press_until("a", lambda screen: "optional" in screen)
         tmux.press("-l", REASON)  # may follow a second "a" if the TUI was slow to show the field
         tmux.press("Enter")
@@ -62,7 +67,7 @@ def test_tui_on_one_node_detects_a_heartbeat_cut_through_the_tunnel() -> None:
     with Cluster() as c, Tmux([c.socket("node1")], NARROW) as tmux:
         c.start()
         reset_cluster(c)
-        tmux.shows("live", "OK", "httpd")
+        tmux.shows("HEALTHY", "httpd")
         c.cut_heartbeats()
         tmux.shows("██ PARTITION: node1 | node2", "node1 runs")
         assert c.hbctl("node1", "ack", "--reason", REASON).code == 0

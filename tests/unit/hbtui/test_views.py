@@ -10,12 +10,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 from rich.cells import cell_len
 
-from hbcore.api.client.public import PeerPollState, build_node_view
 from hbcore.api.schema import CheckStatus, ClusterStatus, GroupStatus, PlannedEffect
 from hbtui.data import filter
 from hbtui.data.latency_history import BUCKET_S, LOST_SAMPLE, MAX_BUCKETS, SampleSeries
-from hbtui.data.node_views import AlarmEntry, NodeViewSet
-from hbtui.data.store import StatusSource, StatusStore
+from hbtui.data.node_views import AlarmEntry
+from hbtui.data.store import StatusSource
 from hbtui.state.operation import is_effect_done
 from hbtui.views import detail, events, formatting, header, overview
 from hbtui.views.glyphs import ASCII, UNICODE, Glyphs, select_glyphs
@@ -353,12 +352,3 @@ def test_stale_status_is_unknown_and_the_history_bar_uses_a_live_source() -> Non
     assert header.describe_health(dead, 100.3)[0] == "UNKNOWN"
     ((text, _),) = header.render_history_line([dead, live], healthy_status(), 100.3, 0.0, 200)
     assert header.describe_health(live, 100.3)[0] in text and "HEALTHY" not in text
-
-
-def test_alarms_of_other_nodes_are_listed_when_the_source_is_stale() -> None:
-    other = msgspec.structs.replace(degraded_status(), node=NODE2)
-    views = NodeViewSet(polled_peers={NODE2: PeerPollState(NODE2, build_node_view(other, 100.0))})
-    dead = StatusSource("x", phase="lost", node=NODE1, status=healthy_status(), received_at=50.0)
-    listed = views.list_alarms(StatusStore({"x": dead}), dead, 100.3)
-    assert [entry.alarm.code for entry in listed] == [alarm.code for alarm in other.alarms] != []
-    assert NODE2 in listed[0].alarm.text

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from pathlib import Path
 
-import msgspec
 import pytest
+from msgspec.structs import replace
 
-from hbcore.api.client.public import ControlError, resolve_node_target
-from hbcore.api.schema import ClusterEvent
-from hbtui.data.store import MAX_EVENTS, STALE_AFTER_S, StatusStore
+from hbcore.api.client.public import ConnectionTarget, ControlError, list_ssh_routes, resolve_node_target
+from hbcore.api.schema import Alarm, ClusterEvent, NodeStatus
+from hbtui.data.merged_events import merge_events
+from hbtui.data.node_views import NodeViewSet
+from hbtui.data.store import MAX_EVENTS, STALE_AFTER_S, StatusSource, StatusStore
 from tests.support.tui.memory_cluster import NODE1, NODE2, healthy_status, large_status
+from tests.support.tui.shop import shop_status
 
 
 def test_selected_source_is_kept_while_it_is_fresh() -> None:
@@ -18,7 +21,7 @@ def test_selected_source_is_kept_while_it_is_fresh() -> None:
     for target in ("a", "b"):
         store.add_source(target).phase = "live"
     store.publish("a", healthy_status(), 100.0)
-    store.publish("b", msgspec.structs.replace(healthy_status(), node=NODE2), 100.5)
+    store.publish("b", replace(healthy_status(), node=NODE2), 100.5)
     selected = store.select_source(100.6)
     assert selected is not None
     other = store.sources["b" if selected.target == "a" else "a"]
@@ -32,6 +35,72 @@ def test_selected_source_is_kept_while_it_is_fresh() -> None:
     assert store.select_source(stale_at + 0.3) is selected
     selected.phase = "lost"
     assert store.select_source(stale_at + 0.4) is selected, "the selection stays if no source is fresh"
+
+
+def connect(store: StatusStore, node: str, now: float, lost: str = "", *, quorate: bool = True) -> StatusSource:
+    """Publish a status of `node`, to which the node `lost` is unreachable. Only node1 was named by the user."""
+    base = shop_status()
+    nodes = [
+        replace(item, contact="self" if item.name == node else "lost" if item.name == lost else "two-way")
+        for item in base.nodes
+    ]
+    alarms = [Alarm(code="alarm-lost-node", text=f"{lost} is lost", since=1.0, subject=lost)] if lost else []
+    source = store.add_source(node)
+    source.phase, source.discovered = "live", node != "node1"
+    store.publish(
+        node, replace(base, node=node, nodes=nodes, alarms=alarms, quorum=replace(base.quorum, quorate=quorate)), now
+    )
+    return source
+
+
+def test_source_is_dropped_as_soon_as_a_peer_reports_it_lost() -> None:
+    store = StatusStore()
+    node1, node2 = connect(store, "node1", 100.0), connect(store, "node2", 100.1)
+    assert store.select_source(100.2) is node1
+    connect(store, "node2", 100.6, "node1")
+    assert not node1.is_fresh(100.6) and store.select_source(100.6) is node2
+    connect(store, "node1", 100.7)
+    assert store.select_source(100.7) is node2, "a status that was still in transit must not bring node1 back"
+    connect(store, "node2", 101.0)
+    assert store.select_source(101.0) is node1, "the named target is preferred once the nodes agree"
+
+
+def test_source_with_quorum_is_preferred() -> None:
+    store = StatusStore()
+    node1 = connect(store, "node1", 100.0, "node2", quorate=False)
+    assert store.select_source(100.0) is node1
+    node2 = connect(store, "node2", 100.1, "node1")
+    connect(store, "node1", 100.2, "node2", quorate=False)
+    assert store.select_source(100.2) is node2
+
+
+def test_alarm_of_several_nodes_is_listed_once_with_its_current_reporters() -> None:
+    store = StatusStore()
+    node1 = connect(store, "node1", 50.0)
+    for node in ("node2", "node3"):
+        connect(store, node, 100.0, "node1")
+    (entry,) = NodeViewSet().list_alarms(store, node1, 100.3)
+    assert (entry.alarm.subject, entry.nodes) == ("node1", ("node2", "node3"))
+    store.sources["node3"].phase = "lost"
+    assert [entry.nodes for entry in NodeViewSet().list_alarms(store, node1, 100.3)] == [("node2",)]
+
+
+def test_equal_reports_are_merged_unless_each_node_acted() -> None:
+    def report(at: float, node: str, code: str = "peer-lost") -> ClusterEvent:
+        return ClusterEvent(id=1, at=at, node=node, code=code, text=code, kind="start" if code == "started" else "node")
+
+    starts = [report(3.0, node, "started") for node in ("node2", "node3")]
+    merged, *others = merge_events([report(1.0, "node3"), report(1.2, "node2"), *starts, report(60.0, "node3")])
+    assert merged.at == 1.0 and "node2, node3" in merged.text
+    assert others == [*starts, report(60.0, "node3")]
+
+
+def test_ssh_routes_use_only_valid_names_and_addresses() -> None:
+    node = NodeStatus(name="node2.example.org", state="online", addresses=["10.0.0.2", "-oProxyCommand=x", "a@b"])
+    routes = list_ssh_routes(node, ConnectionTarget(host="node1", user="admin", port=2222), "node1.example.org")
+    assert list(map(str, routes)) == ["admin@node2:2222", "admin@node2.example.org:2222", "admin@10.0.0.2:2222"]
+    assert routes[-1].host == "node1", "an address is tried with the settings that are known to work"
+    assert list_ssh_routes(replace(node, name="-x"), ConnectionTarget(host="node1"), "node1") == []
 
 
 def test_source_without_a_status_is_selected_but_not_fresh() -> None:
@@ -49,8 +118,8 @@ def test_latency_history_tracks_only_current_nodes_and_links() -> None:
     store.publish("a", healthy_status(), 11.0)
     assert not store.latencies.for_node("n01.example.org"), "the history of a removed node is dropped"
     assert set(store.latencies.for_node(NODE1)) == {f"link:{NODE2}/eth0", "ping:192.168.100.254"}
-    down = msgspec.structs.replace(healthy_status().links[0], state="down", rtt_ms=None)
-    store.publish("a", msgspec.structs.replace(healthy_status(), links=[down]), 16.0)
+    down = replace(healthy_status().links[0], state="down", rtt_ms=None)
+    store.publish("a", replace(healthy_status(), links=[down]), 16.0)
     assert store.latencies.for_node(NODE1)[f"link:{NODE2}/eth0"].recent(16.0, 2) == (0.41, float("inf"))
 
 

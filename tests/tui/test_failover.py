@@ -1,0 +1,58 @@
+"""Failovers and merged alarms on screen, with a fake cluster."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.api.schema import ClusterEvent, Message
+from hbcore.messages.coded_text import coded
+from tests.support.tui.pilot import NARROW, running_tui
+from tests.support.tui.shop import lose_first_node, shop_status
+
+
+async def test_all_groups_stay_visible_while_they_wait_and_fail_over() -> None:
+    lost = lose_first_node(shop_status())
+    waiting = [
+        replace(group, node="node1", state="unknown", reasons=[Message(code="why", text=f"obstacle {index}")])
+        for index, group in enumerate(lost.groups)
+    ]
+    async with running_tui(NARROW, replace(lost, groups=waiting)) as tui:
+
+        def has_all_rows() -> bool:
+            return all(group.name in tui.text for group in lost.groups) and "node3" in tui.text
+
+        await tui.shows("obstacle 0", "6 more groups")
+        assert has_all_rows(), tui.text
+        events = [ClusterEvent(id=1, at=lost.at - 3.0, node="node2", code="peer-lost", text="lost", subject="node1")]
+        for group in lost.groups:
+            for code, at in (("taken-over", lost.at - 2.0), ("group-started", lost.at - 0.2)):
+                text = coded(code, group=group.title, node="node2", peer="node1")
+                events.append(
+                    ClusterEvent(id=len(events) + 1, at=at, node="node2", code=code, text=text, subject=group.name)
+                )
+        tui.app.model.store.add_events(events)
+        tui.cluster.update_status(
+            groups=[replace(group, node="node2", state="started", reasons=[]) for group in waiting]
+        )
+        await tui.shows("8 groups failed over node1 → node2 (down up to 3.3 s)")
+        assert has_all_rows() and "obstacle" not in tui.text, tui.text
+        await tui.select(f"group:{lost.groups[0].name}")
+        await tui.press("enter", "end")
+        await tui.shows("last heartbeat from node1", "running on node2")
+
+
+@pytest.mark.system
+async def test_only_the_selected_alarm_is_acknowledged() -> None:
+    status = lose_first_node(shop_status())
+    other = replace(status.alarms[0], code="alarm-disk", subject="node3", text="disk is full", severity="warning")
+    nodes = [*status.nodes[:2], replace(status.nodes[2], alarms=[other])]
+    async with running_tui(NARROW, replace(status, nodes=nodes)) as tui:
+        if (capabilities := tui.app.model.source.capabilities) is not None:
+            tui.app.model.source.capabilities = replace(capabilities, verbs=[*capabilities.verbs, "acknowledge"])
+        await tui.press("!")
+        await tui.click("disk is full")
+        assert any("disk is full" in line and "node3" in line for line in tui.lines), tui.text
+        await tui.press("a", "o", "k", "enter")
+        await tui.until(lambda: bool(tui.cluster.actions))
+        assert [(action.alarm, action.reason) for action, _ in tui.cluster.actions] == [("alarm-disk node3", "ok")]
