@@ -81,7 +81,9 @@ def send_test(request: SendTestAlert, context: AdminContext) -> list[AlertRecipi
         raise ControlError("pcmk-no-alert-test")
     config, node = context.load_draft()[0], get_local_node_name()
     targets = tuple(target for target in config.alerts if request.name in ("", _derive_name(target.to)))
-    if not targets:
+    if request.url:
+        targets = (AlertTarget(_parse_url(request.url)[0]),)
+    elif not targets:
         raise _make_unknown_error(target.to for target in config.alerts)
     names = {delivery.format_location(target.location): name for name, target in _expand(targets, context)}
     message = AlertMessage(
@@ -99,7 +101,8 @@ def send_test(request: SendTestAlert, context: AdminContext) -> list[AlertRecipi
     ]
     if request.all_nodes:
         rollout = Rollout.from_config_dir(context.config_dir)
-        for peer, reply in query_peers(rollout, config.peers_of(node), SendTestAlert(name=request.name)).items():
+        forwarded = SendTestAlert(name=request.name, url=request.url)
+        for peer, reply in query_peers(rollout, config.peers_of(node), forwarded).items():
             if isinstance(reply, ControlError):
                 results += [AlertRecipient(name=_derive_name(t.to), node=peer, error=reply.coded) for t in targets]
             else:
@@ -107,15 +110,20 @@ def send_test(request: SendTestAlert, context: AdminContext) -> list[AlertRecipi
     return results
 
 
-@plan_change.register
-def plan_add(request: AddAlertRecipient, context: AdminContext) -> ChangePlan:
-    url = request.url.decode("utf-8", "surrogateescape").strip()
+def _parse_url(data: bytes) -> tuple[str, str]:
+    """Return a recipient's URL and its host. Raises ControlError, without repeating the URL, if it is invalid."""
+    url = data.decode("utf-8", "surrogateescape").strip()
     if URL.fullmatch(url) is None:
         raise ControlError("alert-url-invalid")
     try:
-        host = delivery.parse_destination(AlertTarget(url)).host
+        return url, delivery.parse_destination(AlertTarget(url)).host
     except delivery.InvalidAlertTargetError:
         raise ControlError("alert-url-invalid") from None
+
+
+@plan_change.register
+def plan_add(request: AddAlertRecipient, context: AdminContext) -> ChangePlan:
+    url, host = _parse_url(request.url)
     editor = GroupFileEditor(context)
     existing = [entry for entry in yaml_edit.list_items(editor.yaml, PATH) if _derive_name(entry) == request.name]
     path = editor.store_secret(f"alert-{request.name}", url, list(filter(is_shared_secret, existing)))

@@ -45,10 +45,12 @@ class SendTestAlert(QueryRequest[list[AlertRecipient]], frozen=True, kw_only=Tru
     Attributes:
         name: Send it only to this recipient; "" for all.
         all_nodes: Send one from every node, instead of only from the node that handles the request.
+        url: Send it to this URL instead, which need not be in the configuration yet.
     """
 
     name: str = ""
     all_nodes: bool = False
+    url: Annotated[bytes, Meta(max_length=4096)] = b""
 
 
 class AddAlertRecipient(ChangeRequest, frozen=True, kw_only=True):

@@ -111,6 +111,26 @@ class CheckConfig(QueryRequest[ConfigCheckReport], frozen=True, kw_only=True):
     node: str = ""
 
 
+class SettingInfo(ApiStruct, frozen=True, kw_only=True):
+    """A setting that `SetSetting` can change.
+
+    Attributes:
+        key: Its name.
+        values: Its value as it is written in the files; empty if the default applies.
+        effective: The resulting value, for display; "" if there is none.
+        choices: The valid values, if there is a fixed set of them.
+    """
+
+    key: str
+    values: list[str]
+    effective: str = ""
+    choices: list[str] = []
+
+
+class ListSettings(QueryRequest[list[SettingInfo]], frozen=True, kw_only=True):
+    """Return the top-level settings of ha.cf and hbcore.yaml on the node that handles the request."""
+
+
 class UndoChange(ChangeRequest, frozen=True, kw_only=True):
     """Revert the last change. This is refused if the files have since been edited by hand."""
 

@@ -43,6 +43,14 @@ class SettingsEditor(Struct):
     yaml: str
     edits: list[tuple[list[str], list[str]]] = []
 
+    def get_values(self, key: str) -> list[str]:
+        """Return the values that are written for one of `KEYS`; none if its default applies."""
+        path = ("timing", key) if key in TIMING_KEYS else (key,)
+        if key in (*TIMING_KEYS, "profile", "guard") and (value := yaml_edit.get_data(self.yaml, path)):
+            return [str(value)]
+        directives = ha_cf_edit.list_directives(self.ha_cf, ["ping", "ping6"] if key == "ping" else [key])
+        return [word for directive in directives for word in directive.split()[1:]]
+
     def set_values(self, key: str, values: Sequence[str]) -> None:
         """Set one of `KEYS`, or restore its default if `values` is empty. The values are not validated."""
         value = " ".join(values)
