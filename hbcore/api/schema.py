@@ -904,7 +904,8 @@ class BackendCapabilities(ApiStruct, frozen=True, kw_only=True):
     Attributes:
         engine: "hbcore" or "pacemaker".
         verbs: The supported values of `Action.verb`.
-        edits: The supported changes to the configuration of groups: "add", "edit" and "delete".
+        edits: The supported changes to the configuration of groups: "add", "edit", "delete", and "disable" for a
+            resource.
         queries: The supported optional queries: the methods "output", "checks", "directors" and "history", and
             "fence-agents" for `AgentsParams.fencing`.
         scopes: The supported values of `Action.scope`.

@@ -48,7 +48,7 @@ ACKNOWLEDGE = "acknowledge"  # an Action verb that bypasses the engine, because 
 ABILITIES = schema.BackendCapabilities(
     engine="hbcore",
     verbs=[*(verb.value for verb in planner.PLANNERS), ACKNOWLEDGE],
-    edits=["add", "edit", "delete"],
+    edits=["add", "edit", "delete", "disable"],
     queries=["output", "checks", "directors", "history"],
     options=["prefer", "name", "note", "starts-after", "runs-with", "never-with", "failback", "exclusive", "check"],
 )

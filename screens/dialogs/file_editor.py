@@ -1,0 +1,77 @@
+"""The editor for a configuration file, the equivalent of `hbctl config edit`."""
+
+from __future__ import annotations
+
+import hashlib
+
+from textual import getters
+from textual.app import ComposeResult
+from textual.binding import Binding
+from textual.containers import Vertical
+from textual.content import Content
+from textual.screen import ModalScreen
+from textual.widgets import TextArea
+
+from hbcore.api.requests.config import EditFiles, FileName
+from hbcore.messages import format_message
+from hbcore.messages.i18n import _
+from hbtui.widgets.key_line import KeyHint, KeyLine
+from screens.base import BaseApp
+
+
+class FileEditor(ModalScreen[bool]):
+    """Edits the text of one file, and passes it to the confirmation dialog. Dismissed with True once it is sent.
+
+    `target` is the connection from which the file was read. It matters because ha.cf differs between nodes.
+    """
+
+    DEFAULT_CSS = """
+    FileEditor {
+        #editor-frame { border: round $primary; border-title-style: bold; background: $surface; padding: 0 1; }
+        &.-ascii #editor-frame { border: ascii $primary; }
+        TextArea { height: 1fr; scrollbar-size: 1 1; }
+    }
+    """
+    BINDINGS = [Binding("escape", "leave", show=False, priority=True), Binding("ctrl+r", "review", show=False)]
+
+    app = getters.app(BaseApp)
+
+    def __init__(self, name: FileName, data: bytes, target: str) -> None:
+        """Raises ValueError if the file is not plain UTF-8 text, which could not be shown or saved faithfully."""
+        super().__init__()
+        self.file_name: FileName = name
+        self.original, self.target = data, target
+        text = data.decode("utf-8")
+        if not all(char.isprintable() or char in "\t\r\n" for char in text):
+            raise ValueError("control character")
+        self.editor = TextArea(text, show_line_numbers=True, compact=True)
+        self.editor.cursor_blink = False
+        self._text_at_warning = self.editor.text  # leaving with any other text needs a second Esc
+
+    def compose(self) -> ComposeResult:
+        with Vertical(id="editor-frame") as frame:
+            frame.border_title = Content(format_message("tui-config-edit", name=self.file_name))
+            yield self.editor
+            yield KeyLine(KeyHint("^R", _("Review"), self.action_review), KeyHint("Esc", _("Cancel"), self.action_leave))
+
+    def on_mount(self) -> None:
+        self.set_class(self.app.model.glyphs.ascii, "-ascii")
+
+    def action_review(self) -> None:
+        def on_close(sent: bool) -> None:
+            if sent:
+                self.dismiss(True)
+
+        request = EditFiles(
+            files={self.file_name: self.editor.text.encode()},
+            originals={self.file_name: hashlib.sha256(self.original).digest()},
+        )
+        title = format_message("tui-config-edit", name=self.file_name)
+        self.app.confirm(request, title, target=self.target, on_close=on_close)
+
+    def action_leave(self) -> None:
+        if self.editor.text in (self._text_at_warning, self.original.decode()):
+            self.dismiss(False)
+        else:
+            self._text_at_warning = self.editor.text
+            self.notify(format_message("tui-field-discard"), severity="warning", markup=False)
