@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from hbcore.api.schema import Action, ActionPlan, DraftResult, PlannedEffect
 from hbcore.messages import format_message
@@ -118,13 +118,12 @@ def render_changed_files(draft: DraftResult, width: int) -> list[Cell]:
     return _render_row(_("Files"), ", ".join(summaries), "text", width) if summaries else []
 
 
-def render_diff(draft: DraftResult, width: int) -> list[Cell]:
+def render_diff(files: Mapping[str, Sequence[str]]) -> list[Cell]:
+    """Return the unified diff of each file under its name. The lines are not wrapped."""
     lines: list[Cell] = []
-    for name, diff in draft.files.items():
+    for name, diff in files.items():
         lines += [(), ((name, "strong"),)]
-        for text in diff:
-            if not text.startswith("@@"):
-                lines += wrap_runs(((text, _DIFF_TONES.get(text[:1], "muted")),), width)
+        lines += [((text, _DIFF_TONES.get(text[:1], "muted")),) for text in diff if not text.startswith("@@")]
     return lines
 
 

@@ -347,7 +347,8 @@ class ConfirmDialog(ModalScreen[bool]):
             *(preview_view.render_changed_files(preview, width) if isinstance(preview, DraftResult) else ()),
         ]
         if self.shows_details:
-            lines += preview_view.render_diff(preview, width) if isinstance(preview, DraftResult) else ()
+            diff = preview_view.render_diff(preview.files) if isinstance(preview, DraftResult) else []
+            lines += [wrapped for line in diff for wrapped in wrap_runs(line, width) or [()]]
             lines += [(), *preview_view.render_command(preview.command, width, in_full=True)]
         return lines
 

@@ -52,7 +52,9 @@ class FileEditor(ModalScreen[bool]):
         with Vertical(id="editor-frame") as frame:
             frame.border_title = Content(format_message("tui-config-edit", name=self.file_name))
             yield self.editor
-            yield KeyLine(KeyHint("^R", _("Review"), self.action_review), KeyHint("Esc", _("Cancel"), self.action_leave))
+            yield KeyLine(
+                KeyHint("^R", _("Review"), self.action_review), KeyHint("Esc", _("Cancel"), self.action_leave)
+            )
 
     def on_mount(self) -> None:
         self.set_class(self.app.model.glyphs.ascii, "-ascii")

@@ -13,7 +13,6 @@ from typing import Literal, cast
 from msgspec import Struct, field
 from textual import work
 from textual.app import ComposeResult
-from textual.binding import Binding
 from textual.widgets import Tab, Tabs
 
 from hbcore.api.client.public import ApiClient, ControlError
@@ -95,7 +94,6 @@ class ConfigurationTab(TableDetailView):
         Tab.-active { color: $primary; text-style: bold underline; }
     }
     """
-    BINDINGS = [Binding("left", "cycle_section(-1)", show=False), Binding("right", "cycle_section(1)", show=False)]
     ACTIONS = (
         UiAction("config.rollback", "b", "Roll back", lambda app: _get_tab(app).roll_back(),
                  "Restore this version of the configuration on all nodes", "configuration", ("version",),
@@ -122,8 +120,10 @@ class ConfigurationTab(TableDetailView):
         UiAction("file.edit", "e", "Edit", lambda app: _get_tab(app).edit_file(_get_tab(app).selected_name),
                  "Edit the configuration file, and apply it on all nodes", "configuration", ("file",),
                  mutates=True, footer=1),
-        UiAction("config.section", "tab", "Next section", lambda app: _get_tab(app).action_cycle_section(1),
+        UiAction("config.next", "right", "Next section", lambda app: _get_tab(app).cycle_section(1),
                  "Switch between history, settings, alerts, constraints and files", "navigation", footer=9),
+        UiAction("config.previous", "left", "Previous section", lambda app: _get_tab(app).cycle_section(-1),
+                 "Show the previous section of the configuration", "navigation"),
     )  # fmt: skip
 
     def __init__(self, model: AppModel) -> None:
@@ -153,7 +153,7 @@ class ConfigurationTab(TableDetailView):
         if event.tab.id in self.sections and event.tab.id == self.section_bar.active:
             self.show_section(cast(Section, event.tab.id))
 
-    def action_cycle_section(self, step: int) -> None:
+    def cycle_section(self, step: int) -> None:
         self.show_section(self.sections[(self.sections.index(self.section) + step) % len(self.sections)])
 
     def show_section(self, section: Section) -> None:
