@@ -27,7 +27,9 @@ class FileEditor(ModalScreen[bool]):
 
     DEFAULT_CSS = """
     FileEditor {
-        #editor-frame { border: round $primary; border-title-style: bold; background: $surface; padding: 0 1; }
+        #editor-frame {
+            width: 96%; padding: 0 1; background: $surface; border: round $primary; border-title-style: bold;
+        }
         &.-ascii #editor-frame { border: ascii $primary; }
         TextArea { height: 1fr; scrollbar-size: 1 1; }
     }

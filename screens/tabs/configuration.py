@@ -66,9 +66,9 @@ class LoadedConfig(Struct):
     target: str
     loaded: dict[Section, tuple[object, float]] = field(default_factory=dict)
     history: ConfigHistory | None = None
-    settings: Sequence[SettingInfo] = ()
-    recipients: Sequence[AlertRecipient] = ()
-    constraints: Sequence[ConstraintInfo] = ()
+    settings: list[SettingInfo] = []
+    recipients: list[AlertRecipient] = []
+    constraints: list[ConstraintInfo] = []
     files: ConfigFiles | None = None
     diffs: dict[str, list[Cell]] = field(default_factory=dict)
     tests: dict[str, Sequence[AlertRecipient] | None] = field(default_factory=dict)
@@ -106,7 +106,7 @@ class ConfigurationTab(TableDetailView):
         UiAction("alert.add", "a", "Add", lambda app: _get_tab(app).open_recipient_form(),
                  "Add a recipient of alerts: webhook, mail or chat", "configuration",
                  mutates=True, footer=1, when=_in_section("alerts")),
-        UiAction("alert.test", "T", "Test", lambda app: _get_tab(app).test_recipient(_get_tab(app).selected_name),
+        UiAction("alert.test", "T", "Test", lambda app: _get_tab(app).test_recipient(),
                  "Send a test alert from every node", "configuration", ("recipient",), mutates=True, footer=2),
         UiAction("alert.edit", "e", "Edit", lambda app: _get_tab(app).open_recipient_form(_get_tab(app).selected_name),
                  "Replace the URL of the alert recipient", "configuration", ("recipient",), mutates=True, footer=3),
@@ -117,7 +117,7 @@ class ConfigurationTab(TableDetailView):
                  when=_in_section("constraints"), blocker=lambda app: _get_tab(app).find_constraint_blocker()),
         UiAction("constraint.remove", "delete", "Remove", lambda app: _get_tab(app).remove_constraint(),
                  "Remove the constraint", "configuration", ("constraint",), mutates=True, footer=2),
-        UiAction("file.edit", "e", "Edit", lambda app: _get_tab(app).edit_file(_get_tab(app).selected_name),
+        UiAction("file.edit", "e", "Edit", lambda app: _get_tab(app).edit_file(),
                  "Edit the configuration file, and apply it on all nodes", "configuration", ("file",),
                  mutates=True, footer=1),
         UiAction("config.next", "right", "Next section", lambda app: _get_tab(app).cycle_section(1),
@@ -259,7 +259,7 @@ class ConfigurationTab(TableDetailView):
         key, history = self.selection, self.data.history
         if key not in self.data.diffs and not any(w.name == key and not w.is_finished for w in self.workers):
             self.load_diff(key).name = key
-        lines = []
+        lines: list[Cell] = []
         for version in history.versions if history else ():
             if str(version.number) == self.selected_name:
                 lines += [(("$ ", "muted"), (version.command, "text"))] if version.command else []
@@ -297,15 +297,18 @@ class ConfigurationTab(TableDetailView):
 
         self.app.push_screen(build_recipient_form(self.model, name), lambda sent: self.data.tests.clear())
 
-    @work(group="alert-test", exit_on_error=False)
-    async def test_recipient(self, name: str) -> None:
+    def test_recipient(self) -> None:
+        self.run_worker(self._send_test_alert(self.selected_name), exit_on_error=False)
+
+    async def _send_test_alert(self, name: str) -> None:
         data = self.data
         data.tests[name] = None
         self.paint()
         try:
-            data.tests[name] = await self.model.get_client(data.target).query(SendTestAlert(name=name, all_nodes=True))
+            results = await self.model.get_client(data.target).query(SendTestAlert(name=name, all_nodes=True))
         except ControlError as error:
-            data.tests[name] = [AlertRecipient(name=name, node=self.model.source.name, error=str(error))]
+            results = [AlertRecipient(name=name, node=self.model.source.name, error=str(error))]
+        data.tests[name] = results
         self.paint()
 
     def remove_recipient(self) -> None:
@@ -333,8 +336,10 @@ class ConfigurationTab(TableDetailView):
         request = RemoveConstraint(group=item.group, kind=cast(ConstraintKind, item.kind), other=item.other)
         self.app.confirm(request, format_message("tui-constraint-remove", constraint=self.selected_name))
 
-    @work(exclusive=True, group="edit-file", exit_on_error=False)
-    async def edit_file(self, name: str) -> None:
+    def edit_file(self) -> None:
+        self.run_worker(self._open_editor(self.selected_name), group="editor", exclusive=True, exit_on_error=False)
+
+    async def _open_editor(self, name: str) -> None:
         """Read the file again, because the displayed copy has its passwords masked, and open it in the editor."""
         from screens.dialogs.file_editor import FileEditor
 
