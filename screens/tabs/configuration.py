@@ -90,6 +90,7 @@ class ConfigurationTab(TableDetailView):
         Tabs { height: 1; margin: 0 0 1 1; }
         Tabs #tabs-list, Tabs #tabs-list-bar { height: 1; }
         Tabs Underline { display: none; }
+        &.-long-table > #page { max-height: 75%; }
         Tab { color: $foreground 70%; }
         Tab.-active { color: $primary; text-style: bold underline; }
     }
@@ -217,6 +218,7 @@ class ConfigurationTab(TableDetailView):
         for tab in self.section_bar.query(Tab):
             tab.display = tab.id in self.sections
         self.section_bar.active = self.section
+        self.set_class(self.section == "settings", "-long-table")
         is_loaded = self.section in self.data.loaded
         self.empty_code = f"tui-config-no-{self.section}" if is_loaded else "tui-config-loading"
         super().update_content()

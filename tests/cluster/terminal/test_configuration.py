@@ -58,8 +58,6 @@ def open_section(tui: Tmux, label: str, column: str) -> None:
 def test_setting_is_changed_shown_in_the_history_and_rolled_back(c: Cluster, tui: Tmux) -> None:
     before = web_pids(c)
     open_section(tui, "Settings", "SETTING")
-    tui.shows("profile")
-    tui.press(*["Down"] * 8)
     tui.select("auto_failback")
     tui.press_until("e", has_dialog)
     tui.press("Left", "Enter")
@@ -84,8 +82,7 @@ def test_alert_recipient_is_tested_before_it_is_saved(c: Cluster, tui: Tmux, tmp
         try:
             open_section(tui, "Alerts", "LAST TEST")
             tui.press_until("a", has_dialog)
-            tui.press("ops", "Enter", f"http://{CLIENT}:8080/{TOKEN}")
-            tui.click("^T Test")
+            tui.press("ops", "Enter", f"http://{CLIENT}:8080/{TOKEN}", "C-t")
             until(lambda: inbox.exists() and len(read_alerts(inbox)) == 1, 60)
             assert TOKEN not in tui.screen()
             assert not any("alerts" in text for text in read_on_all_nodes(c, "hbcore.yaml"))
