@@ -125,7 +125,7 @@ def _iter_decisions(
     for effect in sorted(effects, key=lambda item: not isinstance(item, LogEvent)):
         match effect:
             case LogEvent(code, args):
-                yield code, _format_event(node, code, name_groups(args, display_names))
+                yield code, _format_event(node, code, name_groups(code, args, display_names))
             case RunOperation(group=group, resource=resource, operation="start" | "stop" as operation):
                 yield (
                     f"replay-{operation}",

@@ -176,7 +176,7 @@ def _list_running_groups(status: ClusterStatus) -> set[str]:
 
 def _describe_group(name: str, group: GroupStatus | None) -> Message:
     if group is None or group.state == "unknown":
-        return make_message("stop-group-unknown", group=name)
+        return make_message("stop-group-unknown", group=group.display_name if group else name)
     if group.state == "maintenance":
         return make_message("stop-group-maintenance", group=group.display_name)
     if group.state == "started":

@@ -12,6 +12,7 @@ import contextlib
 import fcntl
 import os
 import re
+from collections.abc import Iterator
 from pathlib import Path
 from urllib.parse import quote
 
@@ -158,6 +159,10 @@ class OutputStore:
         self._max_bytes = max_bytes
         self._used_bytes = 0
         self._records: dict[tuple[str, str, str, str, int], OutputRecord] = {}  # oldest first
+
+    def __iter__(self) -> Iterator[OutputRecord]:
+        """Iterate over all records, oldest first."""
+        return iter(self._records.values())
 
     def put(self, record: OutputRecord) -> None:
         """Store a record in place of the same operation's previous one, and evict the oldest records if necessary."""

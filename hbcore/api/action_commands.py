@@ -25,13 +25,13 @@ def add_commands(
 
 def format_action(action: Action, display_names: Mapping[str, str]) -> str:
     """Return the command line for an action, quoted for a shell. `display_names` has the name of each group by ID."""
-    words = _list_words(action, display_names.get(action.group or "", action.group))
+    words = _list_words(action, display_names)
     duration = ["--for", format_duration_option(action.duration_s)] if action.duration_s else []
     return shlex.join(["hbctl", *filter(None, words), *duration])
 
 
-def _list_words(action: Action, group: str | None) -> Sequence[str | None]:
-    verb, node = action.verb, action.node
+def _list_words(action: Action, display_names: Mapping[str, str]) -> Sequence[str | None]:
+    verb, node, group = action.verb, action.node, display_names.get(action.group or "", action.group)
     match verb:
         case "maintenance-on" | "maintenance-off":
             return [
@@ -53,5 +53,5 @@ def _list_words(action: Action, group: str | None) -> Sequence[str | None]:
             return ["simulate", "node-loss", node, *action.also]
         case "acknowledge":
             code, _, subject = action.alarm.partition(" ")
-            return ["alert", "ack", subject or code]
+            return ["alert", "ack", display_names.get(subject, subject) or code]
     return [*verb.split("-", 1), group, node, None if action.scope == "all" else action.scope]

@@ -20,6 +20,7 @@ from hbcore.api.schema import (
     AgentParams,
     AgentsParams,
     ApiStruct,
+    AppliedConfigParams,
     ApplyParams,
     ChecksParams,
     CheckStatus,
@@ -107,6 +108,7 @@ METHODS: dict[str, MethodSpec] = {
     "install-config": MethodSpec(InstallConfigParams, InstallConfigResult, "admin", is_config=True),
     "secrets": MethodSpec(SecretsParams, SecretsResult, "admin", is_config=True),
     "reload": MethodSpec(EmptyPayload, EmptyPayload, "admin", is_config=True),
+    "config-applied": MethodSpec(AppliedConfigParams, EmptyPayload, "admin", is_config=True),
 }
 CONFIG_METHODS = tuple(name for name, method in METHODS.items() if method.is_config)
 REQUEST_METHODS = tuple(name for name, method in METHODS.items() if issubclass(method.params, RequestParams))

@@ -763,6 +763,7 @@ class PlannedEffect(ApiStruct, frozen=True, kw_only=True):
             "mode": Its mode changes, as when a node enters standby or is fenced.
             "blocked": It should start or move, but cannot.
         subject: The name of a group, resource or node.
+        group: If `subject` is one resource of a group that is being stopped, that group; otherwise "".
         node: The node on which it happens; for a move, the source.
         to: The destination of a move. With Pacemaker, also the node of an "override" and the operation of a "mode".
         outage_ms: The estimated downtime; null if there is no estimate.
@@ -771,17 +772,18 @@ class PlannedEffect(ApiStruct, frozen=True, kw_only=True):
 
     kind: Literal["stop", "start", "move", "keep", "override", "mode", "blocked"]
     subject: str
+    group: str = ""
     node: str | None = None
     to: str | None = None
     outage_ms: float | None = None
     message: Message | None = None
 
     def display_subject(self, display_names: Mapping[str, str]) -> str:
-        """Return `subject`, or the display name of the group that it identifies.
-
-        Stops list resources, and a group's first resource has the same name as the group's ID.
-        """
-        return self.subject if self.kind in ("stop", "mode") else display_names.get(self.subject, self.subject)
+        """Return `subject` for display: a group by its name, and a resource of a named group as GROUP/RESOURCE."""
+        if self.group:
+            title = display_names.get(self.group, self.group)
+            return self.subject if title == self.group else f"{title}/{self.subject}"
+        return self.subject if self.kind == "mode" else display_names.get(self.subject, self.subject)
 
 
 class ActionPlan(ApiStruct, frozen=True, kw_only=True):
@@ -1228,6 +1230,20 @@ class ForecastParams(ApiStruct, frozen=True, kw_only=True):
 
     groups: bytes
     moves: dict[str, str] | None = None
+
+
+class AppliedConfigParams(ApiStruct, frozen=True, kw_only=True):
+    """Parameters of "config-applied", which logs that every node that is up has loaded a configuration version.
+
+    Attributes:
+        version: The number of the version on this node.
+        by: The user who made the change.
+        down: The nodes that did not receive it.
+    """
+
+    version: int
+    by: str
+    down: list[str] = []
 
 
 class ConfigFinding(TextStruct, frozen=True, kw_only=True):

@@ -154,7 +154,7 @@ def format_effects(
     """
     entries: list[tuple[Row, Message | None]] = []
     for key, members in itertools.groupby(
-        effects, lambda e: (e.kind, e.node, e.to) if _is_plain_address_stop(e) else None
+        effects, lambda e: (e.kind, e.node, e.to) if _is_plain_address_stop(e, display_names or {}) else None
     ):
         batch = list(members)
         if key is None or len(batch) < MIN_COLLAPSED_ADDRESSES:
@@ -167,10 +167,11 @@ def format_effects(
     return add_notes(table, (reason.text if reason else None for __, reason in entries))
 
 
-def _is_plain_address_stop(effect: PlannedEffect) -> bool:
+def _is_plain_address_stop(effect: PlannedEffect, display_names: Mapping[str, str]) -> bool:
     """True if the planned effect only stops an IP address resource, with no explanation to display."""
+    subject = effect.subject if effect.group else effect.display_subject(display_names)
     with contextlib.suppress(ValueError):
-        return effect.kind == "stop" and effect.message is None and bool(ip_address(effect.subject))
+        return effect.kind == "stop" and effect.message is None and bool(ip_address(subject))
     return False
 
 

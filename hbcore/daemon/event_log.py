@@ -84,6 +84,7 @@ class EventLog:
         events: This node's events, oldest first.
         failures: The text of the latest resource failure, by (node, group).
         acks: The latest acknowledgment of each alarm on any node, keyed by "CODE SUBJECT".
+        display_names: The names by which the text of events refers to groups, by ID.
     """
 
     def __init__(
@@ -95,15 +96,14 @@ class EventLog:
     ) -> None:
         """Create an empty log.
 
-        `on_event` is called with every new event, including those of peers. `display_names` maps group IDs to the names
-        used in the text of events.
+        `on_event` is called with every new event, including those of peers.
         """
         self.events: deque[ClusterEvent] = deque(maxlen=MAX_EVENTS)
         self.failures: dict[tuple[str, str], str] = {}
         self.acks: dict[str, ClusterEvent] = {}
         self._peer_events: dict[str, deque[ClusterEvent]] = {}  # by node
         self._node = node
-        self._display_names = display_names or {}
+        self.display_names = dict(display_names or {})
         self._path = Path(logfile) if logfile else None
         self._log_file = async_writer.AsyncWriter(self._append_to_file, self._format_dropped_line)
         self._fd = -1
@@ -125,7 +125,7 @@ class EventLog:
             self._emit(replace(last, code="message-repeated", args=args))
 
     def _format_text(self, entry: LogEvent) -> str:
-        args = {"node": self._node, **name_groups(entry.args, self._display_names)}
+        args = {"node": self._node, **name_groups(entry.code, entry.args, self.display_names)}
         if f"cause-{args.get('why')}" in CATALOG:  # the engine passes the cause as a code
             args["why"] = coded(f"cause-{args['why']}")
         return coded(entry.code, **args)

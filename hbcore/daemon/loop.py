@@ -26,8 +26,9 @@ from hbcore.alerts.dispatcher import AlertDispatcher
 from hbcore.api.schema import HOOKS_RESOURCE, ClusterEvent, ClusterStatus
 from hbcore.api.server.server import ApiServer
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
+from hbcore.daemon import handover_files
 from hbcore.daemon.api.backend import DaemonBackend
-from hbcore.daemon.api.config_worker import CONFIG_WRITTEN_CODE, ROLLOUT_GRACE_S, ConfigWorkerClient
+from hbcore.daemon.api.config_worker import CONFIG_APPLIED_CODE, CONFIG_WRITTEN_CODE, ConfigWorkerClient
 from hbcore.daemon.api.peer_clients import PeerClients
 from hbcore.daemon.api.status import StatusInputs, build_status, compute_alarm_flags, find_duplicate_names
 from hbcore.daemon.drivers.fencing import Fencer, resolve_secret_paths
@@ -43,6 +44,7 @@ from hbcore.daemon.monitors.link_diagnosis import LinkDiagnoser
 from hbcore.daemon.monitors.link_state import PeerLinkMonitor, find_unrelated_links
 from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
 from hbcore.daemon.monitors.secrets import SecretMonitor
+from hbcore.daemon.reload_log import LoggedState, ReloadLogFilter
 from hbcore.daemon.state_writer import StateWriter
 from hbcore.daemon.tasks import DaemonTasks
 from hbcore.daemon.uptime import Uptimes
@@ -70,7 +72,7 @@ if TYPE_CHECKING:
     from hbcore.daemon.monitors.checks import CheckSupervisor
 
 EVENTS_FILE, ALERTS_FILE = "events.json", "alerts.json"  # in the runtime directory, for the next daemon
-UPTIME_FILE = "uptime.json"  # likewise
+UPTIME_FILE, LOGGED_FILE, OUTPUT_FILE = "uptime.json", "logged.json", "output.json"  # likewise
 HOST_POLL_INTERVAL_S = 5.0
 PUBLISH_INTERVAL_S = 1.0
 ALARM_INTERVAL_S = 5.0  # how often the alarms are evaluated for the heartbeats while there are none and nothing changes
@@ -112,7 +114,9 @@ class DaemonLoop:
         self._event_log = EventLog(hello.node, config.logfile, self._on_event, config.display_names)
         self._inputs.failures, self._inputs.acks = self._event_log.failures, self._event_log.acks
         self._event_log.restore(self._runtime / EVENTS_FILE)
-        self._inputs.uptimes = Uptimes.load(self._runtime / UPTIME_FILE, resumed=hello.resumed)
+        self._inputs.uptimes = (
+            handover_files.take(self._runtime / UPTIME_FILE, Uptimes, resumed=hello.resumed) or Uptimes()
+        )
         stored, damaged = node_state.load(state_dir, clock.unix_ns() // SECOND)
         self._inputs.damaged_files = node_state.get_quarantined() + ([damaged] if damaged else [])
         node_state.record_config(state_dir, config)
@@ -133,6 +137,8 @@ class DaemonLoop:
             last_heartbeat_ns=hello.last_heartbeat_ns,
             peer_timers=hello.peer_timers,
         )
+        logged = handover_files.take(self._runtime / LOGGED_FILE, LoggedState, resumed=hello.resumed) or LoggedState()
+        self._reload_filter = ReloadLogFilter(self._engine.state, logged.contacts, now)
         self._recorder = EngineRecorder(self._engine, state_dir, now, self._log)
         self._network = NetworkDriver(self._engine, self._pipe.send, self._on_addresses_observed, self._log)
         addresses, arp = self._network.addresses, self._network.arp
@@ -170,6 +176,9 @@ class DaemonLoop:
             run_director=self._directors.run_operation,
             find_full_disks=free_space.find_full_filesystems,
             secrets=self._create_secret_resolver(),
+        )
+        handover_files.restore_outputs(
+            self._runtime / OUTPUT_FILE, self._runner.outputs, self._engine.state.groups, resumed=hello.resumed
         )
         self._fencer = Fencer(
             resolve_secret_paths(config.fencing, Path(hello.config_dir)), self._step, self._tasks.spawn
@@ -228,6 +237,7 @@ class DaemonLoop:
             f"{config.digest():08x}",
             self._secrets.answer,
             local_digest=f"{config.local_digest():08x}",
+            reported_mtime_ns=logged.versions_mtime_ns,
         )
         backend = DaemonBackend(
             self._engine,
@@ -290,14 +300,7 @@ class DaemonLoop:
         await self._server.start()
         self._loop.add_reader(self._pipe.fileno(), self._on_pulse_readable)
         self._pipe.send(protocol.DaemonReady(protocol.VERSION))
-        self._event_log.write(
-            LogEvent(
-                "daemon-reloaded" if self._hello.resumed else "daemon-started",
-                (("version", __version__),),
-                kind="node",
-                about=self._hello.node,
-            )
-        )
+        self._log_start()
         for damaged in self._inputs.damaged_files:
             self._event_log.write(LogEvent(damaged.code, damaged.args, "warning", "failure", self._hello.node))
         self._on_pulse_readable()
@@ -309,7 +312,7 @@ class DaemonLoop:
             self._diagnose_links(),
             self._network.resetter.watch(),
             self._disk.watch(),
-            self._config_worker.watch(self._log),
+            self._config_worker.watch(self._log, lambda: self._reload_filter.is_rolling_out),
             self._watch_installation(),
             self._mounts.watch(),
             self._secrets.watch(self._peers.fetch_secrets, self._log),
@@ -331,6 +334,20 @@ class DaemonLoop:
             self._network.close()
             self._disk.close()
             self._recorder.close()
+
+    def _log_start(self) -> None:
+        """Log this daemon's start, unless it is one step of a rollout, which has a single event for all nodes."""
+        code = "daemon-reloaded" if self._hello.resumed else "daemon-started"
+        entry = LogEvent(code, (("version", __version__),), kind="node", about=self._hello.node)
+
+        async def log_unless_rollout() -> None:
+            if not await self._config_worker.has_unreported_change():
+                self._event_log.write(entry)
+
+        if self._config_worker.reported_mtime_ns is None:  # no hot restart, so there is no need to wait for the disk
+            self._event_log.write(entry)
+        else:
+            self._tasks.spawn(log_unless_rollout())
 
     async def _load_past_events(self) -> None:
         """Add recent events from the on-disk history, which survives a reboot, to the event log."""
@@ -481,13 +498,13 @@ class DaemonLoop:
             self._tasks.spawn(self._config_worker.catch_up(node, self._log))
 
     def _on_remote_event(self, event: ClusterEvent) -> None:
-        """Record a peer's log event. If it reports a configuration change, check later that this node has it too.
+        """Record a peer's log event. If it reports an unfinished rollout, check that this node has the change too.
 
         hbctl may have died before it copied the change to this node.
         """
         self._event_log.add_peer_event(event)
         if event.code == CONFIG_WRITTEN_CODE:
-            self._loop.call_later(ROLLOUT_GRACE_S, self._on_peer_reachable, event.node)
+            self._on_peer_reachable(event.node)
 
     def _log_realtime_error(self, code: str) -> None:
         """Log once that pulse was denied real-time scheduling or memory locking, which may delay heartbeats."""
@@ -550,6 +567,7 @@ class DaemonLoop:
         self._step(Tick())
 
     def _execute(self, effects: list[Effect]) -> None:
+        effects = self._reload_filter.filter_effects(effects, clock.now_ns())
         dispatch_effects(self._inputs.uptimes.filter_effects(effects), self._executor)
         if self._checks:
             self._checks.sync()
@@ -593,6 +611,9 @@ class DaemonLoop:
         if accepted:
             self._event_log.save(self._runtime / EVENTS_FILE)
             self._inputs.uptimes.save(self._runtime / UPTIME_FILE, self._build_status())
+            logged = LoggedState(self._reload_filter.contacts, self._config_worker.reported_mtime_ns)
+            handover_files.save(self._runtime / LOGGED_FILE, logged)
+            handover_files.save_outputs(self._runtime / OUTPUT_FILE, self._runner.outputs)
         self._pipe.send(protocol.HandoverReply(not accepted, request.successor_pid))
         if accepted:
             self._tasks.finish(0)
@@ -604,6 +625,8 @@ class DaemonLoop:
         if hasattr(self, "_server"):
             self._server.publish_event(event)
             self._alerts.record_event(event)
+            if event.code == CONFIG_APPLIED_CODE:
+                self._tasks.spawn(self._config_worker.mark_reported())
 
     def _refresh_status_inputs(self) -> None:
         self._inputs.missing_devices = self._interfaces.missing_devices

@@ -283,6 +283,8 @@ class Changeset(Struct, frozen=True):
     def reload(self, *, simultaneous: bool = False) -> None:
         """Make every running node load the new configuration, one at a time unless `simultaneous` is set.
 
+        The version that `write` has stored is then logged as applied.
+
         Raises:
             ControlError: A node did not load it.
         """
@@ -294,6 +296,8 @@ class Changeset(Struct, frozen=True):
             # If only the new ping node answers, a node that has it would take the groups from one that does not.
             simultaneous = simultaneous or self.transition.changes_pings
         self.rollout.reload(digests, simultaneous=simultaneous, local_digests=local_digests)
+        if self.changed_files and (versions := self.store.list_versions()):
+            self.rollout.log_applied(versions[0].number, versions[0].by)
 
     def verify(self, report_progress: Callable[[str], object]) -> None:
         """Wait until the loaded change has taken effect: links work, load balancers have it, and new groups run.

@@ -11,6 +11,7 @@ from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema import ApplyResult, DraftResult, HaCfChange, Message
 from hbcore.config.edit.settings_edit import SettingsEditor
+from hbcore.config.load import parse_draft
 from hbcore.config.parsers.ha_cf_directives import TIMERS
 from hbcore.config.syntax.values import format_time
 from hbcore.host.storage.config_versions import FileContents, compute_shared_digest
@@ -67,11 +68,11 @@ def apply_settings(files: FileContents, editor: SettingsEditor) -> FileContents:
 
 def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:
     """Return the diff, findings and effects of a changeset."""
-    groups = draft.rollout.groups if draft.rollout else {}
+    running_names = draft.rollout.status.display_names if draft.rollout else {}
     stale_nodes = draft.transition.stale_nodes if draft.transition and not draft.changed_files else []
     ha_cf_bases = [result.ha_cf_base for result in draft.validations.values()] if draft.ha_cf else []
     restarts = [
-        make_message("review-restarts-without", group=groups[name].display_name, resources=", ".join(resources))
+        make_message("review-restarts-without", group=running_names[name], resources=", ".join(resources))
         for name, resources in draft.restarted_groups.items()
     ]
     return DraftResult(
@@ -82,7 +83,7 @@ def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:
         deferred=draft.deferred_groups,
         down=draft.down_nodes,
         effects=list(draft.effects),
-        display_names={name: group.display_name for name, group in groups.items()},
+        display_names=running_names | parse_draft(draft.after).display_names if draft.rollout else {},
         steps=[*restarts, *(make_message("review-reload", node=node) for node in stale_nodes)],
         base=compute_shared_digest(draft.edited or draft.before) + "".join(ha_cf_bases),
     )

@@ -23,6 +23,7 @@ from hbcore.api.client.public import RELOAD_TIMEOUT_S, ApiClient, ConnectionTarg
 from hbcore.api.requests.base import QueryRequest
 from hbcore.api.schema import (
     Action,
+    AppliedConfigParams,
     ClusterEvent,
     ClusterStatus,
     ConfigVersionInfo,
@@ -106,6 +107,7 @@ class Rollout:
                 if resource.state != "stopped":
                     self.groups_by_resource.setdefault(resource.name, set()).add(group.name)
         self._runtime_dir = runtime_dir
+        self._earlier_events: list[ClusterEvent] = []  # those from before the reload
 
     @classmethod
     def from_config_dir(cls, config_dir: Path) -> Rollout | None:
@@ -193,7 +195,7 @@ class Rollout:
         while (group := self._fetch_group(name)) is not None:
             events = local_daemon.call(lambda client: client.get_events(limit=RECENT_EVENTS))
             events = [event for event in events if event.node not in self.down_nodes]  # they never loaded the group
-            if (failure := find_start_failure(events, name)) is not None:
+            if (failure := find_start_failure(events, name, self._earlier_events)) is not None:
                 raise ControlError(
                     "group-not-started",
                     state="failed",
@@ -418,6 +420,8 @@ class Rollout:
                 return False
             return local_digests is None or self._fetch_local_digest(node) == local_digests[node]
 
+        with contextlib.suppress(ControlError):  # the local daemon is reloading already
+            self._earlier_events = local_daemon.call(lambda client: client.get_events(limit=RECENT_EVENTS))
         if simultaneous:
             self._reload_simultaneously(is_loaded)
             return
@@ -430,6 +434,12 @@ class Rollout:
                 else:
                     self._call_peer(node, lambda client: client.reload_config())
                 self._await_reloaded(node, is_loaded)
+
+    def log_applied(self, version: int, user: str) -> None:
+        """Log the one event for a change that has been loaded. If that fails, the daemons log their own later."""
+        params = AppliedConfigParams(version=version, by=user, down=self.down_nodes)
+        with contextlib.suppress(ControlError):
+            local_daemon.call(lambda client: client.log_applied_config(params))
 
     def _reload_simultaneously(self, is_loaded: Callable[[str], bool]) -> None:
         for node in self.peers:
@@ -524,18 +534,15 @@ def query_peers(rollout: Rollout | None, nodes: Sequence[str], request: QueryReq
         return dict(zip(nodes, pool.map(query, nodes), strict=True))
 
 
-def find_start_failure(events: Iterable[ClusterEvent], group: str) -> ClusterEvent | None:
-    """Return a failed start of the group that a node has logged since it last loaded its configuration, or None.
+def find_start_failure(
+    events: Iterable[ClusterEvent], group: str, earlier: Sequence[ClusterEvent]
+) -> ClusterEvent | None:
+    """Return the first failed start of the group that is not among the `earlier` events, or None.
 
-    Older ones belong to a deleted group of the same name. `events` must be in time order; clocks are not compared.
+    Those may belong to a deleted group of the same name. The nodes' clocks are not compared.
     """
-    failures: dict[str, ClusterEvent] = {}
-    for event in events:
-        if event.code in ("daemon-started", "daemon-reloaded"):
-            failures.pop(event.node, None)
-        elif (event.code, event.subject) == ("start-failed", group):
-            failures.setdefault(event.node, event)
-    return next(iter(failures.values()), None)
+    failures = (event for event in events if (event.code, event.subject) == ("start-failed", group))
+    return next((event for event in failures if event not in earlier), None)
 
 
 def _format_reasons(group: GroupStatus) -> str:

@@ -21,7 +21,7 @@ def format_entries(transcript: Iterable[SimLogEntry], display_names: Mapping[str
 
 
 def format_entry(entry: SimLogEntry, display_names: Mapping[str, str]) -> str:
-    args = {"node": entry.node, **name_groups(entry.args, display_names)}
+    args = {"node": entry.node, **name_groups(entry.code, entry.args, display_names)}
     if "fault" in args and entry.code == "fault-ends":
         args["fault"] = format_message(args["fault"], **args)
     if "why" in args:

@@ -36,6 +36,7 @@ from hbcore.api.schema import (
     AgentParams,
     AgentsParams,
     ApiStruct,
+    AppliedConfigParams,
     ApplyParams,
     ChecksParams,
     CheckStatus,
@@ -244,6 +245,10 @@ class ApiClient:
     async def forecast_config(self, params: ForecastParams) -> list[PlannedEffect]:
         """Return what new group definitions would stop, move and start, without loading them."""
         return await self._call("forecast-config", params, list[PlannedEffect], CONFIG_TIMEOUT_S)
+
+    async def log_applied_config(self, params: AppliedConfigParams) -> None:
+        """Have the node log that the cluster has loaded a configuration version."""
+        await self._call("config-applied", params, EmptyPayload, CONFIG_TIMEOUT_S)
 
     async def install_config(self, version: ConfigVersionInfo, base: str, ha_cf_base: str = "") -> InstallConfigResult:
         """Install a configuration version on the node, if its current files have the digest `base`."""

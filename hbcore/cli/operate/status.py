@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 import click
@@ -87,7 +87,7 @@ def _watch_status(invocation: Invocation, *, wide: bool) -> None:
         while True:
             current = await fetch_status(client)
             checks = [check.state for check in current.checks]
-            if begin_frame((_collect_states(current), current.quorum, current.location_overrides, checks)):
+            if begin_frame((_collect_states(current, {}), current.quorum, current.location_overrides, checks)):
                 _print_status(invocation, current, wide=wide)
             await asyncio.sleep(REFRESH_S)
 
@@ -187,7 +187,8 @@ async def _follow_events(invocation: Invocation, since: float | None, backlog: i
             case EventUpdate(event) if event.at >= (since or 0.0):
                 print_json({"event": event}) if invocation.json else print_lines([render.format_event(event)])
             case StatusUpdate(current, _):
-                for kind, name, old, new in diff_statuses(previous, current) if previous is not None else ():
+                changes = diff_statuses(previous, current, by_name=not invocation.json) if previous is not None else ()
+                for kind, name, old, new in changes:
                     if invocation.json:
                         print_json({"change": {"at": current.at, "kind": kind, "name": name, "old": old, "new": new}})
                     else:
@@ -214,21 +215,30 @@ def _print_connection_event(invocation: Invocation, kind: str, at: float, text: 
     )
 
 
-def diff_statuses(before: ClusterStatus, after: ClusterStatus) -> Iterator[tuple[str, str, str, str]]:
-    """Yield (kind, name, old state, new state) for each change. A state is "" if the object is absent."""
-    old, new = _collect_states(before), _collect_states(after)
+def diff_statuses(
+    before: ClusterStatus, after: ClusterStatus, *, by_name: bool = False
+) -> Iterator[tuple[str, str, str, str]]:
+    """Yield (kind, name, old state, new state) for each change. A state is "" if the object is absent.
+
+    Groups are given by their IDs, or with `by_name` by their display names.
+    """
+    names = before.display_names | after.display_names if by_name else {}
+    old, new = _collect_states(before, names), _collect_states(after, names)
     for key in [*old, *(key for key in new if key not in old)]:
         if old.get(key) != new.get(key):
             yield (*key, old.get(key, ""), new.get(key, ""))
 
 
-def _collect_states(current: ClusterStatus) -> dict[tuple[str, str], str]:
+def _collect_states(current: ClusterStatus, names: Mapping[str, str]) -> dict[tuple[str, str], str]:
     """Return the state of each object that `hbctl events --follow` tracks, by (kind, name)."""
     states = {("protection", current.cluster): str(current.protection.level)}
     states |= {("node", n.name): str(n.state) for n in current.nodes}
     states |= {("link", f"{link.name} to {link.peer}"): str(link.state) for link in current.links}
     states |= {("ping", p.name): str(p.state) for p in current.pings}
     for group in current.groups:
-        states["group", group.name] = f"{group.state} {' '.join(group.nodes)}".strip()
-        states |= {("resource", f"{group.name}/{r.name}"): f"{r.state} {r.node or ''}".strip() for r in group.resources}
-    return states | {("alarm", f"{a.code} {a.subject}".strip()): a.text for a in current.all_alarms}
+        name = names.get(group.name, group.name)
+        states["group", name] = f"{group.state} {' '.join(group.nodes)}".strip()
+        states |= {("resource", f"{name}/{r.name}"): f"{r.state} {r.node or ''}".strip() for r in group.resources}
+    return states | {
+        ("alarm", f"{a.code} {names.get(a.subject, a.subject)}".strip()): a.text for a in current.all_alarms
+    }

@@ -22,7 +22,7 @@ from hbcore.api.action_commands import add_commands
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema import Action, ActionResponse, ActorInfo, ClusterEvent, ClusterStatus, Message, SettleResult
 from hbcore.daemon.api.agent_info import to_api_agent
-from hbcore.daemon.api.config_worker import ConfigWorkerClient
+from hbcore.daemon.api.config_worker import CONFIG_APPLIED_CODE, CONFIG_PARTLY_APPLIED_CODE, ConfigWorkerClient
 from hbcore.daemon.api.peer_clients import PeerClients
 from hbcore.daemon.api.status import group_message_args
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
@@ -185,9 +185,8 @@ class DaemonBackend:
         """
         if action.verb == ACKNOWLEDGE and action.alarm:
             alarm_texts = {f"{alarm.code} {alarm.subject}": alarm.coded for alarm in self._build_status().all_alarms}
-            text = alarm_texts.get(action.alarm) or coded(
-                "alarm-conflicting-states", subject=action.alarm.partition(" ")[2]
-            )
+            subject = (("subject", action.alarm.partition(" ")[2]),)
+            text = alarm_texts.get(action.alarm) or self._make_message("alarm-conflicting-states", subject).coded
             args = (("alarm", split_first_sentence(text)[0]),)
             self._event_log.write(
                 LogEvent(ALARM_ACK_CODE, args, about=action.alarm, actor=_to_engine_actor(action, actor))
@@ -206,6 +205,9 @@ class DaemonBackend:
         if action.generation is not None and action.generation != self._engine.generation:
             stale = msgspec.structs.replace(api_plan, refusal=make_message("state-changed"))
             return ActionResponse(accepted=False, plan=stale)
+        if plan.command.verb is CommandVerb.INHERIT and (old := self._engine.state.groups.get(plan.command.other)):
+            # The event is about the group's future ID.
+            self._event_log.display_names[plan.command.group] = old.definition.title or plan.command.group
         self._last_ticket += 1
         self._step(events.CommandReceived(self._last_ticket, plan, _to_engine_actor(action, actor)))
         return ActionResponse(accepted=True, plan=api_plan, command_id=self._last_ticket)
@@ -244,6 +246,11 @@ class DaemonBackend:
     async def handle_config_request(self, method: str, params: schema.ApiStruct) -> Any:
         if isinstance(params, schema.ForecastParams):
             return self._forecast_config(params)
+        if isinstance(params, schema.AppliedConfigParams):
+            code = CONFIG_PARTLY_APPLIED_CODE if params.down else CONFIG_APPLIED_CODE
+            args = (("version", str(params.version)), ("user", params.by), ("nodes", ", ".join(params.down)))
+            self._event_log.write(LogEvent(code, args, kind="config"))
+            return schema.EmptyPayload()
         return await self._config_worker.call(method, params)
 
     def _forecast_config(self, params: schema.ForecastParams) -> list[schema.PlannedEffect]:
@@ -255,9 +262,10 @@ class DaemonBackend:
         if proposed is None or not proposed.fits(state):
             raise ControlError("forecast-mismatch", node=state.node_name)
         state.extend_steady_state(now_ns)
+        names = state.config.display_names | {group.name: group.display_name for group in proposed.groups}
         if params.moves is None:
-            return self._to_api_effects(config_forecast.forecast_local_moves(state, proposed, now_ns))
-        return self._to_api_effects(config_forecast.forecast_change(state, proposed, params.moves, now_ns))
+            return self._to_api_effects(config_forecast.forecast_local_moves(state, proposed, now_ns), names)
+        return self._to_api_effects(config_forecast.forecast_change(state, proposed, params.moves, now_ns), names)
 
     # -- Conversion between API and engine types -----------------------------------------------------------------------
 
@@ -317,7 +325,7 @@ class DaemonBackend:
         return add_commands(plan, action, steps, self._engine.state.config.display_names)
 
     def _make_message(self, code: str, args: Iterable[tuple[str, str]]) -> Message:
-        return make_message(code, **_format_args(args, self._engine.state.config.display_names))
+        return make_message(code, **_format_args(code, args, self._engine.state.config.display_names))
 
     def _message_args(self, name: str, peer: str) -> dict[str, str]:
         """Return the message arguments for a plan step that concerns the group `name` and the target node `peer`."""
@@ -327,11 +335,13 @@ class DaemonBackend:
             return {"group": name, "peer": peer}
         return group_message_args(state, group, {}, clock.now_ns(), peer)
 
-    def _to_api_effects(self, steps: Iterable[PlanStep]) -> list[schema.PlannedEffect]:
-        names = self._engine.state.config.display_names
+    def _to_api_effects(
+        self, steps: Iterable[PlanStep], names: Mapping[str, str], stopped_group: str = ""
+    ) -> list[schema.PlannedEffect]:
+        """Convert the steps of a plan. In the plan that stops `stopped_group`, the stops list its resources."""
         effects = []
         for step in steps:
-            args = _format_args(step.args, names)
+            args = _format_args(step.code, (("group", step.subject), *step.args), names)
             message = None
             if step.code:
                 message_code = f"why-{step.code}" if step.kind == "blocked" else step.code
@@ -339,6 +349,7 @@ class DaemonBackend:
             fields = {
                 "kind": step.kind,
                 "subject": step.subject,
+                "group": stopped_group if step.kind == "stop" else "",
                 "node": step.node or None,
                 "to": step.to or None,
                 "outage_ms": step.outage_ns / 1e6 if step.outage_ns >= 0 else None,
@@ -350,15 +361,16 @@ class DaemonBackend:
     def _to_api_plan(self, action: Action, plan: CommandPlan) -> schema.ActionPlan:
         names = self._engine.state.config.display_names
         if plan.refused:
-            args = name_groups(plan.refused_args, names)
+            args = name_groups(plan.refused, plan.refused_args, names)
             if "reason" in args:
                 peer = args.get("other", args.get("node", ""))
                 why_args = self._message_args(dict(plan.refused_args).get("group", ""), peer) | args | {"node": peer}
                 args["reason"] = coded(f"why-{args['reason']}", **why_args)  # the reason is about the target node
             return replace(self._make_empty_plan(action), refusal=make_message(plan.refused, **args))
+        stopped_group = plan.command.group if plan.command.verb is CommandVerb.STOP else ""
         return replace(
             self._make_empty_plan(action, plan.undo, level=plan.level),
-            effects=self._to_api_effects(plan.steps),
+            effects=self._to_api_effects(plan.steps, names, stopped_group),
             warnings=[self._make_message(code, args) for code, args in plan.warnings],
         )
 
@@ -374,9 +386,9 @@ def _to_engine_actor(action: Action, actor: ActorInfo) -> events.Actor:
     )
 
 
-def _format_args(args: Iterable[tuple[str, str]], display_names: Mapping[str, str]) -> dict[str, str]:
+def _format_args(code: str, args: Iterable[tuple[str, str]], display_names: Mapping[str, str]) -> dict[str, str]:
     """Return the engine's message arguments with groups named for display, and `duration_s` as `duration`."""
-    formatted = name_groups(args, display_names)
+    formatted = name_groups(code, args, display_names)
     if "duration_s" in formatted:
         formatted["duration"] = format_duration(int(formatted.pop("duration_s")))
     return formatted

@@ -25,7 +25,9 @@ from hbcore.host.timer_alignment import sleep_until_tick
 from hbcore.messages.coded_text import MessageRef, with_ref
 from hbcore.model.effects import LogCallback
 
-CONFIG_WRITTEN_CODE = "config-written"  # the event that is logged when hbctl has changed the configuration
+CONFIG_APPLIED_CODE = "config-applied"  # the event that hbctl requests once all nodes have loaded a change
+CONFIG_PARTLY_APPLIED_CODE = "config-partly-applied"  # the same, if a node was down
+CONFIG_WRITTEN_CODE = "config-written"  # the event for a change that was not applied on all nodes in time
 MAX_WORKERS = 4  # concurrent helper processes of each of the two kinds
 POLL_INTERVAL_S = 5.0
 ROLLOUT_GRACE_S = 15.0  # how long hbctl may take to distribute a change to all nodes and load it
@@ -60,6 +62,8 @@ class ConfigWorkerClient:
 
     Attributes:
         versioned: hbctl has changed the configuration on this node at least once.
+        reported_mtime_ns: The modification time of the versions directory when an event last accounted for its
+            contents; None until it is known.
     """
 
     def __init__(
@@ -71,9 +75,11 @@ class ConfigWorkerClient:
         answer_secrets: Callable[[SecretsParams], SecretsResult],
         *,
         local_digest: str = "",
+        reported_mtime_ns: int | None = None,
     ) -> None:
         """Set up the client. `active_digest` and `local_digest` describe the configuration in use, in hexadecimal."""
         self.versioned = False
+        self.reported_mtime_ns = reported_mtime_ns
         self._active_digests = (active_digest, local_digest)
         self._answer_secrets = answer_secrets
         self._versions_dir = config_dir / ".versions"  # hbcore.host.storage.config_versions
@@ -111,19 +117,31 @@ class ConfigWorkerClient:
                 raise ControlError("config-request-timeout", seconds=f"{_get_timeout_s(method):g}") from None
         return check_helper_reply(reply)
 
-    async def watch(self, log: LogCallback) -> None:
-        """Log an event whenever hbctl changes the configuration, even if hbctl dies midway. Runs until canceled.
+    async def watch(self, log: LogCallback, is_rolling_out: Callable[[], bool]) -> None:
+        """Log an event if hbctl changes the configuration but does not finish its rollout. Runs until canceled.
 
-        The event prompts the peers to check that they have the new configuration too.
+        The event prompts the peers to check that they have the new configuration too, in case hbctl has died.
         """
-        last_mtime_ns = await asyncio.to_thread(self._read_mtime_ns)
+        last_mtime_ns, unchanged_s = await asyncio.to_thread(self._read_mtime_ns), 0.0
+        if self.reported_mtime_ns is None:
+            self.reported_mtime_ns = last_mtime_ns
         while True:
             self.versioned = last_mtime_ns > 0
             await sleep_until_tick(POLL_INTERVAL_S)
             mtime_ns = await asyncio.to_thread(self._read_mtime_ns)
-            if mtime_ns != last_mtime_ns:
+            unchanged_s = unchanged_s + POLL_INTERVAL_S if mtime_ns == last_mtime_ns else 0.0
+            if mtime_ns != self.reported_mtime_ns and unchanged_s >= ROLLOUT_GRACE_S and not is_rolling_out():
+                self.reported_mtime_ns = mtime_ns
                 log(CONFIG_WRITTEN_CODE, {}, "info")
             last_mtime_ns = mtime_ns
+
+    async def has_unreported_change(self) -> bool:
+        """True if hbctl has changed the configuration, and no event has reported that yet."""
+        return self.reported_mtime_ns not in (None, await asyncio.to_thread(self._read_mtime_ns))
+
+    async def mark_reported(self) -> None:
+        """Record that an event has reported the changes so far."""
+        self.reported_mtime_ns = await asyncio.to_thread(self._read_mtime_ns)
 
     def _read_mtime_ns(self) -> int:
         """Return the modification time of the versions directory, or 0 if it is missing or inaccessible."""
@@ -150,6 +168,7 @@ class ConfigWorkerClient:
             log("config-load-resumed", {}, "info")
             await self.call("reload", EmptyPayload())
         elif result.copied:
+            await self.mark_reported()
             await self.call("reload", EmptyPayload())
 
     async def _run_worker(self, method: str, request: bytes) -> bytes:

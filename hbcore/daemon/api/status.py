@@ -319,10 +319,12 @@ def _build_group(
     if holder in state.peers:
         report = state.peers[holder].group_report(group.wire_id)
         seen = RemoteState(run_state, holder, report.epoch if report is not None else 0, since)
-        since = _track_remote_since(inputs.uptimes, group.name, seen)
+        # While the holder reloads, it probes the group again, which does not interrupt it.
+        is_probing = report is not None and report.state is GroupRunState.UNKNOWN
+        since = None if is_probing else _track_remote_since(inputs.uptimes, group.name, seen)
     resources = [_build_resource(state, group, m, holder, since, now_ns) for m in group.lifecycle.resources]
     if (run_state, holder) == ("started", state.node_name) and (uptime := inputs.uptimes.local.get(group.name)):
-        since = uptime.since
+        since = uptime.since or since
         for member, resource in zip(group.lifecycle.resources, resources, strict=True):
             resource["since"] = uptime.resources.get(member.resource.name, resource["since"])
     resources += map(_build_disabled_resource, definition.disabled)

@@ -236,6 +236,8 @@ MESSAGES: dict[str, str] = {
     "draft-invalid": "Invalid request: {reason}",
     "config-changed-by": "The configuration on that node was changed by {by}: {command}",
     "config-edited-manually": "The configuration on that node was edited manually.",
+    "config-applied": "configuration version {version} applied by {user}",
+    "config-partly-applied": "configuration version {version} applied by {user}, except on {nodes} (down)",
     "config-written": "the configuration was changed; see `hbctl config history`",
     "config-synced": "newer configuration received from {node}: {command} (by {by})",
     "query-node-down": "not tested, because {node} is down",

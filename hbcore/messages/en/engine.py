@@ -39,8 +39,7 @@ MESSAGES: dict[str, str] = {
     ),
     "connection-list-failed": "cannot list TCP connections ({error}; requires inet_diag and tcp_diag). After a "
     "failover, clients waiting for a reply will hang until they time out",
-    "config-mismatch": "configuration of {node} differs. This is normal for a few seconds during a reload. If it "
-    "persists, see `hbctl status`",
+    "config-mismatch": "configuration of {node} differs: see `hbctl status`",
     "config-in-sync": "configuration of {node} is in sync again",
     "rules-changed": "overrides updated by {node} (such as standby, or a pinned or stopped group)",
     # -- Groups --------------------------------------------------------------------------------------------------------
