@@ -73,7 +73,7 @@ class ReloadLogFilter:
     def _admit(self, entry: LogEvent, now_ns: int) -> bool:
         peer = self._state.peers.get(entry.about)
         if entry.code == "config-mismatch":
-            self._mismatch, self._progress_ns = entry, now_ns
+            self._mismatch, self._digests, self._progress_ns = entry, self._list_digests(), now_ns
             return False
         if entry.code == "config-in-sync":
             withheld, self._mismatch = self._mismatch, None
@@ -92,12 +92,14 @@ class ReloadLogFilter:
             yield self._missed.pop(0)
         if self._mismatch is None:
             return
-        digests = [peer.report.config_digest for peer in self._state.peers.values()]
-        if digests != self._digests:
+        if (digests := self._list_digests()) != self._digests:
             self._digests, self._progress_ns = digests, now_ns
         elif now_ns - self._progress_ns >= ROLLOUT_STEP_NS:
             mismatch, self._mismatch = self._mismatch, None
             yield msgspec.structs.replace(mismatch, args=(("node", self._list_differing_nodes()),))
+
+    def _list_digests(self) -> list[int]:
+        return [peer.report.config_digest for peer in self._state.peers.values()]
 
     def _list_differing_nodes(self) -> str:
         """Return the peers that differ now. The peer that caused the withheld event may have caught up."""

@@ -177,7 +177,6 @@ SEVERITY_STYLES = {
     "error": StateStyle("bad", "bad", "ERROR"),
 }
 SEVERITY_TONES = {"info": "text", "warning": "warn", "error": "bad"}
-PROTECTION_TONES = {"full": "ok", "address": "ok", "two-node": "warn", "none": "bad"}
 CONNECTIVITY_STYLES = {
     "ok": ("ok", "ok"),
     "failed": ("bad", "no"),

@@ -39,15 +39,22 @@ class NameSource(Protocol):
 
 
 def render_effect(
-    effect: PlannedEffect, model: NameSource, width: int, mark: tuple[str, str] = ("  ", "text")
+    effect: PlannedEffect,
+    model: NameSource,
+    width: int,
+    mark: tuple[str, str] = ("  ", "text"),
+    new_names: Mapping[str, str] | None = None,
 ) -> list[Cell]:
     """Return a line for one planned effect, followed by the planner's explanation wrapped to `width`.
 
-    `mark` is the (text, tone) progress indicator at the start of the line.
+    `mark` is the (text, tone) progress indicator at the start of the line. `new_names` has the names of the groups
+    after a configuration change.
     """
+    name = model.short_name(
+        effect.display_subject({**model.display_names, **new_names} if new_names else model.display_names)
+    )
     label, tone = _EFFECT_STYLES[effect.kind]
     if effect.kind in ("override", "mode") and effect.message is not None:  # the message says it all
-        name = model.short_name(effect.display_subject(model.display_names))
         text = model.shorten_names(effect.message.text)
         return wrap_runs((mark, (text if text.startswith(name) else f"{name}: {text}", "text")), width)
     if effect.kind == "move" and effect.node == effect.to:
@@ -61,7 +68,7 @@ def render_effect(
     )
     if effect.kind == "move" and effect.outage_ms is None:
         outage = format_message("show-outage-unknown")
-    subject = (f"{pad(model.short_name(effect.display_subject(model.display_names)), 12)} ", "strong")
+    subject = (f"{pad(name, 12)} ", "strong")
     line: Cell = (mark, (f"{pad(_(label), 8)} ", tone), subject, (location, "text"), (f"  {outage}", "muted"))
     if effect.message is None:
         return [line]

@@ -62,10 +62,11 @@ def render_steps(
     """Return the planned steps in at most `max_lines` lines. `get_mark` returns the progress mark of an effect."""
     indent = LABEL_WIDTH - 2  # the mark takes two cells
     effects, lines = preview.effects, list[Cell]()
+    new_names = preview.display_names if isinstance(preview, DraftResult) else None
     if max_lines is not None and len(effects) > max_lines // 2:  # what does not fit should be the least important
         effects = sorted(effects, key=lambda effect: (effect.kind != "blocked", effect.kind in ("keep", "override")))
     for effect in effects:
-        lines += impact.render_effect(effect, model, width - indent, get_mark(effect))
+        lines += impact.render_effect(effect, model, width - indent, get_mark(effect), new_names)
         if effect.kind == "move" and (max_lines is None or sum(other.kind == "move" for other in effects) == 1):
             lines += _render_move_order(effect, model, width - indent)
     for step in preview.steps if isinstance(preview, DraftResult) else ():

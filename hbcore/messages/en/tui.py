@@ -11,7 +11,13 @@ MESSAGES: dict[str, str] = {
     "tui-ping-use": "connectivity check: a node that cannot reach this host does not take over",
     "tui-by-cluster": "cluster (automatic)",
     "tui-no-alarms": "No alarms.",
-    "tui-no-gaps": "no known protection gaps",
+    "tui-risk-level-meaning": ": {text}",
+    "tui-risk-unknown": "The risks are unknown until a node responds.",
+    "tui-risk-accept-title": "Accept risk: {title}",
+    "tui-risk-accept-intro": "The risk will no longer be highlighted, until it affects another node or group. Alarms, "
+    "health and failover do not change.",
+    "tui-risk-revoke-title": "Revoke acceptance: {title}",
+    "tui-risk-reason-long": "use at most {limit} characters",
     "tui-defaults-built-in": "(built-in)",
     "tui-defaults-profile": "(profile: {name})",
     # Connection progress and errors
