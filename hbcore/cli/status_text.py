@@ -16,7 +16,6 @@ from hbcore.api.analysis.risks import (
     Risk,
     describe_acceptance,
     describe_risk,
-    list_open_risks,
     list_risks,
 )
 from hbcore.api.analysis.split_brain_advice import find_acknowledgment, format_acknowledgment
@@ -190,13 +189,13 @@ def format_nodes(
     status: ClusterStatus, nodes: Sequence[NodeStatus], colorize: Colorizer, *, with_groups: bool = False
 ) -> list[str]:
     """Return a table with a row for each node, and below it whatever is unusual about that node."""
-    exposed = {name for risk in list_open_risks(status) if risk.name == UNFENCED_NODE for name in risk.nodes}
+    unfenced = {name: risk for risk in list_risks(status) if risk.name == UNFENCED_NODE for name in risk.nodes}
     rows = [
         (
             node.name,
             StateLabel(node.state),
             _format_link_count(status, node),
-            _format_fencing_state(get_fencing_state(status, node), is_exposed=node.name in exposed),
+            _format_fencing_state(get_fencing_state(status, node), unfenced.get(node.name)),
             node.version if with_groups else "",
             ",".join(group.display_name for group in status.groups if with_groups and node.name in group.nodes),
         )
@@ -211,9 +210,11 @@ def _format_link_count(status: ClusterStatus, node: NodeStatus) -> str:
     return f"{up}/{total}" if total else ""
 
 
-def _format_fencing_state(state: str, *, is_exposed: bool) -> str:
+def _format_fencing_state(state: str, risk: Risk | None) -> str:
     """Return the table cell for a fencing state. A missing device is highlighted only while it is an open risk."""
-    return _("none") if state == "none" and not is_exposed else StateLabel(state)
+    if state != "none" or (risk is not None and risk.state == "open"):
+        return StateLabel(state)
+    return "" if risk is None else format_message("risk-fencing-accepted")  # a witness needs no device
 
 
 def _list_node_notes(status: ClusterStatus, node: NodeStatus) -> Iterator[str]:

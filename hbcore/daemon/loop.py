@@ -312,7 +312,7 @@ class DaemonLoop:
             self._diagnose_links(),
             self._network.resetter.watch(),
             self._disk.watch(),
-            self._config_worker.watch(self._log, lambda: self._reload_filter.is_rolling_out),
+            self._config_worker.watch(self._log),
             self._watch_installation(),
             self._mounts.watch(),
             self._secrets.watch(self._peers.fetch_secrets, self._log),

@@ -12,13 +12,14 @@ from collections.abc import Iterator
 import msgspec
 from msgspec import Struct, field
 
+from hbcore.daemon.api.config_worker import ROLLOUT_GRACE_S
 from hbcore.engine.engine import PEER_LOG_CODES
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND
 from hbcore.model.effects import Effect, LogEvent
 
-ROLLOUT_STEP_NS = 10 * SECOND  # a rollout counts as stalled if no node has reloaded for this long
+ROLLOUT_STEP_NS = int(ROLLOUT_GRACE_S * SECOND)  # a rollout counts as stalled if no node has reloaded for this long
 JOINED_CODE = PEER_LOG_CODES[PeerState.TWO_WAY][0]
 CONTACT_ENDED_CODES = {code for code, _ in PEER_LOG_CODES.values() if code != JOINED_CODE} | {
     "peer-not-seen",
@@ -59,11 +60,6 @@ class ReloadLogFilter:
                 code, severity = PEER_LOG_CODES[contact]
                 self._missed.append(LogEvent(code, (("node", name),), severity, "node", name))
                 del self.contacts[name]
-
-    @property
-    def is_rolling_out(self) -> bool:
-        """True while the nodes' configurations differ, and a node has reloaded recently."""
-        return self._mismatch is not None
 
     def filter_effects(self, effects: list[Effect], now_ns: int) -> list[Effect]:
         """Return the effects of an engine step without the events that are withheld, and with those that are due."""

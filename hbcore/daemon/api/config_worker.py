@@ -30,7 +30,7 @@ CONFIG_PARTLY_APPLIED_CODE = "config-partly-applied"  # the same, if a node was 
 CONFIG_WRITTEN_CODE = "config-written"  # the event for a change that was not applied on all nodes in time
 MAX_WORKERS = 4  # concurrent helper processes of each of the two kinds
 POLL_INTERVAL_S = 5.0
-ROLLOUT_GRACE_S = 15.0  # how long hbctl may take to distribute a change to all nodes and load it
+ROLLOUT_GRACE_S = 15.0  # how long hbctl may take to distribute a change, or to load it on the next node
 WRITE_METHODS = ("apply", "install-config", "catch-up")
 CATCH_UP_TIMEOUT_S = 350.0  # it may wait for a slow stop
 REQUEST_TIMEOUT_S = 170.0  # below hbcore.api.client.connection.REQUEST_TIMEOUT_S
@@ -80,6 +80,7 @@ class ConfigWorkerClient:
         """Set up the client. `active_digest` and `local_digest` describe the configuration in use, in hexadecimal."""
         self.versioned = False
         self.reported_mtime_ns = reported_mtime_ns
+        self._idle_s = 0.0  # since the last sign of progress in a rollout
         self._active_digests = (active_digest, local_digest)
         self._answer_secrets = answer_secrets
         self._versions_dir = config_dir / ".versions"  # hbcore.host.storage.config_versions
@@ -117,20 +118,20 @@ class ConfigWorkerClient:
                 raise ControlError("config-request-timeout", seconds=f"{_get_timeout_s(method):g}") from None
         return check_helper_reply(reply)
 
-    async def watch(self, log: LogCallback, is_rolling_out: Callable[[], bool]) -> None:
+    async def watch(self, log: LogCallback) -> None:
         """Log an event if hbctl changes the configuration but does not finish its rollout. Runs until canceled.
 
         The event prompts the peers to check that they have the new configuration too, in case hbctl has died.
         """
-        last_mtime_ns, unchanged_s = await asyncio.to_thread(self._read_mtime_ns), 0.0
+        last_mtime_ns = await asyncio.to_thread(self._read_mtime_ns)
         if self.reported_mtime_ns is None:
             self.reported_mtime_ns = last_mtime_ns
         while True:
             self.versioned = last_mtime_ns > 0
             await sleep_until_tick(POLL_INTERVAL_S)
             mtime_ns = await asyncio.to_thread(self._read_mtime_ns)
-            unchanged_s = unchanged_s + POLL_INTERVAL_S if mtime_ns == last_mtime_ns else 0.0
-            if mtime_ns != self.reported_mtime_ns and unchanged_s >= ROLLOUT_GRACE_S and not is_rolling_out():
+            self._idle_s = self._idle_s + POLL_INTERVAL_S if mtime_ns == last_mtime_ns else 0.0
+            if mtime_ns != self.reported_mtime_ns and self._idle_s >= ROLLOUT_GRACE_S:
                 self.reported_mtime_ns = mtime_ns
                 log(CONFIG_WRITTEN_CODE, {}, "info")
             last_mtime_ns = mtime_ns
@@ -155,6 +156,7 @@ class ConfigWorkerClient:
 
         Also load a version that both nodes have on disk but that is not in use, which happens if hbctl was interrupted.
         """
+        self._idle_s = 0.0  # a peer reconnects after each step of a rollout
         try:
             reply = await self._run_worker("catch-up", msgspec.json.encode(node))
             result = msgspec.json.decode(reply, type=CatchUpResult)

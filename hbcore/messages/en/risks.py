@@ -39,6 +39,7 @@ MESSAGES: dict[str, str] = {
     "risk-state-open": "open",
     "risk-state-accepted": "accepted",
     "risk-state-resolved": "resolved",
+    "risk-fencing-accepted": "none (accepted)",
     "risk-none": "No known risks.",
     "risk-fix": "Fix: {text}",
     "risk-accepted-by": "Accepted by {user} on {date}: {reason}",
@@ -60,7 +61,7 @@ MESSAGES: dict[str, str] = {
     "risk-not-accepted": "{risk} is not accepted",
     "risk-pacemaker": "Acceptances are stored in hbcore.yaml, which a Pacemaker cluster does not have.",
     # hbctl risk
-    "help-risk": "Show and accept the failures that the cluster is not protected against.",
+    "help-risk": "Show and accept gaps in the protection of the cluster.",
     "help-risk-list": "List the risks, each with its explanation and fix.",
     "example-risk-list": "hbctl risk list",
     "help-risk-accept": "Accept risks, so that they are no longer highlighted. This requires --reason. It never hides "
