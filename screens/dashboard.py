@@ -226,8 +226,7 @@ class Dashboard(Screen[None]):
         if (status := source.status) is None:
             lines = wrap_runs(self._describe_connection(), width - 1)
         else:
-            lag = max(0.0, source.age(model.clock()))
-            alarm = header.render_alarm_line(status, entries, alarms_key, model.glyphs, lag, width)
+            alarm = header.render_alarm_line(source, entries, alarms_key, model.glyphs, model.clock(), width)
             maintenance = header.render_maintenance_line(status, overrides_key, model.glyphs, width)
             lines = render_timeline(model.history_point, model.glyphs, width) if model.history_point is not None else []
         self.alarm_bar.show_parts(

@@ -229,27 +229,31 @@ def _render_notice(glyph: str, text: str, tone: str, suffix: Cell, glyphs: Glyph
 
 
 def render_alarm_line(
-    status: ClusterStatus, entries: Sequence[AlarmEntry], key: str, glyphs: Glyphs, lag: float, width: int
+    source: StatusSource, entries: Sequence[AlarmEntry], key: str, glyphs: Glyphs, now: float, width: int
 ) -> Cell:
     """Return the most severe alarm with the number of others or, without one, what else explains the verdict.
 
     The result is empty if there is nothing to report. Split brain and maintenance have their own banners.
 
     Args:
-        status: The displayed status.
+        source: The connection whose status is displayed. It must have one.
         entries: The alarms of all nodes, most severe first.
         key: The display name of the key that opens the alarms page.
         glyphs: The glyph set.
-        lag: The age of `status`, in seconds.
+        now: The current time, in monotonic seconds.
         width: The available width, in cells.
     """
+    status = source.status
+    assert status is not None
     alarms = [item.alarm for item in entries if not item.from_comparison and item.alarm.code not in MAINTENANCE_CODES]
     suffix: Cell = ()
     if alarms:
         text, critical = alarms[0].text, alarms[0].severity == "critical"
-        age = formatting.format_uptime(status.at + lag - alarms[0].since)
+        age = formatting.format_uptime(status.at + max(0.0, source.age(now)) - alarms[0].since)
         more = f"  {format_message('tui-alarms-more', count=len(alarms) - 1)}" if len(alarms) > 1 else ""
         suffix = ((f"{age}{more}  ", "muted"), (key, "key"), (f" {_('Details')} ", "text"))
+    elif not source.is_fresh(now):
+        text, critical = source.reason or format_message("health-stale"), False
     else:
         maintained = {group.name for group in status.groups if group.state == "maintenance"}
         problems = evaluate_health(status).problems

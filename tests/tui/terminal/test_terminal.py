@@ -88,8 +88,8 @@ def test_key_confirms_a_plan_only_after_the_terminal_has_displayed_it() -> None:
         terminal.type("s")
         wait_until_drawn(b"Apply")
         terminal.type("yy")
-        press_until("o", b"(*) local")
-        wait_until_drawn(b"(*) local")
+        press_until("o", b"xiaofei.com local")
+        wait_until_drawn(b"xiaofei.com local")
         assert b"Done after" not in terminal.out and b"Running" not in terminal.out
         press_until("y", b"Done after")
         terminal.until(b"Done after")

@@ -305,26 +305,30 @@ def test_top_line_has_the_verdict_first_and_the_age_of_stale_data_at_every_width
         assert all(part in fresh for part in ("nodes 3/3", "groups 8/8", "quorum yes", "VIEWER", "via node2"))
 
 
+def render_alarm_line(status: ClusterStatus, entries: list[AlarmEntry], width: int = 80, age_s: float = 0.0) -> str:
+    source = StatusSource("x", phase="live", status=status)
+    return join(header.render_alarm_line(source, entries, "!", UNICODE, age_s, width))
+
+
 @pytest.mark.parametrize("width", range(50, 130, 7))
 def test_alarm_line_shows_the_worst_alarm_in_whole_words_and_counts_the_rest(width: int) -> None:
     status = lose_first_node(shop_status())
     worst = status.alarms[0]
     warning = msgspec.structs.replace(worst, text="quiet", severity="warning")
     entries = [AlarmEntry(alarm, None, False) for alarm in (worst, warning, warning)]
-    line = join(header.render_alarm_line(status, entries, "!", UNICODE, 0.0, width))
+    line = render_alarm_line(status, entries, width=width)
     shown, ellipsis, _ = line[3:].partition("  ")[0].partition("…")
     assert worst.text.startswith(shown) and bool(ellipsis) == (shown != worst.text)
     assert not worst.text[len(shown) : len(shown) + 1].isalnum()
     assert cell_len(line) == width and "+2" in line and line.endswith("! Details ")
 
 
-def test_alarm_line_explains_a_degraded_cluster_without_alarms() -> None:
+def test_alarm_line_explains_a_verdict_that_no_alarm_does() -> None:
     status = shop_status()
-    assert header.render_alarm_line(status, [], "!", UNICODE, 0.0, 80) == ()
+    assert render_alarm_line(status, []) == ""
+    assert render_alarm_line(status, [], age_s=5.0).strip(), "stale data"
     nodes = [*status.nodes[:2], msgspec.structs.replace(status.nodes[2], state="standby")]
-    assert "node3" in join(
-        header.render_alarm_line(msgspec.structs.replace(status, nodes=nodes), [], "!", UNICODE, 0, 80)
-    )
+    assert "node3" in render_alarm_line(msgspec.structs.replace(status, nodes=nodes), [])
 
 
 # -- plan progress -----------------------------------------------------------------------------------------------------
