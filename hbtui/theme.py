@@ -33,7 +33,7 @@ LIGHT = Theme(
     success="#23743f",
     warning="#8f5a00",
     error="#b3261e",
-    foreground="#1c2430",
+    foreground="#22252a",
     background="#f6f7f9",
     surface="#ffffff",
     panel="#e5e7ea",
@@ -51,6 +51,7 @@ STYLES = {
     "busy": "bold $accent",
     "calm": "$secondary",
     "muted": "$foreground 62%",
+    "faint": "$foreground 22%",
     "title": "bold $primary",
     "key": "bold $primary",
     "alarm": "bold reverse $error",
@@ -60,7 +61,7 @@ STYLES = {
     "warn-badge": "bold reverse $warning",
     "muted-badge": "bold reverse $foreground",
 }
-ANSI_STYLES = {**STYLES, "muted": "dim", "title": "bold", "key": "bold"}
+ANSI_STYLES = {**STYLES, "muted": "dim", "faint": "dim", "title": "bold", "key": "bold"}
 CURSOR_BACKGROUND = "on $foreground 15%"
 
 

@@ -114,6 +114,6 @@ class LineView(ScrollView, can_focus=True):
         if not self.stale:
             return Strip.blank(width, self.resolve_style("text"))
         return Strip(
-            [Segment(set_cell_size((self.glyphs.hatch + " ") * (width // 2 + 1), width), self.resolve_style("muted"))],
+            [Segment(set_cell_size((self.glyphs.hatch + " ") * (width // 2 + 1), width), self.resolve_style("faint"))],
             width,
         )
