@@ -108,6 +108,7 @@ from hbcore.lab.probes.client import gap_to_json
 from hbcore.messages.coded_text import coded, ref_of
 
 STATS_INTERVAL_S = 0.25
+DEMO_ECHO_INTERVAL_S = 0.05  # saves CPU time; the TUI shows only the outages of the web page
 # Successive evaluations overlap by this much, because a gap or a conflict may span both. A longer gap is still reported
 # whole.
 OVERLAP_S = 2.0
@@ -315,7 +316,7 @@ class LabServer:
         loop = asyncio.get_running_loop()
         for signum in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
             loop.add_signal_handler(signum, self._closing.set)
-        await self.lab.client.start()
+        await (self.lab.client.start(DEMO_ECHO_INTERVAL_S) if self.lab.spec.demo else self.lab.client.start())
         servers = [await pdu.start_server(self.lab.gateway, self._handle_pdu_request)]
         if self.lab.spec.demo:
             servers.append(await webhook.start_server(self.lab.gateway))

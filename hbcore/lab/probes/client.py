@@ -20,6 +20,7 @@ from hbcore import python_argv
 from hbcore.lab.machines.namespace import PATH, SOURCE_ROOT, DetachedProcess, LabContainer
 from hbcore.lab.probes.address_owners import OwnerSighting, summarize_owners
 from hbcore.lab.probes.outages import SLICE_S, ProbeHistory, ReplyGap, trim_oldest
+from hbcore.lab.probes.udp import INTERVAL_S
 
 ProbeMessage = dict[str, Any]  # one JSON line from a probe process
 RETAINED_SIGHTINGS = 150_000  # 50 minutes at 50 per second
@@ -70,9 +71,9 @@ class LabClient:
         self._tasks: list[asyncio.Task[None]] = []
         self._updated = asyncio.Event()
 
-    async def start(self) -> None:
+    async def start(self, echo_interval_s: float = INTERVAL_S) -> None:
         """Start the three probes, each in its own process so that they cannot delay one another."""
-        udp = python_argv("hbcore.lab.probes.udp", self._address, str(self._echo_port))
+        udp = python_argv("hbcore.lab.probes.udp", self._address, str(self._echo_port), str(echo_interval_s))
         http = python_argv("hbcore.lab.probes.http", self._address)
         arp = python_argv("hbcore.lab.probes.arp", self._address)
         await self._start_probe("udp", self._container, udp, lambda m: self._record_slice(self.echo, m))

@@ -1,8 +1,8 @@
 """Send a UDP echo request to the address every 2 ms. The longest gap between replies is the outage.
 
-Run in the client's network namespace as `python -m hbcore.lab.probes.udp ADDRESS PORT`. Every 100 ms it prints one
-slice as a JSON line (see `outages`). Requests are sent on schedule without waiting for replies, and stalls of the probe
-itself are reported as such.
+Run in the client's network namespace as `python -m hbcore.lab.probes.udp ADDRESS PORT [INTERVAL_S]`. Every 100 ms it
+prints one slice as a JSON line (see `outages`). Requests are sent on schedule without waiting for replies, and stalls
+of the probe itself are reported as such.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from hbcore.lab.probes.outages import SLICE_S, ProbeCounter
 INTERVAL_S = 0.002
 
 
-def main(address: str, port: int) -> None:
+def main(address: str, port: int, interval_s: float = INTERVAL_S) -> None:
     raise_priority()
     sock = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM)
     sock.setblocking(False)
@@ -33,7 +33,7 @@ def main(address: str, port: int) -> None:
             seq = counter.record_request(now)
             with suppress(OSError):  # a request to an unreachable address counts as lost
                 sock.sendto(b"%d" % seq, (address, port))
-            next_echo = max(next_echo + INTERVAL_S, now)
+            next_echo = max(next_echo + interval_s, now)
         if now >= next_slice:
             print(json.dumps(counter.take_slice(now)), flush=True)
             next_slice = max(next_slice + SLICE_S, now)
@@ -47,4 +47,4 @@ def main(address: str, port: int) -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1], int(sys.argv[2]))
+    main(sys.argv[1], int(sys.argv[2]), *map(float, sys.argv[3:]))
