@@ -105,6 +105,7 @@ class Demo:
     """The lab process and its last reported state.
 
     Attributes:
+        sockets: The paths of the nodes' control sockets, once the nodes have been started.
         booted: Whether the nodes have been started.
         boot_progress: How many nodes have a control socket, and how many there are; (0, 0) while the lab is built.
         exit_reason: Why the lab has exited, or None while it runs.
@@ -118,6 +119,7 @@ class Demo:
     def __init__(self, command: Sequence[str] = ()) -> None:
         self.lab_state = DemoLabState()
         self.client_stats = DemoClientStats()
+        self.sockets: list[str] = []
         self.booted = False
         self.boot_progress = (0, 0)
         self.exit_reason: str | None = None
@@ -201,7 +203,7 @@ class Demo:
                     await asyncio.sleep(BOOT_POLL_S)
                     self.boot_progress = sum(map(os.path.exists, sockets)), len(sockets)
         if self.exit_reason is None:
-            self.booted = True
+            self.sockets, self.booted = sockets, True
             self.on_ready(sockets)
 
     @property

@@ -114,6 +114,14 @@ class BaseApp(TypeaheadApp):
         """The tab or page that the dashboard shows."""
         raise NotImplementedError
 
+    @property
+    def shown_demo(self) -> Demo | None:
+        """The demo, unless there is none or the user has switched to another cluster."""
+        demo, model = self.demo, self.model
+        if demo is None or not demo.booted or model.source.transport == "demo":
+            return demo
+        return demo if any(socket in model.store.sources for socket in demo.sockets) else None
+
     def get_view(self, view_type: type[ViewT]) -> ViewT:
         """Return the current view, for use by one of its own actions."""
         assert isinstance(self.view, view_type), "a view's actions are offered only while it is shown"

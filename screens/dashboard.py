@@ -237,7 +237,7 @@ class Dashboard(Screen[None]):
 
     def _describe_connection(self) -> Cell:
         """Return why there is no status yet."""
-        source, demo = self.model.source, self.app.demo
+        source, demo = self.model.source, self.app.shown_demo
         target = source.target or _("the local daemon")
         if source.reason:
             return (" ", "text"), (format_message("tui-no-daemon", target=target, reason=source.reason), "warn")

@@ -72,9 +72,10 @@ class DemoBar(Vertical):
         yield self.hint_line
 
     def paint(self) -> None:
-        if (demo := self.app.demo) is None:
+        demo = self.app.shown_demo
+        self.display = demo is not None
+        if demo is None:
             return
-        self.display = True
         self.client_line.show([render_client(demo)])
         self.keys.show([self.build_key_hint(action) for action in ACTIONS if action.is_offered(self.app)])
         self.hint_line.show([((" ", "text"), *self.render_hint(demo))])

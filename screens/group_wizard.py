@@ -38,7 +38,7 @@ from hbtui.wizard import fields, templates
 from hbtui.wizard.catalog import ResourceCatalog
 from hbtui.wizard.draft import GroupDraft
 from hbtui.wizard.findings import assign_findings
-from hbtui.wizard.resources import ADDRESS_KEY, ARGUMENT, SERVICE_KEY, Problems, WizardResource, parse_spec
+from hbtui.wizard.resources import ADDRESS_KEY, ARGUMENT, SERVERS_KEY, SERVICE_KEY, Problems, WizardResource, parse_spec
 from screens.base import BaseApp
 from screens.dialogs.search import SearchDialog
 
@@ -272,6 +272,8 @@ class GroupWizard(ModalScreen[None]):
 
     def find_errors(self, page: Page) -> dict[str, str]:
         """Return the errors on a page that are evident without asking the nodes. Existing values are not questioned."""
+        if isinstance(page, WizardResource) and page.kind == "balancer" and self.app.shown_demo is not None:
+            return {SERVERS_KEY: format_message("tui-demo-no-balancer")}
         errors = fields.find_errors(self.get_fields(page), self.get_values(page))
         if not errors or not isinstance(page, WizardResource) or page.original is None:
             return errors
@@ -575,7 +577,7 @@ class GroupWizard(ModalScreen[None]):
         self.paint_steps()
         self.template_table.display = self.page == "basics" and draft.template is not None
         if draft.template is not None and self.page == "basics":
-            rows = [Row(t.name, (cell(_(t.title)), cell(_(t.description), "muted"))) for t in self.templates.values()]
+            rows = [Row(t.name, (cell(_(t.title)), cell(self.describe(t), "muted"))) for t in self.templates.values()]
             self.template_table.show((Column("TEMPLATE", 23), Column("", 0)), rows)
             self.template_table.select(draft.template.name)
         self.sidebar.display = resource is not None
@@ -590,6 +592,10 @@ class GroupWizard(ModalScreen[None]):
         self.messages.show(list(self.render_messages()) or [()])
         self.back_button.disabled = self.page == "basics"
         self.key_line.show(list(self.list_hints()))
+
+    def describe(self, template: templates.GroupTemplate) -> str:
+        is_disabled = "balancer" in template.parts and self.app.shown_demo is not None
+        return format_message("tui-demo-no-balancer") if is_disabled else _(template.description)
 
     def get_mark(self, page: Page) -> tuple[str, str]:
         """Return the glyph and tone for a page. A resource is marked as good only once the nodes have validated it."""

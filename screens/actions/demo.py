@@ -54,7 +54,7 @@ def define_fault(
     """
 
     def is_offered(app: BaseApp) -> bool:
-        demo = app.demo
+        demo = app.shown_demo
         return (
             demo is not None
             and demo.is_running

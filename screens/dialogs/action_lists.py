@@ -128,7 +128,7 @@ class HelpDialog(ActionList):
             for action in app.all_actions
             if app.model.source.supports(action.requires)
             and ((view := app.find_view(action)) is None or app.model.source.supports(view.REQUIRES))
-            and (action.section != "demo" or app.demo is not None)
+            and (action.section != "demo" or app.shown_demo is not None)
         }
         super().__init__(app, _("Help"), self.build_rows(app, ""))
 

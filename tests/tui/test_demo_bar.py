@@ -74,12 +74,15 @@ async def test_fault_keys_exist_only_in_the_demo_and_follow_the_keymap_and_the_s
         assert {action.id for action in app.all_actions} >= ALL_ACTIONS
         assert not [action for action in app.list_offered_actions() if action.section == "demo"]
         app.demo = demo = make_demo(**{first: "on", second: "off"})
+        demo.sockets = [app.model.source.target]
         await tui.select(f"node:{first}")
         await tui.shows("K Power off", "A Heal all")
         assert find_target(app, demo) == first
         await tui.select(f"group:{healthy_status().groups[0].name}")
         await tui.shows("P Power on")
         assert find_target(app, demo) == second
+        demo.sockets = ["/another/cluster.sock"]
+        await tui.hides("P Power on", "DEMO")
 
 
 async def test_lab_startup_error_is_kept_without_control_characters() -> None:

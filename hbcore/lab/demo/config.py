@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import secrets
 from collections.abc import Sequence
 from pathlib import Path
@@ -23,6 +24,7 @@ HARESOURCES = """\
 """
 HBCORE_YAML = """\
 schema: 1
+profile: {profile}
 fencing:
 {devices}
 alerts:
@@ -58,6 +60,12 @@ ACCEPTED_RISK = """\
 GROUP_COUNT = len(HARESOURCES.splitlines())
 
 
+def select_profile() -> str:
+    """Return the timing profile. Only root gets real-time scheduling, which a busy machine needs for "standard"."""
+    is_root = Path("/proc/self/uid_map").read_text().split()[2] != "1"  # any other user's sandbox maps a single ID
+    return "standard" if is_root or os.getloadavg()[0] <= (os.cpu_count() or 1) else "vm"
+
+
 def write_config(directory: Path, nodes: Sequence[str]) -> None:
     """Create `directory` with the contents of /etc/ha.d. The groups prefer the nodes in turn, and web the first."""
     devices = "\n".join(f"  {node}: {{agent: fence_lab, port: {node}}}" for node in nodes)
@@ -71,7 +79,7 @@ def write_config(directory: Path, nodes: Sequence[str]) -> None:
         "authkeys": f"auth 1\n1 sha256 {secrets.token_hex(32)}\n",
         "ha.cf": HA_CF.format(nodes=" ".join(nodes)),
         "haresources": HARESOURCES.format(*(nodes[index % len(nodes)] for index in range(GROUP_COUNT))),
-        "hbcore.yaml": HBCORE_YAML.format(devices=devices, webhook=WEBHOOK_HOST, risks=risks),
+        "hbcore.yaml": HBCORE_YAML.format(devices=devices, webhook=WEBHOOK_HOST, risks=risks, profile=select_profile()),
     }
     (directory / "resource.d").mkdir(parents=True)
     for name, text in files.items():

@@ -277,6 +277,7 @@ def _attach_disks() -> None:
     disks = [
         {"path": path, "fstype": "ext4", "label": label, "uuid": None, "size": DISK_BYTES, "mountpoint": None}
         for path, label in DISK_LABELS.items()
+        if label != "db"  # the TUI suggests the listed disks for new groups
     ]
     _write_program(SBIN_DIR / "lsblk", f"#!/bin/sh\necho '{json.dumps({'blockdevices': disks})}'\n")
     for path in DISK_LABELS:

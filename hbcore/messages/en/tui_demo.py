@@ -19,6 +19,7 @@ MESSAGES: dict[str, str] = {
     "tui-demo-node-off": "{node} is powered off.",
     "tui-demo-no-web-server": "No node is serving the web page.",
     "tui-demo-no-faults": "There is no fault to undo.",
+    "tui-demo-no-balancer": "Not in the demo: requires IPVS and real servers",
     # The hint line
     "tui-demo-about": "Real daemons run in private namespaces. Nothing on this machine is changed.",
     "tui-demo-try": "Try: ",
@@ -27,7 +28,7 @@ MESSAGES: dict[str, str] = {
     "tui-demo-try-hang": "press {key} to hang the web server. Its health check will restart it.",
     "tui-demo-try-standby": "select {name} and press {key} to put it in standby, as for an upgrade.",
     "tui-demo-try-online": "select {name} and press {key} to bring it online again.",
-    "tui-demo-try-add": "press {key} to add a web site, with the address 192.168.100.101 and nginx.",
+    "tui-demo-try-add": "press {key} to add a web site. The address 192.168.100.101 is free.",
     "tui-demo-try-maintenance": "select {name} and press {key} for maintenance: the cluster leaves it alone.",
     "tui-demo-try-maintenance-end": "select {name} and press {key} to end the maintenance.",
     "tui-demo-try-history": "press {key} repeatedly to step back through what has happened.",
@@ -38,5 +39,6 @@ MESSAGES: dict[str, str] = {
     "tui-demo-tip": "Tip: ",
     "tui-demo-tip-network": "eth1 (10.0.1.1, 10.0.1.2, ...) is free for a second heartbeat link.",
     "tui-demo-tip-fencing": "the demo's agent is fence_lab. Its only parameter, port, is the node name.",
+    "tui-demo-tip-load-balancer": "the demo cannot run a load balancer, which requires IPVS and real servers.",
     "tui-demo-tip-configuration": "any URL that starts with http://alerts.example.com/ receives alerts.",
 }

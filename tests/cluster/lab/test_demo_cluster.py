@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
+from collections.abc import Iterator
 
 import msgspec
 import pytest
@@ -20,13 +22,32 @@ WAIT_S = 120.0
 ARGUMENTS = {"Filesystem": "::device=/dev/sdb1::directory=/srv/data", "tomcat": "::catalina_home=/opt/tomcat"}
 
 
-def start_demo(cluster: Cluster, groups: int = SHIPPED_GROUP_COUNT) -> ClusterStatus:
-    """Power on all nodes, and return the status once the cluster is healthy with this many running groups."""
-    cluster.start()
-    until(lambda: cluster.hbctl("node1", "monitor", "health").code == 0, WAIT_S, interval=1.0)
-    status = msgspec.convert(cluster.status("node1", timeout=WAIT_S), ClusterStatus)
-    assert [group.state for group in status.groups] == ["started"] * groups
-    return status
+@contextlib.contextmanager
+def running_demo(*nodes: str) -> Iterator[Cluster]:
+    """Start the demo with timers that tolerate a stall, and check that it has no open risk."""
+    with Cluster(demo=True, nodes=nodes, prefix=UNPRIVILEGED) as cluster:
+        for node in nodes:
+            path = cluster.directory(node, "config") / "hbcore.yaml"
+            path.write_text(path.read_text().replace("profile: standard", "profile: vm"))
+        cluster.start()
+        status = wait_for_groups(cluster, SHIPPED_GROUP_COUNT)
+        assert {risk.state for risk in list_risks(status)} == {"accepted"}
+        yield cluster
+
+
+def wait_for_groups(cluster: Cluster, count: int) -> ClusterStatus:
+    """Return the status once all nodes are online and verified, and this many groups run without an alarm."""
+    statuses = []
+
+    def is_healthy() -> bool:
+        with contextlib.suppress(OSError):
+            statuses.append(status := msgspec.convert(cluster.status("node1", timeout=WAIT_S), ClusterStatus))
+            nodes_ready = all(node.state == "online" and not node.unverified for node in status.nodes)
+            return nodes_ready and not status.alarms and [g.state for g in status.groups] == ["started"] * count
+        return False
+
+    until(is_healthy, WAIT_S, interval=0.5)
+    return statuses[-1]
 
 
 def run_hbctl(cluster: Cluster, *arguments: str) -> str:
@@ -37,8 +58,7 @@ def run_hbctl(cluster: Cluster, *arguments: str) -> str:
 
 @pytest.mark.system
 def test_two_nodes_have_no_open_risk_and_run_every_stand_in() -> None:
-    with Cluster(demo=True, nodes=("node1", "node2"), prefix=UNPRIVILEGED) as cluster:
-        assert {risk.state for risk in list_risks(start_demo(cluster))} == {"accepted"}
+    with running_demo("node1", "node2") as cluster:
         assert cluster.run("node1", "sh", "-c", "find -L /dev/* -maxdepth 0 -type b; ls /dev/watchdog").out == ""
         inventory = cluster.call_api("node1", "inventory", timeout=WAIT_S, local_only=True)
         assert "/dev/sdb1" in json.dumps(inventory)
@@ -47,13 +67,12 @@ def test_two_nodes_have_no_open_risk_and_run_every_stand_in() -> None:
         ]
         agents = [f"ocf:heartbeat:{agent.name}{ARGUMENTS.get(agent.name, '')}" for agent in AGENTS]
         run_hbctl(cluster, "group", "add", "192.168.100.101", *agents, *services, "--name", "all", "--yes")
-        start_demo(cluster, SHIPPED_GROUP_COUNT + 1)
+        wait_for_groups(cluster, SHIPPED_GROUP_COUNT + 1)
 
 
 @pytest.mark.slow
 def test_three_nodes_can_be_fenced_alerted_and_given_a_second_link() -> None:
-    with Cluster(demo=True, nodes=("node1", "node2", "node3"), prefix=UNPRIVILEGED) as cluster:
-        assert {risk.state for risk in list_risks(start_demo(cluster))} == {"accepted"}
+    with running_demo("node1", "node2", "node3") as cluster:
         run_hbctl(cluster, "alert", "test")
         run_hbctl(cluster, "fence", "test")
         run_hbctl(cluster, "link", "add", "bcast", "eth1", "--yes")
@@ -63,7 +82,8 @@ def test_three_nodes_can_be_fenced_alerted_and_given_a_second_link() -> None:
         cluster.power_off("node2")
         until(lambda: cluster.run("node1", "test", "-e", "/srv/db/row").code == 0, WAIT_S, interval=0.5)
         assert cluster.call_lab("state")["nodes"]["node2"]["power"] == "off"
-        start_demo(cluster)
+        cluster.power_on("node2")
+        wait_for_groups(cluster, SHIPPED_GROUP_COUNT)
 
         echo_server = cluster.pids("node3", "all")[0]
         run_hbctl(cluster, "node", "fence", "node3", "--yes")

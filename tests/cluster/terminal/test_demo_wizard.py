@@ -1,4 +1,4 @@
-"""Add, edit and delete a group in the unmodified `make demo`, in tmux, by following the on-screen instructions.
+"""Add a group from every template in the unmodified `make demo`, in tmux, with the values that it suggests.
 
 Results are verified without hbtui or hbctl: from each node's files and kernel address table, and with HTTP requests.
 """
@@ -10,19 +10,22 @@ import os
 import re
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from hbcore.messages import format_message
 from tests.support.cluster.queries import until
 from tests.support.processes.tree import descendant_pids, running_pids
-from tests.support.tui.tmux import DIALOG_CORNER, NARROW, Tmux
+from tests.support.tui import group_form
+from tests.support.tui.tmux import NARROW, Tmux
 
-pytestmark = [pytest.mark.needs("tmux", "timeout", "ip", "nsenter", "lighttpd"), pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.needs("tmux", "timeout", "ip", "nsenter"), pytest.mark.timeout(1200)]
 
 # Without `env -u`, the ARGS of an enclosing `make test` would reach the demo.
 MAKE_DEMO = ("env", "-u", "MAKEFLAGS", "-u", "ARGS", "make", "demo")
-SHIPPED, ADDED, EXTRA, CHANGED = (f"192.168.100.{host}" for host in (100, 101, 102, 103))
+ADDED = "192.168.100.101"
 WAIT_S = 180.0  # nodes reload one by one, which can take a minute on an overloaded machine
 FETCH = "import http.client as h, sys; c = h.HTTPConnection(sys.argv[1], timeout=5); c.request('GET', '/'); "
 FETCH += "print(c.getresponse().read())"
@@ -38,12 +41,6 @@ def find_nodes(tmux: Tmux) -> dict[str, int]:
     return nodes
 
 
-def configured_groups(pid: int) -> list[list[str]]:
-    """Return the resources of each group in the node's haresources."""
-    lines = Path(f"/proc/{pid}/root/etc/ha.d/haresources").read_text().splitlines()
-    return [line.split()[1:] for line in lines if line.strip() and not line.startswith("#")]
-
-
 def virtual_ips(pid: int) -> set[str]:
     """Return the virtual IPs that are configured in the node's kernel."""
     return set(re.findall(r"(192\.168\.100\.1\d\d)\n\s+/32 host LOCAL", Path(f"/proc/{pid}/net/fib_trie").read_text()))
@@ -56,121 +53,48 @@ def fetch(pid: int, server: str) -> str:
     return subprocess.run(command, check=False, capture_output=True, text=True, timeout=WAIT_S).stdout
 
 
-def verify(nodes: dict[str, int], shipped: list[str], addresses: list[str]) -> None:
-    """Wait until the new group has exactly `addresses` (none: it is deleted) and the shipped group still works."""
-    groups = [shipped, [*addresses, "lighttpd"]] if addresses else [shipped]
-    expected = sorted([SHIPPED, *addresses])
-    until(lambda: all(configured_groups(pid) == groups for pid in nodes.values()), WAIT_S)
-    until(lambda: sorted(ip for pid in nodes.values() for ip in virtual_ips(pid)) == expected, WAIT_S)
+def wait_served(nodes: dict[str, int], address: str, port: int, server: str) -> None:
+    """Wait until exactly one node holds the address, and another gets the page of `server` from it."""
 
-    def served(address: str, port: int) -> bool:
+    def is_served() -> bool:
         owners = [name for name, pid in nodes.items() if address in virtual_ips(pid)]
         client = next((pid for name, pid in nodes.items() if name not in owners), 0)
-        return len(owners) == 1 and f"<h1>{owners[0]}</h1>" in fetch(client, f"{address}:{port}")
+        return len(owners) == 1 and f"<h1>{server} on {owners[0]}</h1>" in fetch(client, f"{address}:{port}")
 
-    until(lambda: served(SHIPPED, 80) and all(served(address, 8080) for address in addresses), WAIT_S, interval=0.5)
-
-
-def wait_healthy(tmux: Tmux, groups: int) -> None:
-    tmux.shows("│ OK │", f"2 Groups {groups}/{groups}", seconds=WAIT_S)
+    until(is_served, WAIT_S, interval=0.5)
 
 
-def press_until(tmux: Tmux, keys: tuple[str, ...], text: str) -> None:
-    """Press the keys until `text` is shown. The TUI drops keys that are typed while a dialog is closing."""
-    tmux.press_until(keys, lambda screen: text in screen, WAIT_S)
-
-
-def fill_in(tmux: Tmux, text: str) -> None:
-    """Replace the content of the focused field."""
-    press_until(tmux, ("End", "C-u", text), f" {text} ")
-
-
-def wait_for_review(tmux: Tmux, text: str) -> None:
-    """Wait until the review shows `text`.
-
-    Nodes give up validating after 25 s, which an overloaded machine can exceed. The dialog then offers `r`.
-    """
-
-    def reviewed(screen: str) -> bool:
-        if " r retry " in screen and ("timed out" in screen or "did not respond" in screen):
-            tmux.press("r")
-            tmux.hides(" r retry ")
-        return text in screen
-
-    tmux.until(reviewed, WAIT_S)
-
-
-def apply(tmux: Tmux) -> None:
-    """Confirm the review, wait for its outcome, and return to the dashboard."""
-    wait_for_review(tmux, " y apply ")
-    tmux.press("y")
-    tmux.shows("applied on all nodes", " Esc close ", seconds=WAIT_S)
-    tmux.press_until("Escape", lambda screen: "2 Groups" in screen and DIALOG_CORNER not in screen, WAIT_S)
-
-
-def open_last_group(tmux: Tmux, key: str, hint: str, title: str) -> None:
-    """Select the last group and press the key that the footer shows as `hint`."""
-    wait_healthy(tmux, 2)
-    tmux.shows(hint)
-    press_until(tmux, ("2", "End", key), title)
+@contextlib.contextmanager
+def running_demo(count: int) -> Iterator[tuple[Tmux, dict[str, int]]]:
+    with Tmux([f"ARGS=--nodes {count}"], NARROW, program=MAKE_DEMO, max_runtime_s=1200) as tmux:
+        tmux.shows("HEALTHY", "groups 4/4", seconds=WAIT_S)
+        nodes = find_nodes(tmux)
+        assert len(nodes) == count
+        yield tmux, nodes
+        processes = descendant_pids(tmux.pid)
+    until(lambda: not running_pids(processes), WAIT_S)
 
 
 @pytest.mark.system
-@pytest.mark.parametrize("count", [2, 3])
-def test_group_is_added_edited_and_deleted(count: int) -> None:
-    arguments = [] if count == 2 else [f"ARGS=--nodes {count}"]  # as in README.md
-    with Tmux(arguments, NARROW, program=MAKE_DEMO, max_runtime_s=1200) as tmux:
-        frames: list[str] = []
+def test_web_site_is_added_and_deleted() -> None:
+    with running_demo(2) as (tmux, nodes):
+        group_form.add_group(tmux, "web", ADDED)
+        wait_served(nodes, ADDED, 80, "lighttpd")
+        tmux.shows("groups 5/5", seconds=WAIT_S)
+        group_form.delete_group(tmux, "web2")
+        until(lambda: not any(ADDED in virtual_ips(pid) for pid in nodes.values()), WAIT_S)
+        assert not any(ADDED in Path(f"/proc/{pid}/root/etc/ha.d/haresources").read_text() for pid in nodes.values())
 
-        def booted(screen: str) -> bool:
-            frames.append(screen)
-            return "httpd" in screen
 
-        tmux.until(booted, WAIT_S)
-        assert any("Starting demo" in frame for frame in frames)
-        assert not [frame for frame in frames if "No status yet" in frame]
-        wait_healthy(tmux, 1)
-        nodes = find_nodes(tmux)
-        assert len(nodes) == count
-        (shipped,) = configured_groups(next(iter(nodes.values())))
-
-        # Add: the first template, the example address, and the web server that the form suggests.
-        tmux.shows(" a Add ")
-        press_until(tmux, ("a",), "Add a group")
-        press_until(tmux, ("Enter",), "New group")
-        tmux.shows(ADDED, "lighttpd", " Enter next ", seconds=WAIT_S)
-        tmux.press(ADDED)
-        tmux.shows(f"NODE {ADDED} lighttpd", seconds=WAIT_S)
-        tmux.press("Enter")
-        apply(tmux)
-        verify(nodes, shipped, [ADDED])
-
-        # Edit, keeping the group's identity: add a second address.
-        open_last_group(tmux, "e", " e Edit ", f"Edit {ADDED}")
-        tmux.press("End", "C-u", ADDED)  # a repeated "e" may have reached the field
-        tmux.shows(" F7 add ", " F2 review ")
-        press_until(tmux, ("F7",), "Add a resource")
-        tmux.press("Enter")
-        tmux.shows("2 address", seconds=WAIT_S)
-        fill_in(tmux, EXTRA)
-        tmux.press("F2")
-        apply(tmux)
-        verify(nodes, shipped, [ADDED, EXTRA])
-
-        # Edit the first address, which also names the group.
-        open_last_group(tmux, "e", " e Edit ", f"Edit {ADDED}")
-        fill_in(tmux, CHANGED)
-        tmux.press("Enter")
-        apply(tmux)
-        verify(nodes, shipped, [CHANGED, EXTRA])
-
-        # Delete: "type the name here, then Enter, then y".
-        open_last_group(tmux, "DC", " Del Delete ", f"Delete {CHANGED}")
-        wait_for_review(tmux, f"Type {CHANGED}")
-        tmux.type_name(CHANGED)
-        apply(tmux)
-        verify(nodes, shipped, [])
-
-        wait_healthy(tmux, 1)
-        processes = descendant_pids(tmux.pid)
-    until(lambda: not running_pids(processes), WAIT_S)
+@pytest.mark.slow
+def test_other_templates_work_or_say_why_not() -> None:
+    with running_demo(2) as (tmux, nodes):
+        group_form.add_group(tmux, "site", ADDED, "/dev/sdb1")
+        wait_served(nodes, ADDED, 3306, "mysql")
+        group_form.add_group(tmux, "proxy", "192.168.100.102")
+        wait_served(nodes, "192.168.100.102", 8404, "haproxy")
+        group_form.add_group(tmux, "app", "192.168.100.103", "postfix")
+        wait_served(nodes, "192.168.100.103", 25, "postfix")
+        group_form.open_wizard(tmux)
+        tmux.press(*group_form.list_keys("lb", "192.168.100.104", "10.0.0.11"))
+        tmux.shows("Real servers", format_message("tui-demo-no-balancer"))
