@@ -184,14 +184,19 @@ class Tmux:
 
     def click(self, text: str, button: str = "left") -> None:
         """Click on `text` with SGR mouse sequences: in the dialog if one is open, otherwise on its first occurrence."""
-        self.shows(text)
+        self.until(lambda screen: text in screen and self._click_if_visible(text, button))
+
+    def _click_if_visible(self, text: str, button: str = "left") -> bool:
         time.sleep(DOUBLE_CLICK_S)  # also lets the terminal acknowledge a dialog that has just opened
-        lines = self.screen().splitlines()
+        if text not in (screen := self.screen()):
+            return False
+        lines = screen.splitlines()
         top = max((row for row, line in enumerate(lines) if DIALOG_CORNER in line[1:]), default=-1)
         row = next(row for row in [*range(top + 1, len(lines)), *range(top + 1)] if text in lines[row])
         column = cell_len(lines[row].partition(text)[0]) + cell_len(text) // 2
         event = f"\x1b[<{MOUSE_BUTTONS[button]};{column + 1};{row + 1}"
         self._tmux("send-keys", "-l", f"{event}M{event}m")
+        return True
 
     # -- Dialogs -------------------------------------------------------------------------------------------------------
 
@@ -221,7 +226,7 @@ class Tmux:
         while not _has_succeeded(self.screen()):
             assert time.monotonic() - pressed_at < seconds, f"not within {seconds} s:\n{self.screen()}"
             if APPLY_BUTTON in self.screen():
-                self.click(APPLY_BUTTON) if by_mouse else self.press("y")
+                self._click_if_visible(APPLY_BUTTON) if by_mouse else self.press("y")
                 retry_at = time.monotonic() + KEY_RETRY_S
                 while APPLY_BUTTON in self.screen() and time.monotonic() < retry_at:
                     time.sleep(POLL_S)
