@@ -1,11 +1,13 @@
-"""Validate a new fence device with its agent's actions "metadata" and "validate-all", which contact no device.
+"""List and describe fence agents, and validate a new fence device.
 
-See ClusterLabs, "Fence Agent API".
+Only the agent's actions "metadata" and "validate-all" are used, which contact no device. See ClusterLabs,
+"Fence Agent API".
 """
 
 from __future__ import annotations
 
 import asyncio
+import re
 import shutil
 from collections.abc import Mapping
 from pathlib import Path
@@ -15,35 +17,90 @@ from msgspec.structs import replace
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.agents import metadata
 from hbcore.api.errors import ControlError
+from hbcore.api.requests.fence import FenceAgentInfo
+from hbcore.api.schema import AgentDetails, AgentParameter
 from hbcore.config.edit import yaml_edit
 from hbcore.config.parsers import hbcore_yaml
+from hbcore.config.parsers.fence_devices import AGENT_NAME, DEVICE_KEYS
 from hbcore.config.syntax.lines import find_closest
 from hbcore.daemon.drivers.fencing import run_fence_agent
 from hbcore.host.fence_agent_paths import SEARCH_PATH
 from hbcore.host.process.run import run_process
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import FenceDevice, Severity
+from hbcore.model.config import STORAGE_FENCE_AGENTS, FenceDevice, Severity
 from hbcore.redact import MASK
 
 METADATA_TIMEOUT_S = 20.0
 NOT_CONFIGURABLE = ("action", "help", "version")  # each would replace the operation that hbcored requests
+# How agents written with ClusterLabs' fencing library declare their description.
+_LIBRARY_SHORTDESC = re.compile(r"""\[["']shortdesc["']\]\s*=\s*"([^"\n\\]+)""")
 
 
-def require_valid_device(node: str, data: Mapping[str, str]) -> None:
-    """Raise ControlError unless hbcore.yaml and the agent on this host accept a device, given as its YAML mapping."""
+def list_agents() -> list[FenceAgentInfo]:
+    """Return the installed agents. None is run, which would take several seconds for all of them."""
+    paths = {name: shutil.which(name, path=SEARCH_PATH) for name in _list_agent_names()}
+    return [FenceAgentInfo(name=name, summary=_read_summary(Path(path))) for name, path in paths.items() if path]
+
+
+def _list_agent_names() -> list[str]:
+    names = {file.name for folder in SEARCH_PATH.split(":") for file in Path(folder).glob("fence_*")}
+    return sorted(filter(AGENT_NAME.fullmatch, names))
+
+
+def _read_summary(path: Path) -> str:
+    with path.open("rb") as file:
+        source = file.read(metadata.MAX_SOURCE_BYTES).decode("utf-8", "replace")
+    match = _LIBRARY_SHORTDESC.search(source.rpartition("def main(")[2])
+    return match[1][: metadata.MAX_SUMMARY_CHARS] if match else metadata.read_summary(path)
+
+
+def describe_agent(agent: str) -> AgentDetails:
+    """Return an agent's description and current parameters. Raises ControlError if it is missing or has no metadata."""
+    path = _find_agent(agent)
+    if (description := metadata.parse_ocf_xml(asyncio.run(_fetch_metadata(path)))) is None:
+        raise ControlError("fence-no-metadata", agent=agent)
+    parameters = [
+        AgentParameter(
+            name=parameter.name,
+            required=_is_needed(agent, parameter),
+            type=parameter.content_type,
+            default=parameter.default,
+            summary=parameter.summary,
+            description=parameter.description,
+        )
+        for parameter in description.parameters
+        if not parameter.deprecated and parameter.name not in (*NOT_CONFIGURABLE, *DEVICE_KEYS)
+    ]
+    return AgentDetails(
+        name=agent,
+        kind="stonith",
+        path=path,
+        summary=description.summary,
+        description=list(description.description_lines),
+        parameters=sorted(parameters, key=lambda parameter: not parameter.required),
+    )
+
+
+def _is_needed(agent: str, parameter: metadata.OcfParameter) -> bool:
+    is_implied = agent in STORAGE_FENCE_AGENTS and parameter.name == "plug"  # the reservation key identifies the node
+    return parameter.required and not parameter.deprecated and parameter.default is None and not is_implied
+
+
+def require_valid_device(node: str, data: Mapping[str, str]) -> FenceDevice:
+    """Parse a device's YAML mapping. Raise ControlError unless hbcore.yaml and the agent on this host accept it."""
     parsed, problems = hbcore_yaml.parse(yaml_edit.set_data("", ("fencing", node), data))
     for problem in problems:
         if problem.severity is Severity.ERROR:
             raise ControlError(problem.code, coded(problem.code, **dict(problem.args)))
     device = parsed.fencing[0]
     asyncio.run(_consult_agent(device, _find_agent(device.agent)))
+    return device
 
 
 def _find_agent(agent: str) -> str:
     if path := shutil.which(agent, path=SEARCH_PATH):
         return path
-    installed = [file.name for folder in SEARCH_PATH.split(":") for file in Path(folder).glob("fence_*")]
-    if closest := find_closest(agent, installed, 0.8):
+    if closest := find_closest(agent, _list_agent_names(), 0.8):
         raise ControlError("fence-agent-misspelled", agent=agent, node=get_local_node_name(), closest=closest)
     raise ControlError("fence-agent-missing", agent=agent, node=get_local_node_name())
 
@@ -61,9 +118,7 @@ async def _consult_agent(device: FenceDevice, path: str) -> None:
             "fence-param-unknown", agent=device.agent, name=unknown, closest=closest, known=", ".join(current)
         )
     for parameter in parameters:
-        is_needed = parameter.required and not parameter.deprecated and parameter.default is None
-        is_implied = device.is_storage_fence and parameter.name == "plug"  # the reservation key identifies the node
-        if is_needed and not is_implied and not given.keys() & {parameter.name, parameter.obsoletes}:
+        if _is_needed(device.agent, parameter) and not given.keys() & {parameter.name, parameter.obsoletes}:
             raise ControlError("fence-param-missing", agent=device.agent, name=parameter.name, text=parameter.summary)
     if '"validate-all"' in text:
         without_secrets = replace(device, options=tuple(given.items()), secrets=())

@@ -88,6 +88,7 @@ COMMANDS = {
     "constraint add": "configure.constraint:add",
     "constraint remove": "configure.constraint:remove",
     "fence list": "configure.fence:list_devices",
+    "fence agents": "configure.fence:list_agents",
     "fence add": "configure.fence:add",
     "fence remove": "configure.fence:remove",
     "fence test": "configure.fence:check_devices",

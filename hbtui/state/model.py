@@ -160,6 +160,8 @@ class AppModel(Struct):
 
     def statuses_by_node(self) -> dict[str, ClusterStatus]:
         """Return each node's own status, omitting stale ones except that of the displayed node."""
+        if self.history_point is not None:
+            return {self.history_point.status.node: self.history_point.status}
         now, current_node = self.clock(), self.source.node
         views = self.node_views.by_node(self.store).values()
         return {
@@ -296,7 +298,7 @@ class AppModel(Struct):
             group = self.selected_group()
             names = group.nodes if group is not None and len(group.nodes) == 1 else []
         else:
-            names = [name.partition("/")[0]] if kind in ("node", "link") else []
+            names = [name.partition("/")[0]] if kind in ("node", "link", "fence") else []
         return next((node for node in self.status.nodes if node.name in names), None) if self.status else None
 
     def list_destinations(self, verb: str, group_name: str | None) -> list[str]:
@@ -316,6 +318,16 @@ class AppModel(Struct):
         return self.status is not None and any(override.group == group for override in self.status.location_overrides)
 
     # -- Commands ------------------------------------------------------------------------------------------------------
+
+    @property
+    def is_pacemaker(self) -> bool:
+        capabilities = self.live_source.capabilities
+        return capabilities is not None and capabilities.engine == "pacemaker"
+
+    def find_admin_blocker(self) -> str | None:
+        """Return why the user may not send administrative requests, or None if they may."""
+        role = self.live_source.role
+        return None if role == "admin" else format_message("tui-admin-only", role=role)
 
     def read_only_reason(self) -> str | None:
         """Return the message code of the reason why the cluster cannot be changed now, or None if it can."""

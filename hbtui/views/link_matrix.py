@@ -1,4 +1,4 @@
-"""Render the links page: a node-by-node matrix of link states, and the details of one node's links.
+"""Build the network tab's node-by-node matrix of link states.
 
 Each row shows only what that node itself reports. Without its status, the row has question marks, never another node's
 view of the same links.
@@ -9,18 +9,16 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from hbcore.api.schema import ClusterStatus, LinkStatus
-from hbcore.messages import format_message
-from hbcore.messages.text_width import pad
-from hbtui.data.latency_history import MAX_BUCKETS, LatencyHistory, link_key
+from hbtui.data.latency_history import LatencyHistory, link_key
 from hbtui.views import formatting
-from hbtui.views.detail import Lines
-from hbtui.views.glyphs import LINK_STYLES, PING_STYLES, Glyphs, StateStyle, get_state_style
+from hbtui.views.glyphs import LINK_STYLES, Glyphs, get_state_style
 from hbtui.views.rows import Cell, Column, Row, ViewContext, best_link, cell, get_thresholds
 from hbtui.views.sparkline import render_sparkline
 
 StatusByNode = Mapping[str, ClusterStatus]  # each node's own status, by node name
 LATENCY_WIDTH = 8  # cells
 NAME_WIDTH = 14
+MIN_SPARKLINE_WIDTH, MAX_SPARKLINE_WIDTH = 6, 12
 
 
 def collect_node_names(statuses: StatusByNode) -> dict[str, str]:
@@ -38,12 +36,19 @@ def build_columns(statuses: StatusByNode, width: int) -> tuple[Column, ...]:
     """
     short_names = list(collect_node_names(statuses).values())
     max_links = _max_links_per_peer(statuses)
-    column_width = max_links + 1 + LATENCY_WIDTH
+    column_width = max_links + 1 + LATENCY_WIDTH + _fit_sparklines(statuses, width)
     if short_names and NAME_WIDTH + len(short_names) * (column_width + 1) <= width:
         node_columns = [Column(name[: column_width - 1], column_width) for name in short_names]
         return (Column("RECEIVER", NAME_WIDTH), *node_columns[:-1], Column(node_columns[-1].title, 0))
     header = "".join(str(number % 10).ljust(max_links) for number in range(1, len(short_names) + 1))
     return (Column("RECEIVER", NAME_WIDTH), Column(header, 0))
+
+
+def _fit_sparklines(statuses: StatusByNode, width: int) -> int:
+    """Return the width of the sparkline in each cell of the matrix, or 0 if there is no room for one."""
+    node_count = max(1, len(collect_node_names(statuses)))
+    spare = (width - NAME_WIDTH) // node_count - (_max_links_per_peer(statuses) + 1 + LATENCY_WIDTH) - 2
+    return min(spare, MAX_SPARKLINE_WIDTH) if spare >= MIN_SPARKLINE_WIDTH else 0
 
 
 def _max_links_per_peer(statuses: StatusByNode) -> int:
@@ -56,11 +61,13 @@ def _max_links_per_peer(statuses: StatusByNode) -> int:
     return max([1, *counts])
 
 
-def build_rows(statuses: StatusByNode, view: ViewContext) -> list[Row]:
+def build_rows(statuses: StatusByNode, latencies: LatencyHistory, view: ViewContext) -> list[Row]:
     """Return a row for each node, matching the columns of `build_columns`."""
     short_names = collect_node_names(statuses)
     show_latency = len(build_columns(statuses, view.width)) > 2 or len(short_names) < 2
     rows = []
+    max_links = _max_links_per_peer(statuses)
+    sparkline_width = _fit_sparklines(statuses, view.width)
     for number, (node, short_name) in enumerate(short_names.items(), 1):
         status = statuses.get(node)
         links: dict[str, list[LinkStatus]] = {}
@@ -69,22 +76,22 @@ def build_rows(statuses: StatusByNode, view: ViewContext) -> list[Row]:
         cells = [_render_link_marks(node, peer, links.get(peer, []), status, view.glyphs) for peer in short_names]
         name: Cell = ((short_name if show_latency else f"{number:>2} {short_name}", "strong"),)
         if show_latency:
-            latencies = [
-                formatting.format_latency(_best_rtt_ms(links.get(peer, []))) if peer in links else ""
-                for peer in short_names
-            ]
-            wide_cells = [(*marks, (f" {rtt}", "text")) for marks, rtt in zip(cells, latencies, strict=True)]
+            series, wide_cells = latencies.for_node(node), []
+            for marks, peer in zip(cells, short_names, strict=True):
+                best = best_link(links.get(peer, []))
+                rtt = formatting.format_latency(best.rtt_ms if best else None) if peer in links else ""
+                samples = series.get(link_key(best)) if best and sparkline_width else None
+                sparkline = (
+                    render_sparkline(samples.recent(view.now, sparkline_width), view.glyphs, *get_thresholds(status))
+                    if samples and status
+                    else ()
+                )
+                wide_cells.append((*marks, (f" {rtt:<{LATENCY_WIDTH}}", "text"), *sparkline))
             rows.append(Row(f"node:{node}", (name, *wide_cells)))
         else:
-            max_links = _max_links_per_peer(statuses)
             line = tuple(run for marks in cells for run in (*marks, (" " * (max_links - len(marks)), "text")))
             rows.append(Row(f"node:{node}", (name, line)))
     return rows
-
-
-def _best_rtt_ms(links: Sequence[LinkStatus]) -> float | None:
-    best = best_link(links)
-    return best.rtt_ms if best is not None else None
 
 
 def _render_link_marks(
@@ -98,56 +105,3 @@ def _render_link_marks(
     return tuple(
         (glyphs[style.glyph], style.tone) for link in links if (style := get_state_style(LINK_STYLES, link.state))
     )
-
-
-def render_node_links(statuses: StatusByNode, node: str, latencies: LatencyHistory, view: ViewContext) -> Lines:
-    """Return the state and latency of each link and ping node of `node`, noting where the peer disagrees."""
-    status = statuses.get(node)
-    if status is None:
-        return [((format_message("tui-links-no-status", node=node), "muted"),)]
-    short_names, thresholds, series_by_key = (
-        collect_node_names(statuses),
-        get_thresholds(status),
-        latencies.for_node(node),
-    )
-    cell_count = max(8, min(MAX_BUCKETS, view.width - 44))
-
-    def render_line(style: StateStyle, name: str, rtt_ms: float | None, key: str) -> Cell:
-        series = series_by_key.get(key)
-        mark, label = (view.glyphs[style.glyph] + " ", style.tone), (pad(style.label, 8), style.tone)
-        sparkline = render_sparkline(series.recent(view.now, cell_count), view.glyphs, *thresholds) if series else ()
-        return (
-            mark,
-            (f"{name:<21} ", "strong"),
-            label,
-            (f"{formatting.format_latency(rtt_ms):>8}  ", "text"),
-            *sparkline,
-        )
-
-    lines: Lines = []
-    for link in status.links:
-        name = f"{short_names[link.peer]:<10} {link.name}"
-        lines.append(render_line(get_state_style(LINK_STYLES, link.state), name, link.rtt_ms, link_key(link)))
-        if link.reason:
-            lines.append(((f"    {formatting.shorten_node_names(link.reason, short_names)}", "warn"),))
-        peer_status = statuses.get(link.peer)
-        peer_link = (
-            next(
-                (candidate for candidate in peer_status.links if (candidate.peer, candidate.name) == (node, link.name)),
-                None,
-            )
-            if peer_status
-            else None
-        )
-        if peer_link is not None and peer_link.state != link.state:
-            text = format_message(
-                "tui-links-peer-reports",
-                node=short_names[link.peer],
-                value=get_state_style(LINK_STYLES, peer_link.state).label,
-            )
-            lines.append(((f"    {text}", "warn"),))
-    lines += [
-        render_line(get_state_style(PING_STYLES, ping.state), ping.name, ping.rtt_ms, f"ping:{ping.name}")
-        for ping in status.pings
-    ]
-    return lines

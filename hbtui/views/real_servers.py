@@ -1,4 +1,4 @@
-"""Build the rows of the real servers page from the directors' reports.
+"""Build the rows of the load balancer tab from the directors' reports.
 
 Each server is shown as the active director sees it, with a note if another director disagrees.
 """

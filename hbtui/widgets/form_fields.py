@@ -47,6 +47,11 @@ def validate_duration(value: str) -> str | None:
     return None if _DURATION.fullmatch(value) else format_message("tui-field-duration")
 
 
+def validate_word(value: str) -> str | None:
+    """Accept a value without white space, such as the name of a host or an interface."""
+    return None if len(value.split()) == 1 else format_message("tui-field-one-word")
+
+
 def validate_integer(value: str) -> str | None:
     return None if _INTEGER.fullmatch(value) else format_message("tui-field-integer")
 

@@ -114,7 +114,6 @@ class SearchDialog(ModalScreen[str]):
     def on_mount(self) -> None:
         self.set_class(get_glyphs(self).ascii, "-ascii")
         self.table.set_header_visible(False)
-        self.table.empty_text = format_message("tui-search-no-match")
         self.show_matches()
 
     def set_entries(self, entries: Iterable[tuple[str, str, str]]) -> None:
@@ -129,6 +128,7 @@ class SearchDialog(ModalScreen[str]):
         self.count.update(f"{len(matches)}/{len(self.entries)}")
         if not matches and query and self.allow_other:
             matches = [SearchEntry(self.input.value.strip(), format_message("tui-search-other"))]
+        self.table.empty_text = format_message("tui-search-no-match" if self.entries else "tui-loading")
         self.matches = {entry.name: entry for entry in matches}
         name_width = min(MAX_NAME_WIDTH, max((cell_len(entry.name) for entry in matches), default=0))
         note_width = min(MAX_NOTE_WIDTH, max((cell_len(entry.note) for entry in matches), default=0))

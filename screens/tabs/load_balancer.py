@@ -1,51 +1,68 @@
-"""The page that lists the load balancers' real servers, with keys to drain, add and remove them.
+"""The load balancer tab: the real servers of each virtual service, with actions to drain, add and remove them.
 
-It samples each server's open connections for a sparkline. Every change opens the review dialog first.
+It samples each server's open connections for a sparkline.
 """
 
 from __future__ import annotations
 
 import time
+from functools import partial
 
 from msgspec.structs import replace
-from textual.binding import Binding
-from textual.widgets import Input
 
 from hbcore.api.client.public import ApiClient
-from hbcore.api.requests.load_balancer import AddServer, DrainServer, RemoveServer, RestoreServer
+from hbcore.api.requests.load_balancer import DrainServer, RemoveServer, RestoreServer
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.data.latency_history import SampleSeries
 from hbtui.state.model import AppModel
 from hbtui.views import real_servers
-from hbtui.views.rows import Column, Row, ViewContext
-from screens.view_types import InputView, TableView
+from hbtui.views.rows import Column, Row, ViewContext, paragraph_rows
+from screens.base import BaseApp, UiAction
+from screens.view_types import TableView
 
-_REQUESTS: dict[str, type[AddServer | DrainServer | RemoveServer | RestoreServer]] = {
-    "add": AddServer,
-    "drain": DrainServer,
-    "remove": RemoveServer,
-    "restore": RestoreServer,
-}
+SERVER = ("server",)
 
 
-class LoadBalancerTab(InputView, TableView):
+def confirm_on_server(request_type: type[DrainServer | RestoreServer | RemoveServer], app: BaseApp) -> None:
+    app.get_view(LoadBalancerTab).confirm_on_server(request_type)
+
+
+def is_drained(app: BaseApp) -> bool:
+    selected = app.get_view(LoadBalancerTab).selected_server
+    return selected is not None and selected[1].weight == 0
+
+
+def find_add_blocker(app: BaseApp) -> str | None:
+    if app.get_view(LoadBalancerTab).selected_service is None:
+        return format_message("tui-lvs-no-service")
+    return app.model.find_admin_blocker()
+
+
+class LoadBalancerTab(TableView):
     ID = "load-balancer"
     REQUIRES = "directors"
-    PLACEHOLDER_CODE = "tui-lvs-new"
     POLL_INTERVAL_S = 2.0
-    BINDINGS = [
-        Binding("d", "drain", "Drain/restore", id="server.drain"),
-        Binding("a", "add", "Add", id="server.add"),
-        Binding("delete", "remove", "Remove", id="server.remove"),
-    ]
+    ACTIONS = (
+        UiAction("server.drain", "d", "Drain", partial(confirm_on_server, DrainServer),
+                 "Send no new connections to the real server", "configuration", SERVER,
+                 mutates=True, footer=1, when=lambda app: not is_drained(app)),
+        UiAction("server.restore", "d", "Restore", partial(confirm_on_server, RestoreServer),
+                 "Send connections to the real server again", "configuration", SERVER,
+                 mutates=True, footer=1, when=is_drained),
+        UiAction("server.add", "a", "Add server", lambda app: app.get_view(LoadBalancerTab).open_add_form(),
+                 "Add a real server to the virtual service", "configuration",
+                 mutates=True, footer=2, blocker=find_add_blocker),
+        UiAction("server.remove", "delete", "Remove", partial(confirm_on_server, RemoveServer),
+                 "Remove the real server; this drops its connections", "configuration", SERVER, mutates=True, footer=3),
+    )  # fmt: skip
 
     def __init__(self, model: AppModel) -> None:
-        super().__init__(model, format_message("tui-lvs-title"), "tui-lvs-loading")
+        super().__init__(model, "", "tui-lvs-loading")
         self.directors: list[LvsDirector] = []
+        self.is_loaded = False
         self.connection_series: dict[str, SampleSeries] = {}
-        self.service_to_extend: LvsService | None = None  # a refresh may move the cursor while the user is typing
 
     def get_label(self) -> str:
         return _("Balancer")
@@ -53,7 +70,7 @@ class LoadBalancerTab(InputView, TableView):
     async def fetch(self, client: ApiClient) -> None:
         directors = await client.get_directors()
         self.directors = [replace(director, node=self.model.short_name(director.node)) for director in directors]
-        self.empty_code = "lvs-none"
+        self.is_loaded = True
         now = self.model.clock()
         connections = {
             real_servers.server_key(service, server): server.connections
@@ -66,9 +83,11 @@ class LoadBalancerTab(InputView, TableView):
             self.connection_series[key].add(now, count)
 
     def build_columns(self, view: ViewContext) -> tuple[Column, ...]:
-        return real_servers.build_columns(view.width)
+        return real_servers.build_columns(view.width) if self.directors else (Column("", 0),)
 
     def build_rows(self, view: ViewContext) -> list[Row]:
+        if self.is_loaded and not self.directors and not self.error:
+            return paragraph_rows("hint", format_message("tui-lvs-empty"), view)
         now = self.model.status.at + view.lag if self.model.status else time.time()
         return real_servers.build_rows([] if self.error else self.directors, view, self.connection_series, now)
 
@@ -96,31 +115,21 @@ class LoadBalancerTab(InputView, TableView):
         services = (item for director in real_servers.primary_directors(self.directors) for item in director.services)
         return next((item for item in services if real_servers.placeholder_key(item) == self.table.cursor_key), None)
 
-    def open_review(self, verb: str, server: str, service: LvsService, confirm_name: str = "") -> None:
-        """Open the review dialog for `hbctl lb VERB SERVER`."""
-        title = format_message(f"tui-lvs-{verb}", server=server, service=service.endpoint)
-        request = _REQUESTS[verb](server=server, service=service.name or service.endpoint)
-        self.app.confirm(request, title, confirm_name=confirm_name)
-
-    def action_drain(self) -> None:
+    def confirm_on_server(self, request_type: type[DrainServer | RestoreServer | RemoveServer]) -> None:
         if self.selected_server is not None:
             service, server = self.selected_server
-            self.open_review("restore" if server.weight == 0 else "drain", server.name or server.endpoint, service)
+            name, verb = server.name or server.endpoint, request_type.COMMAND.removeprefix("lb ")
+            self.app.confirm(
+                request_type(server=name, service=service.name or service.endpoint),
+                format_message(f"tui-lvs-{verb}", server=name, service=service.endpoint),
+                confirm_name=server.endpoint if request_type is RemoveServer else "",
+            )
 
-    def action_remove(self) -> None:
-        if self.selected_server is not None:
-            service, server = self.selected_server
-            self.open_review("remove", server.name or server.endpoint, service, server.endpoint)
+    def open_add_form(self) -> None:
+        from screens.dialogs.real_server import build_server_dialog  # not needed for the first screen
 
-    def action_add(self) -> None:
-        self.service_to_extend = self.selected_service
-        if self.service_to_extend is not None:
-            self.open_input()
-
-    def on_input_submitted(self, event: Input.Submitted) -> None:
-        self.close_input()
-        if self.service_to_extend is not None and event.value.strip():
-            self.open_review("add", event.value.strip(), self.service_to_extend)
+        if (service := self.selected_service) is not None:
+            self.app.push_screen(build_server_dialog(service))
 
     def clipboard_text(self) -> str:
         return "hbctl lb status"

@@ -1,4 +1,4 @@
-"""The real servers screen, judged by the text that it renders for a fake cluster's directors."""
+"""The load balancer tab, judged by the text that it renders for a fake cluster's directors."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from msgspec.structs import replace
 from hbcore.api.requests.load_balancer import AddServer
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService, Message
 from hbtui.widgets.live_table import LiveTable
-from screens.dialogs.review_change import ReviewDialog
 from tests.support.tui.memory_cluster import NODE1, NODE2
 from tests.support.tui.pilot import NARROW, WIDE, running_tui
 
@@ -32,47 +31,44 @@ async def test_active_director_is_shown_with_the_standbys_disagreement() -> None
                 director(NODE2, False, replace(first, connections=None), replace(second, state="up")),
                 director(NODE1, True, first, second),
             ]
-            await tui.press("b")
+            await tui.press("5")
             await tui.shows(WEB, "shop", "active on node1", "10.0.0.1:80", "1d01h")
             await tui.shows("DOWN", TIMEOUT_TEXT, "sees it as healthy")
             (line,) = (line for line in tui.lines if "10.0.0.1:80" in line)
             assert " up " in line and " 5 " in line and " 12 " in line
-            await tui.press("escape")
-            await tui.shows("1 Nodes")
 
 
 async def test_server_is_added_to_an_empty_service_even_if_the_list_changes_meanwhile() -> None:
     async with running_tui(NARROW) as tui:
         tui.cluster.lvs_directors = [director(NODE1, True)]
-        await tui.press("b")
+        await tui.press("5")
         await tui.shows(WEB)
         await tui.press("a", *"web3")
         tui.cluster.lvs_directors = []  # as while the load balancer is reloading
-        await tui.until(lambda: WEB not in tui.text)
-        await tui.press("enter")
-        await tui.until(lambda: isinstance(tui.app.screen, ReviewDialog))
-        assert isinstance(dialog := tui.app.screen, ReviewDialog)
-        assert dialog.request == AddServer(server="web3", service=WEB)
+        await tui.until(lambda: not tui.app.view.selection)
+        await tui.press("enter", "3", "enter")
+        dialog = await tui.wait_for_preview()
+        assert dialog.operation.command == AddServer(server="web3", service=WEB, weight=3)
 
 
 async def test_director_error_is_shown() -> None:
     async with running_tui(NARROW) as tui:
         error = Message(code="lvs-no-kernel", text="the kernel has no IPVS")
         tui.cluster.lvs_directors = [replace(director(NODE1, False), errors=[error])]
-        await tui.press("b")
+        await tui.press("5")
         await tui.shows("the kernel has no IPVS", "not active on any node")
 
 
 async def test_setup_hint_is_shown_without_a_load_balancer() -> None:
     async with running_tui(NARROW) as tui:
-        await tui.press("b")
-        await tui.shows("ldirectord::ldirectord.cf in haresources")
+        await tui.press("5")
+        await tui.shows("No group has a load balancer")
 
 
 async def test_empty_table_is_repainted_when_only_its_placeholder_changes() -> None:
     async with running_tui(NARROW) as tui:
-        await tui.press("b")
-        await tui.shows("ldirectord::ldirectord.cf in haresources")
-        table = tui.app.screen.query_one(LiveTable)
+        await tui.press("5")
+        await tui.shows("No group has a load balancer")
+        table = tui.app.view.query_one(LiveTable)
         table.empty_text = "a late answer"
         assert table._repaint_required

@@ -13,7 +13,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from hbcore.admin import name_matching
+from hbcore.admin import fence_metadata, name_matching
 from hbcore.admin.change.rollout import Rollout, query_peers
 from hbcore.admin.change.staging import problem_to_api
 from hbcore.admin.check.preflight import get_local_node_name
@@ -25,21 +25,24 @@ from hbcore.admin.dispatch import (
     plan_change,
     plan_pacemaker_change,
 )
-from hbcore.admin.fence_metadata import require_valid_device
 from hbcore.admin.groups.file_editor import GroupFileEditor
 from hbcore.admin.groups.settings import make_absence_note, make_finding
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.fence import (
     AddFenceDevice,
     CheckFenceDevices,
+    CheckNewFenceDevice,
+    DescribeFenceAgent,
+    FenceAgentInfo,
     FenceCheck,
     FenceDeviceInfo,
     FenceMethod,
     FencingInfo,
+    ListFenceAgents,
     ListFenceDevices,
     RemoveFenceDevice,
 )
-from hbcore.api.schema import ApplyResult, ConfigFinding
+from hbcore.api.schema import AgentDetails, ApplyResult, ConfigFinding
 from hbcore.config.edit import yaml_edit
 from hbcore.config.parsers import ha_cf_directives
 from hbcore.config.parsers.fence_devices import AGENT_NAME, TOGETHER
@@ -47,10 +50,11 @@ from hbcore.config.parsers.params import FILE_SUFFIX
 from hbcore.daemon.drivers.fencing import EXIT_OFF, batch_devices, resolve_secret_paths, run_fence_agent
 from hbcore.messages.coded_text import coded, join_sentences
 from hbcore.model.config import SECOND, ClusterConfig, FenceDevice
-from hbcore.redact import is_secret_name
+from hbcore.redact import KNOWN_SECRETS, MASK, is_secret_name
 
 CHECK_TIMEOUT_S = 120.0  # for all checks on one node; below the API's timeout for a request
 REGISTRATION_WAIT_S = 10.0  # for a node to register its key with a new storage fence device, which until then says off
+UNSAVED_SECRET_PATH = "secrets/unsaved"  # only validated, never read
 DEFAULT_TIMEOUT_NS = FenceDevice("", "").timeout_ns
 
 Entry = dict[str, Any]
@@ -70,6 +74,17 @@ def list_devices(request: ListFenceDevices, context: AdminContext) -> FencingInf
         methods={node: _classify_node(config, node) for node in config.nodes},
         findings=[*findings, *_describe_protection(config)],
     )
+
+
+@answer_query.register
+def list_agents(request: ListFenceAgents, context: AdminContext) -> list[FenceAgentInfo]:
+    return fence_metadata.list_agents()
+
+
+@answer_query.register
+def describe_agent(request: DescribeFenceAgent, context: AdminContext) -> AgentDetails:
+    _require_agent_name(request.agent)
+    return fence_metadata.describe_agent(request.agent)
 
 
 def _describe_devices(config: ClusterConfig) -> Iterator[tuple[FenceDevice, FenceDeviceInfo]]:
@@ -122,7 +137,7 @@ def plan_add(request: AddFenceDevice, context: AdminContext) -> ChangePlan:
     device = _build_device(request, node, editor, existing)
     if entries == [device] or (device in existing and not request.replace):
         return _plan_with_protection(editor)
-    require_valid_device(node, device)
+    fence_metadata.require_valid_device(node, device)
     if not entries or request.replace:
         editor.yaml = yaml_edit.set_data(editor.yaml, path, device)
     elif request.fallback:
@@ -168,8 +183,6 @@ def _require_agent_name(agent: str) -> None:
 
 def _build_device(request: AddFenceDevice, node: str, editor: GroupFileEditor, existing: Sequence[Entry]) -> Entry:
     """Return the device as hbcore.yaml holds it. Its secrets are added to the draft, unless they are already stored."""
-    if "agent" in request.params:
-        raise ControlError("fence-param-unusable", name="agent")
     device = {"agent": request.agent}
     # Prefer the file of the device that is being repeated, in case several files hold the same secret.
     similar = sorted(existing, key=lambda other: -len(other.items() & _decode_params(request).items()))
@@ -182,10 +195,11 @@ def _build_device(request: AddFenceDevice, node: str, editor: GroupFileEditor, e
     return device
 
 
-def _decode_params(request: AddFenceDevice | RemoveFenceDevice) -> dict[str, str]:
+def _decode_params(request: AddFenceDevice | RemoveFenceDevice | CheckNewFenceDevice) -> dict[str, str]:
     params = {name: value.decode("utf-8", "surrogateescape") for name, value in request.params.items()}
     for name, value in params.items():
-        if not value.strip() or not value.isprintable():  # a line break would start another option for the agent
+        # A line break would start another option for the agent.
+        if name == "agent" or not value.strip() or not (name + value).isprintable():
             raise ControlError("fence-param-unusable", name=name)
     return params
 
@@ -241,6 +255,45 @@ def check_devices(request: CheckFenceDevices, context: AdminContext) -> list[Fen
     devices = [(device, info) for device, info in _describe_devices(config) if node in ("", device.node)]
     if not devices:
         raise ControlError("fence-none-for-node", node=node) if node else ControlError("fence-none")
+    return _check_from_all_nodes(devices, CheckFenceDevices(node=node), config, context)
+
+
+@answer_query.register
+def check_new_device(request: CheckNewFenceDevice, context: AdminContext) -> list[FenceCheck]:
+    if context.is_pacemaker:
+        raise ControlError("pcmk-use-instead", command="stonith_admin --validate")
+    _require_agent_name(request.agent)
+    config, _ = context.load_draft()
+    node = name_matching.resolve_name("node", request.node, config.nodes, allow_prefix=False)
+    params = _decode_params(request)
+    secrets = {name: value for name, value in params.items() if is_secret_name(name)}
+    KNOWN_SECRETS.add(*secrets.values())  # the agent may repeat them in its error message
+    options = {name: value.strip() for name, value in params.items() if name not in secrets}
+    placeholders = {name + FILE_SUFFIX: UNSAVED_SECRET_PATH for name in secrets}
+    device = fence_metadata.require_valid_device(node, {"agent": request.agent, **options, **placeholders})
+    # As in `plan_add`, MASK stands for a secret that the node's current device has.
+    stored = dict(secret for other in reversed(config.fencing) if other.node == node for secret in other.secrets)
+    if any(value == MASK and name not in stored for name, value in secrets.items()):
+        raise ControlError("group-masked", mask=MASK)
+    device = replace(
+        device,
+        options=(*device.options, *((name, value) for name, value in secrets.items() if value != MASK)),
+        secrets=tuple((name, stored[name]) for name, value in secrets.items() if value == MASK),
+    )
+    info = FenceDeviceInfo(node=node, level=1, agent=request.agent, params=options)
+    checks = _check_from_all_nodes([(device, info)], request, config, context)
+    if device.is_storage_fence:  # it reports "off" until the node has registered its key, after the device is saved
+        return [replace(check, power="unknown", error=None) if check.power == "off" else check for check in checks]
+    return checks
+
+
+def _check_from_all_nodes(
+    devices: Sequence[tuple[FenceDevice, FenceDeviceInfo]],
+    peer_request: CheckFenceDevices | CheckNewFenceDevice,
+    config: ClusterConfig,
+    context: AdminContext,
+) -> list[FenceCheck]:
+    """Check each device from every node except the one that it fences. `peer_request` has a peer do its part."""
     rollout = None if context.local_only else Rollout.from_config_dir(context.config_dir)
     local_node = rollout.local_node if rollout else get_local_node_name()
     usable = [(device, info) for device, info in devices if device.node != local_node]
@@ -250,7 +303,7 @@ def check_devices(request: CheckFenceDevices, context: AdminContext) -> list[Fen
     peers = [peer for peer in config.nodes if peer != local_node and any(d.node != peer for d, _ in devices)]
 
     async def check_everywhere() -> tuple[list[FenceCheck], dict[str, list[FenceCheck] | ControlError]]:
-        remote = asyncio.to_thread(query_peers, rollout, peers, CheckFenceDevices(node=node))
+        remote = asyncio.to_thread(query_peers, rollout, peers, peer_request)
         return await asyncio.gather(_check_locally(usable, local_node, context), remote)
 
     checks, replies = asyncio.run(check_everywhere())

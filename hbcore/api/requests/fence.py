@@ -10,7 +10,7 @@ from typing import Any, Literal
 
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.requests.resource import ParameterValues
-from hbcore.api.schema import ApiStruct, ConfigFinding, Message
+from hbcore.api.schema import AgentDetails, ApiStruct, ConfigFinding, Message
 from hbcore.redact import MASK, is_secret_name
 
 FenceMethod = Literal["device", "watchdog", "timeout", "manual", "not-needed"]
@@ -77,6 +77,45 @@ class CheckFenceDevices(QueryRequest[list[FenceCheck]], frozen=True, kw_only=Tru
     """
 
     node: str = ""
+
+
+class CheckNewFenceDevice(QueryRequest[list[FenceCheck]], frozen=True, kw_only=True):
+    """Test a device like `CheckFenceDevices`, but without saving it. Its secrets are not written to any file.
+
+    Attributes:
+        node: As in `AddFenceDevice`.
+        agent: As in `AddFenceDevice`.
+        params: As in `AddFenceDevice`.
+    """
+
+    node: str
+    agent: str
+    params: ParameterValues = {}
+
+
+class FenceAgentInfo(ApiStruct, frozen=True, kw_only=True):
+    """An installed fence agent.
+
+    Attributes:
+        summary: A one-line description; "" if it has none that can be read without running it.
+    """
+
+    name: str
+    summary: str
+
+
+class ListFenceAgents(QueryRequest[list[FenceAgentInfo]], frozen=True, kw_only=True):
+    """Return the fence agents that are installed on the responding node, sorted by name."""
+
+
+class DescribeFenceAgent(QueryRequest[AgentDetails], frozen=True, kw_only=True):
+    """Return a fence agent's description, and its parameters for `AddFenceDevice` except for deprecated ones.
+
+    Attributes:
+        agent: The fence agent, such as "fence_ipmilan".
+    """
+
+    agent: str
 
 
 class _DeviceChange(ChangeRequest, frozen=True, kw_only=True):

@@ -1,4 +1,4 @@
-"""`hbctl fence list | add | remove | test`."""
+"""`hbctl fence list | agents | add | remove | test`."""
 
 from __future__ import annotations
 
@@ -13,13 +13,17 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.fence import (
     AddFenceDevice,
     CheckFenceDevices,
+    CheckNewFenceDevice,
+    DescribeFenceAgent,
     FencingInfo,
+    ListFenceAgents,
     ListFenceDevices,
     RemoveFenceDevice,
 )
 from hbcore.cli import render
 from hbcore.cli.changes import run_change, run_query
 from hbcore.cli.command import Invocation, argument, command, config_option, edit_options, option
+from hbcore.cli.operate.agents import format_agent
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, print_json, print_lines, print_notice
 from hbcore.cli.passwords import parse_params, read_secret_file
 from hbcore.messages import format_message
@@ -51,6 +55,23 @@ def _build_rows(fencing: FencingInfo) -> Iterator[list[str]]:
 
 
 @command
+@argument("agent", required=False, default="", help="help-fence-agents-agent")
+@config_option
+def list_agents(invocation: Invocation, agent: str) -> int:
+    result = (
+        run_query(invocation, DescribeFenceAgent(agent=agent)) if agent else run_query(invocation, ListFenceAgents())
+    )
+    if invocation.json:
+        print_json(result)
+    elif isinstance(result, list):
+        rows = [format_message("fence-agent-columns").split("|"), *([item.name, item.summary] for item in result)]
+        print_lines(render.format_table(rows, render.Colorizer(sys.stdout), indent=""))
+    else:
+        print_lines(format_agent(result))
+    return EXIT_OK
+
+
+@command
 @argument("node", help="help-fence-target")
 @argument("agent", help="help-fence-agent")
 @argument("params", metavar="[NAME=VALUE]...", nargs=-1, help="help-fence-params")
@@ -62,12 +83,16 @@ def _build_rows(fencing: FencingInfo) -> Iterator[list[str]]:
 def add(
     invocation: Invocation, node: str, agent: str, params: Sequence[str], password_file: Path | None, **position: bool
 ) -> int:
-    if "=" in node + agent:  # it may be a password, so it must not be sent or shown
+    values = _read_params(node, agent, params, password_file)
+    return run_change(invocation, AddFenceDevice(node=node, agent=agent, params=values, **position))
+
+
+def _read_params(node: str, agent: str, params: Sequence[str], password_file: Path | None) -> dict[str, bytes]:
+    if not agent or "=" in node + agent:  # it may be a password, so it must not be sent or shown
         raise click.UsageError(format_message("usage-fence-agent"), click.get_current_context())
     if password_file and any(word.startswith("password=") for word in params):
         raise ControlError("options-conflict", options="password=, --password-file")
-    values = parse_params(params) | ({"password": read_secret_file(password_file)} if password_file else {})
-    return run_change(invocation, AddFenceDevice(node=node, agent=agent, params=values, **position))
+    return parse_params(params) | ({"password": read_secret_file(password_file)} if password_file else {})
 
 
 @command
@@ -82,11 +107,19 @@ def remove(invocation: Invocation, node: str, selectors: Sequence[str]) -> int:
 
 @command
 @argument("node", required=False, default="", help="help-fence-test-node")
+@argument("agent", required=False, default="", help="help-fence-test-agent")
+@argument("params", metavar="[NAME=VALUE]...", nargs=-1, help="help-fence-params")
+@option("--password-file", type=click.Path(path_type=Path), metavar="FILE", help="help-fence-password-file")
 @config_option
-def check_devices(invocation: Invocation, node: str) -> int:
+def check_devices(
+    invocation: Invocation, node: str, agent: str, params: Sequence[str], password_file: Path | None
+) -> int:
+    request: CheckFenceDevices | CheckNewFenceDevice = CheckFenceDevices(node=node)
+    if agent or password_file:
+        request = CheckNewFenceDevice(node=node, agent=agent, params=_read_params(node, agent, params, password_file))
     if not invocation.json:
         print_notice(format_message("fence-checking-all"))
-    checks = run_query(invocation, CheckFenceDevices(node=node))
+    checks = run_query(invocation, request)
     if invocation.json:
         print_json(checks)
     else:

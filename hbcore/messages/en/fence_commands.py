@@ -1,10 +1,13 @@
-"""Messages of `hbctl fence list`, `add`, `remove` and `test`."""
+"""Messages of `hbctl fence list`, `agents`, `add`, `remove` and `test`."""
 
 MESSAGES: dict[str, str] = {
     # Help
     "help-fence-list": "List the fence devices and unprotected nodes. Devices are tried in the order of their LEVEL, "
     "and all devices of a level must succeed. No device is contacted; use `hbctl fence test` for that.",
     "example-fence-list": "hbctl fence list",
+    "help-fence-agents": "List the installed fence agents, or show the parameters of one.",
+    "example-fence-agents": "hbctl fence agents\nhbctl fence agents fence_ipmilan",
+    "help-fence-agents-agent": "the fence agent to describe",
     "help-fence-add": "Add a fence device for a node. Run this once for each node, and install the package "
     "fence-agents on all nodes first. The password is stored in a private file on each node. The device is then tested "
     "from the other nodes, without powering anything off. To use a watchdog instead, with three or more nodes, run "
@@ -17,7 +20,8 @@ MESSAGES: dict[str, str] = {
     "example-fence-remove": "hbctl fence remove node1\nhbctl fence remove node2 fence_apc ip=10.0.0.20",
     "help-fence-test": "Test the fence devices without powering anything off. Each device is asked for its node's "
     "power state from every other node. To really fence a node, use `hbctl node fence`.",
-    "example-fence-test": "hbctl fence test\nhbctl fence test node2",
+    "example-fence-test": "hbctl fence test\nhbctl fence test node2\n"
+    "hbctl fence test node1 fence_ipmilan ip=10.0.0.11 lanplus=1 username=admin password=-",
     "help-fence-target": "the node that the device powers off",
     "help-fence-agent": "the fence agent, such as fence_ipmilan; `man AGENT` lists its parameters",
     "help-fence-params": "the agent's parameters. Write password=- to be prompted for the password, or to read it from "
@@ -28,9 +32,11 @@ MESSAGES: dict[str, str] = {
     "help-fence-together": "use it together with the node's last device, as for a second power supply",
     "help-fence-selectors": "remove only the devices with this agent and these parameters (default: all)",
     "help-fence-test-node": "test only the devices that fence this node",
+    "help-fence-test-agent": "test a new device with this fence agent instead, without saving it",
     "usage-fence-agent": "Give the node and the fence agent before the parameters.",
     # Tables
     "fence-columns": "NODE|METHOD|LEVEL|AGENT|PARAMETERS",
+    "fence-agent-columns": "AGENT|DESCRIPTION",
     "fence-label-device": "device",
     "fence-label-watchdog": "watchdog",
     "fence-label-timeout": "none",

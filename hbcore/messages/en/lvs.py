@@ -17,9 +17,7 @@ MESSAGES: dict[str, str] = {
     "help-lvs-target-service": "virtual service to add it to; required if there are several",
     "help-lvs-weight": "relative share of connections (default: same as the last server)",
     "help-lvs-forward": "forwarding method (default: same as the last server)",
-    "tui-lvs-title": "Load balancer real servers",
     "tui-lvs-loading": "Querying the nodes...",
-    "tui-lvs-new": "new real server address, e.g. 192.168.100.13   Enter: review   Esc: back",
     "tui-lvs-active": "active on {node}",
     "tui-lvs-standby": "not active on any node; health checks from {node}",
     "tui-lvs-up-from-peer": "{node} sees it as healthy: only one of the two nodes can reach it",
@@ -28,7 +26,7 @@ MESSAGES: dict[str, str] = {
     "tui-lvs-drain": "Drain {server} in {service}",
     "tui-lvs-restore": "Restore {server} in {service}",
     "tui-lvs-remove": "Remove {server} from {service}",
-    "tui-lvs-add": "Add {server} to {service}",
+    "tui-lvs-add": "Add a real server to {service}",
     "help-group-servers": "real servers for a new load balancer (ldirectord), such as 10.0.0.11:80,10.0.0.12:80. Adds "
     "a service for the group's virtual IP to ldirectord.cf",
     "group-servers": "--servers requires a virtual IP and a load balancer in the group: hbctl group add "

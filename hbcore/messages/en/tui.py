@@ -197,7 +197,6 @@ MESSAGES: dict[str, str] = {
     "tui-whatif-impact": "Impact",
     "tui-whatif-loading": "Calculating the impact ...",
     "tui-whatif-nothing": "No group would move or stop.",
-    "tui-links": "Heartbeat links",
     "tui-links-none": "No node has reported its links yet.",
     "tui-links-of": "Links of {node}",
     "tui-links-no-status": "No status from {node}: the TUI is connected only to other nodes.",

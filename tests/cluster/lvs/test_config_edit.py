@@ -14,7 +14,7 @@ from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import HOST, until, wait_events_shared
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
-from tests.support.tui.tmux import NARROW, Tmux
+from tests.support.tui.tmux import NARROW, Tmux, has_dialog
 
 pytestmark = pytest.mark.system
 
@@ -79,23 +79,18 @@ def test_drain_and_restore_apply_on_both_nodes(pair: Cluster) -> None:
 def test_tui_drains_restores_and_adds_real_servers(pair: Cluster) -> None:
     wait_states(pair, "up", "up")
     with Tmux([pair.socket("node1")], NARROW) as tmux:
-        tmux.until(lambda screen: "live" in screen)
-        tmux.press_until("b", lambda screen: SERVER1 in screen and SERVER2 in screen)
-        tmux.press_until("d", lambda screen: "drained, weight was 5" in screen)
-        tmux.press("y")
-        tmux.shows("applied on all nodes")
+        tmux.shows("Balancer")
+        tmux.press_until("5", lambda screen: SERVER1 in screen and SERVER2 in screen)
+        tmux.open_plan(SERVER1, "d", f"Drain {SERVER1} in")
+        tmux.confirm()
         wait_states(pair, "drained", "up")
-        tmux.close_dialog()
-        tmux.until(lambda screen: any(SERVER1 in line and " drained " in line for line in screen.splitlines()))
-        tmux.press_until("d", lambda screen: f"Restore {SERVER1} in" in screen and "y Apply" in screen)
-        tmux.press("y")
-        tmux.shows("applied on all nodes")
+        tmux.shows("d Restore")
+        tmux.open_plan(SERVER1, "d", f"Restore {SERVER1} in")
+        tmux.confirm()
         wait_states(pair, "up", "up")
-        tmux.close_dialog()
-        # A repeated "a" reaches the field, where it would hide the placeholder.
-        tmux.press_until(("a", "C-u"), lambda screen: "new real server address" in screen)
-        tmux.press(*"10.9.0.3", "Enter")
-        tmux.shows("+    real=10.9.0.3:80 gate")
+        tmux.press_until("a", has_dialog)
+        tmux.press("C-u", *"10.9.0.3", "C-r")  # a repeated "a" may have reached the field
+        tmux.shows("real=10.9.0.3:80 gate")
 
 
 def test_hung_load_balancer_process_is_replaced(pair: Cluster) -> None:

@@ -13,9 +13,10 @@ from hbcore.admin import dispatch, fence_metadata
 from hbcore.admin.dispatch import AdminContext
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.alert import AddAlertRecipient, ListAlertRecipients, RemoveAlertRecipient, SendTestAlert
-from hbcore.api.requests.fence import AddFenceDevice, CheckFenceDevices, ListFenceDevices, RemoveFenceDevice
+from hbcore.api.requests.fence import AddFenceDevice, CheckFenceDevices, CheckNewFenceDevice, ListFenceDevices, RemoveFenceDevice
 from hbcore.config.load import load_config
 from hbcore.daemon.drivers import fencing
+from hbcore.redact import MASK
 from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.forking import run_module
 
@@ -148,6 +149,31 @@ def test_fence_test_only_asks_for_the_status_and_reports_unreachable_nodes(
     received = (place.parent / "fence_pdu.log").read_text().splitlines()
     assert {line for line in received if line.startswith("action=")} == {"action=status"}
     assert f"password={SECRET}" in received
+
+
+def test_new_device_is_tested_without_saving_it_or_its_password(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HBCORE_NODE", "node1")
+    log = place.parent / "fence_pdu.log"
+    code, (check,) = hbctl(place, "fence test node2 fence_pdu ip=a password=-", f"{SECRET}\n")
+    assert (code, check["checked_from"], check["power"]) == (0, "node1", "on")
+    assert log.read_text().endswith(f"action=status\nnodename=node2\nip=a\npassword={SECRET}\n")
+    code, (check,) = hbctl(place, "fence test node2 fence_pdu ip=broken password=-", f"{SECRET}\n")
+    assert (code, check["error"]["code"]) == (1, "fence-agent-failed")
+    assert hbctl(place, "fence test node2 fence_pdu ip=a password=secrecy")[1]["error"]["code"] == "password-in-arguments"
+    assert hbctl(place, "fence test node2 fence_pdu ip=a action=on")[1]["error"]["code"] == "yaml-choice"
+    assert (place / "hbcore.yaml").read_text() == YAML and list_files_with_secret(place) == []
+
+    change(place, "fence add node2 fence_pdu ip=a password=-", f"{SECRET}\n")
+    edited = CheckNewFenceDevice(node="node2", agent="fence_pdu", params={"ip": b"b", "password": MASK.encode()})
+    dispatch.run_query(edited, AdminContext(config_dir=place))
+    assert log.read_text().endswith(f"ip=b\npassword={SECRET}\n"), "the mask stands for the stored password"
+
+
+def test_agents_are_listed_and_described_without_deprecated_parameters(place: Path) -> None:
+    assert "fence_pdu" in [agent["name"] for agent in hbctl(place, "fence agents")[1]]
+    parameters = hbctl(place, "fence agents fence_pdu")[1]["parameters"]
+    assert [(item["name"], item["required"]) for item in parameters] == [("ip", True), ("password", False)]
+    assert hbctl(place, "fence agents ../fence_pdu")[1]["error"]["code"] == "fence-agent-invalid"
 
 
 def test_alert_url_is_stored_only_in_a_private_file(place: Path) -> None:

@@ -1,0 +1,153 @@
+"""Add or edit a fence device: search for its agent, then fill in a form that is built from the agent's metadata."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Mapping, Sequence
+from functools import partial
+
+from msgspec.structs import replace
+
+from hbcore.api.client.public import MASK, ControlError, is_secret_name
+from hbcore.api.requests.fence import (
+    AddFenceDevice,
+    CheckNewFenceDevice,
+    DescribeFenceAgent,
+    FenceDeviceInfo,
+    ListFenceAgents,
+)
+from hbcore.api.schema import AgentDetails
+from hbcore.messages import format_message
+from hbtui.state.model import AppModel
+from hbtui.views import fencing
+from hbtui.widgets.form import FormField
+from hbtui.widgets.form_fields import build_parameter_fields, validate_duration
+from screens.base import BaseApp
+from screens.dialogs.form import FormDialog
+from screens.dialogs.loading import LoadingDialog
+from screens.dialogs.search import SearchDialog, SearchEntry
+
+PREFIX = "param:"  # of the key of a parameter's field
+# What most devices need, in the order of the form. Agents declare few of them as required.
+COMMON_PARAMETERS = (
+    "ip",
+    "username",
+    "password",
+    "plug",
+    "port",
+    "devices",
+    "lanplus",
+    "identity_file",
+    "ssl_insecure",
+)
+COMMON_AGENTS = ("fence_ipmilan", "fence_redfish", "fence_apc", "fence_virsh", "fence_vmware_rest", "fence_scsi")
+
+
+def add_device(app: BaseApp, node: str, agents_in_use: Sequence[str]) -> None:
+    """Let the user choose an agent, and open its form for `node`. The agents in use are listed first."""
+    model = app.model
+    search = SearchDialog(format_message("tui-fencing-agents", node=model.short_name(node)), ())
+
+    async def load_agents() -> None:
+        try:
+            if not (agents := await model.get_client(model.source.target).query(ListFenceAgents())):
+                raise ControlError("tui-fencing-no-agents")
+        except ControlError as error:
+            app.notify(str(error), severity="error", markup=False)
+            if app.screen is search:
+                search.action_cancel()
+            return
+        first = [*agents_in_use, *COMMON_AGENTS]
+        agents.sort(key=lambda agent: first.index(agent.name) if agent.name in first else len(first))
+        search.set_entries(SearchEntry(agent.name, agent.summary) for agent in agents)
+
+    def on_chosen(agent: str | None) -> None:
+        if agent:
+            title = format_message("tui-fencing-add", agent=agent)
+            app.push_screen(LoadingDialog(title, partial(_build_dialog, model, title, node, agent, None)))
+
+    app.push_screen(search, on_chosen)
+    search.call_later(search.run_worker, load_agents)
+
+
+def edit_device(app: BaseApp, device: FenceDeviceInfo) -> None:
+    """Open the form for a node's only device, which the result replaces."""
+    title = format_message("tui-fencing-edit", agent=device.agent, node=app.model.short_name(device.node))
+    app.push_screen(LoadingDialog(title, partial(_build_dialog, app.model, title, device.node, device.agent, device)))
+
+
+async def _build_dialog(model: AppModel, title: str, node: str, agent: str, old: FenceDeviceInfo | None) -> FormDialog:
+    details = await model.get_client(model.source.target).query(DescribeFenceAgent(agent=agent))
+    values = {"node": node, **(_build_values(old) if old else {})}
+    fields = [*([] if old else _build_target_fields(model)), *_build_device_fields(details, values, bool(old))]
+
+    def build_request(values: Mapping[str, str]) -> AddFenceDevice:
+        position = "replace" if old else values["position"]
+        return AddFenceDevice(
+            node=values.get("node", node),
+            agent=agent,
+            params={
+                key.removeprefix(PREFIX): value.encode()
+                for key, value in values.items()
+                if key.startswith(PREFIX) and value
+            },
+            replace=position == "replace",
+            fallback=position == "fallback",
+            together=position == "together",
+        )
+
+    async def test(values: Mapping[str, str]) -> tuple[bool, str]:
+        device = build_request(values)
+        request = CheckNewFenceDevice(node=device.node, agent=agent, params=device.params)
+        checks = await model.get_client(model.source.target).query(request)
+        passed, text = fencing.summarize_test(checks)
+        return passed, model.shorten_names(text)
+
+    return FormDialog(title, fields, build_request, values=values, test=test, intro=details.summary)
+
+
+def _build_values(device: FenceDeviceInfo) -> dict[str, str]:
+    """Return the form's values for a device. A stored secret becomes `MASK`, which the node resolves again."""
+    values = {}
+    for name, value in device.params.items():
+        is_secret = name.endswith("_file") and is_secret_name(name.removesuffix("_file"))
+        values[PREFIX + (name.removesuffix("_file") if is_secret else name)] = MASK if is_secret else value
+    return values
+
+
+def _build_target_fields(model: AppModel) -> list[FormField]:
+    status = model.status
+    nodes = [(node.name, model.short_name(node.name)) for node in (status.nodes if status else ())]
+    with_device = {device.node for device in (status.fence_devices if status else ())}
+    positions = [(name, format_message(f"tui-fencing-{name}")) for name in ("fallback", "together", "replace")]
+    return [
+        FormField("node", "Node", kind="choice", choices=nodes, help="The node that this device powers off."),
+        FormField("position", "Existing devices", kind="choice", choices=positions,
+                  visible_if=lambda values: values["node"] in with_device),
+    ]  # fmt: skip
+
+
+def _build_device_fields(agent: AgentDetails, values: Mapping[str, str], is_edit: bool) -> list[FormField]:
+    common = list(COMMON_PARAMETERS)
+    if any(parameter.name == "port_as_ip" for parameter in agent.parameters):
+        common.remove("plug")  # such a device controls a single machine
+    parameters = sorted(
+        agent.parameters, key=lambda item: common.index(item.name) if item.name in common else len(common)
+    )
+    fields = build_parameter_fields(replace(agent, parameters=parameters), prefix=PREFIX, common=common)
+    if is_edit:  # a required parameter may be configured under its deprecated name
+        fields = [field if field.key in values else dataclasses.replace(field, required=False) for field in fields]
+    actions = [("", format_message("tui-fencing-reboot")), ("off", format_message("tui-fencing-off"))]
+    settings = [
+        FormField(f"{PREFIX}action", "After fencing", kind="choice", choices=actions, advanced=True),
+        FormField(f"{PREFIX}timeout", "Timeout", "60", advanced=True, validate=validate_duration,
+                  help="The time limit for each call of the agent, in seconds."),
+    ]  # fmt: skip
+    known = {field.key for field in (*fields, *settings)}
+    undeclared = [
+        FormField(key, key.removeprefix(PREFIX), kind="secret" if value == MASK else "text", translate=False)
+        for key, value in values.items()
+        if key.startswith(PREFIX) and key not in known
+    ]
+    basic = [field for field in fields if not field.advanced]
+    return [*basic, *undeclared, *settings, *(field for field in fields if field.advanced)]
