@@ -77,7 +77,7 @@ class FencingTab(TableDetailView):
                  mutates=True, footer=4, blocker=find_device_blocker),
         UiAction("fencing.fence", "F", "Fence", lambda app: node_actions.confirm_on_node("fence", app),
                  "Fence the node that is selected in the Fencing tab", "configuration", FENCE,
-                 mutates=True, requires="fence", footer=5),
+                 mutates=True, requires="fence", footer=5, blocker=node_actions.find_fence_blocker),
     )  # fmt: skip
 
     def __init__(self, model: AppModel) -> None:

@@ -42,7 +42,9 @@ def test_last_check_ignores_the_fenced_node_and_keeps_a_failed_test() -> None:
     healthy = with_device(healthy_status())
     assert render_check(healthy, {}) == "ok"
     assert render_check(with_device(healthy, "timeout"), {}) == "bad"
-    assert render_check(replace(healthy, fence_devices=[FenceDeviceStatus(node=NODE2, agent="fence_apc")]), {}) == "muted"
+    assert (
+        render_check(replace(healthy, fence_devices=[FenceDeviceStatus(node=NODE2, agent="fence_apc")]), {}) == "muted"
+    )
     failed = FenceCheck(device=DEVICE, checked_from=NODE1, error=Message(code="fence-wrong-machine", text=""))
     assert render_check(healthy, {NODE2: fencing.DeviceTest([failed], at=0.0)}) == "bad"
 

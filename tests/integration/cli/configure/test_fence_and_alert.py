@@ -13,7 +13,13 @@ from hbcore.admin import dispatch, fence_metadata
 from hbcore.admin.dispatch import AdminContext
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.alert import AddAlertRecipient, ListAlertRecipients, RemoveAlertRecipient, SendTestAlert
-from hbcore.api.requests.fence import AddFenceDevice, CheckFenceDevices, CheckNewFenceDevice, ListFenceDevices, RemoveFenceDevice
+from hbcore.api.requests.fence import (
+    AddFenceDevice,
+    CheckFenceDevices,
+    CheckNewFenceDevice,
+    ListFenceDevices,
+    RemoveFenceDevice,
+)
 from hbcore.config.load import load_config
 from hbcore.daemon.drivers import fencing
 from hbcore.redact import MASK
@@ -159,7 +165,9 @@ def test_new_device_is_tested_without_saving_it_or_its_password(place: Path, mon
     assert log.read_text().endswith(f"action=status\nnodename=node2\nip=a\npassword={SECRET}\n")
     code, (check,) = hbctl(place, "fence test node2 fence_pdu ip=broken password=-", f"{SECRET}\n")
     assert (code, check["error"]["code"]) == (1, "fence-agent-failed")
-    assert hbctl(place, "fence test node2 fence_pdu ip=a password=secrecy")[1]["error"]["code"] == "password-in-arguments"
+    assert (
+        hbctl(place, "fence test node2 fence_pdu ip=a password=secrecy")[1]["error"]["code"] == "password-in-arguments"
+    )
     assert hbctl(place, "fence test node2 fence_pdu ip=a action=on")[1]["error"]["code"] == "yaml-choice"
     assert (place / "hbcore.yaml").read_text() == YAML and list_files_with_secret(place) == []
 
