@@ -75,7 +75,7 @@ def describe_agent(agent: str) -> AgentDetails:
         name=agent,
         kind="stonith",
         path=path,
-        summary=description.summary,
+        summary=description.summary or _read_summary(Path(path)),
         description=list(description.description_lines),
         parameters=sorted(parameters, key=lambda parameter: not parameter.required),
     )

@@ -532,7 +532,7 @@ class Form(VerticalScroll, can_focus=False, inherit_bindings=False):
         if (row := visible.get(key, next(iter(visible.values()), None))) is None:
             self._advanced_toggle.focus()
         elif row.input.is_mounted:
-            row.input.focus()
+            self.screen.set_focus(row.input)  # `focus` would take effect only after keys that are already queued
         else:
             row.call_later(row.input.focus)  # a new row handles this once its input has been mounted
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import ipaddress
 import re
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from urllib.parse import urlsplit
 
 from msgspec import Struct
@@ -128,9 +128,12 @@ class AttributedFindings(Struct, frozen=True):
 
 
 def attribute_findings(
-    draft: DraftResult, fields: Sequence[FormField], values: Mapping[str, str]
+    draft: DraftResult, fields: Sequence[FormField], values: Mapping[str, str], shorten: Callable[[str], str] = str
 ) -> AttributedFindings:
-    """Assign a preview's refusal and findings to the text fields whose value, or else whose option, they mention."""
+    """Assign a preview's refusal and findings to the text fields whose value, or else whose option, they mention.
+
+    `shorten` is applied to each message, to abbreviate node names.
+    """
     problems: dict[tuple[str, str], tuple[list[str], list[str]]] = {}
     if draft.refusal is not None:
         problems["error", draft.refusal.text] = (_split_words(draft.refusal.text), [])
@@ -143,7 +146,7 @@ def attribute_findings(
     for (severity, text), (mentioned, nodes) in problems.items():
         keys = [field.key for field in fields if field.kind == "text" and values.get(field.key) in mentioned]
         keys += [field.key for field in fields if f"--{field.key}" in mentioned]
-        message = f"{', '.join(nodes)}: {text}" if 0 < len(nodes) < len(draft.findings) else text
+        message = shorten(f"{', '.join(nodes)}: {text}" if 0 < len(nodes) < len(draft.findings) else text)
         by_key = result.errors if severity == "error" else result.warnings
         if keys and keys[0] not in by_key:
             by_key[keys[0]] = message

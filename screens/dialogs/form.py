@@ -181,7 +181,7 @@ class FormDialog(ModalScreen[bool]):
         except ControlError as error:
             self.show_error(error)
             return
-        findings = attribute_findings(draft, self.form.fields, self.form.values)
+        findings = attribute_findings(draft, self.form.fields, self.form.values, model.shorten_names)
         self.form.show_errors(findings.errors, findings.warnings, focus=True)
         if findings.other_errors:
             self.show_result("\n".join(findings.other_errors), "bad")

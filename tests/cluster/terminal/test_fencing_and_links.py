@@ -68,6 +68,7 @@ def test_fence_device_is_tested_added_tested_again_and_removed(pair: Cluster) ->
         tmux.shows("node1 has no fence device")
 
 
+@pytest.mark.slow
 def test_second_link_is_added_and_removed(pair: Cluster) -> None:
     before = read_files(pair, "ha.cf")
     for node in HOST:
