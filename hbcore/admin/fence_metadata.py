@@ -33,7 +33,7 @@ from hbcore.redact import MASK
 METADATA_TIMEOUT_S = 20.0
 NOT_CONFIGURABLE = ("action", "help", "version")  # each would replace the operation that hbcored requests
 # How agents written with ClusterLabs' fencing library declare their description.
-_LIBRARY_SHORTDESC = re.compile(r"""\[["']shortdesc["']\]\s*=\s*"([^"\n\\]+)""")
+_LIBRARY_SHORTDESC = re.compile(r"""\bdocs\[["']shortdesc["']\]\s*=\s*"([^"\n\\]+)""")
 
 
 def list_agents() -> list[FenceAgentInfo]:
@@ -44,13 +44,15 @@ def list_agents() -> list[FenceAgentInfo]:
 
 def _list_agent_names() -> list[str]:
     names = {file.name for folder in SEARCH_PATH.split(":") for file in Path(folder).glob("fence_*")}
-    return sorted(filter(AGENT_NAME.fullmatch, names))
+    return sorted(filter(AGENT_NAME.fullmatch, names - {"fence_ack_manual"}))  # that one is a command, not an agent
 
 
 def _read_summary(path: Path) -> str:
     with path.open("rb") as file:
         source = file.read(metadata.MAX_SOURCE_BYTES).decode("utf-8", "replace")
-    match = _LIBRARY_SHORTDESC.search(source.rpartition("def main(")[2])
+    if not source.startswith("#!"):  # a compiled agent has only a format string
+        return ""
+    match = _LIBRARY_SHORTDESC.search(source)
     return match[1][: metadata.MAX_SUMMARY_CHARS] if match else metadata.read_summary(path)
 
 

@@ -23,12 +23,13 @@ from textual.strip import Strip
 from textual.style import Style
 from textual.suggester import SuggestFromList
 from textual.widget import Widget
-from textual.widgets import Input, Select, Static
+from textual.widgets import Input, OptionList, Select, Static
 
 from hbcore.api.client.public import find_secrets, split_parameters
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.views.glyphs import UNICODE, Glyphs
+from hbtui.widgets.line_view import PlainScrollBar
 
 MAX_INPUT_LENGTH = 1000
 MAX_LABEL_WIDTH = 28  # a longer label wraps
@@ -98,6 +99,11 @@ def get_glyphs(node: DOMNode) -> Glyphs:
     return getattr(getattr(node.app, "model", None), "glyphs", UNICODE)
 
 
+def _use_plain_scrollbar(widget: Widget) -> None:
+    if get_glyphs(widget).ascii:
+        widget.vertical_scrollbar.renderer = PlainScrollBar  # type: ignore[misc]
+
+
 class TextInput(Input):
     """An input that masks secrets and keeps them out of the clipboard."""
 
@@ -149,6 +155,8 @@ class ChoiceInput(Select[str], inherit_bindings=False):
     def on_mount(self) -> None:
         for arrow in self.query(".arrow").results(Static):
             arrow.update(get_glyphs(self).expanded)
+        for overlay in self.query(OptionList):
+            _use_plain_scrollbar(overlay)
 
     def action_cycle(self, step: int) -> None:
         self.value = self.choices[(self.choices.index(str(self.value)) + step) % len(self.choices)]
@@ -482,6 +490,9 @@ class Form(VerticalScroll, can_focus=False, inherit_bindings=False):
         advanced_rows = self._build_rows(advanced=True) if self._advanced_toggle.is_on else []
         self._update_rows()
         yield from (*basic_rows, self._advanced_toggle, *advanced_rows, self.help_line)
+
+    def on_mount(self) -> None:
+        _use_plain_scrollbar(self)
 
     def _build_rows(self, *, advanced: bool) -> list[FormRow]:
         """Create the missing rows of one section."""
