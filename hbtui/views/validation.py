@@ -9,7 +9,7 @@ from hbcore.messages import format_message
 from hbtui.views.glyphs import Tone
 
 FINDING_TONES: dict[str, Tone] = {"error": "bad", "warning": "warn", "note": "muted"}  # most severe first
-_ROUTINE_RESULT_CODES = ("review-written", "review-loaded", "pcmk-cib-updated")
+_ROUTINE_RESULT_CODES = ("review-written", "review-loaded", "pcmk-cib-updated", "fence-checked")
 
 
 def needs_review(draft: DraftResult) -> bool:
