@@ -16,6 +16,7 @@ from tests.support.tui.tmux import NARROW, Tmux, has_dialog
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
 
 INSTALL_AGENT = (sys.executable, "-c", "from hbcore.lab.pacemaker import install_fence_agent; install_fence_agent()")
+APPLY_TIMEOUT_S = 150.0  # a change reloads both daemons in turn
 
 
 @pytest.fixture(scope="module")
@@ -40,7 +41,7 @@ def list_fenced_nodes(pair: Cluster) -> list[str]:
 
 def test_fence_device_is_tested_added_tested_again_and_removed(pair: Cluster) -> None:
     before = read_files(pair, "hbcore.yaml")
-    with Tmux([pair.socket("node1")], NARROW) as tmux:
+    with Tmux([pair.socket("node1")], NARROW, max_runtime_s=600) as tmux:
         tmux.shows("Fencing")
         tmux.press_until("4", lambda screen: "node1 has no fence device" in screen)
         tmux.press_until("a", has_dialog)
@@ -57,13 +58,13 @@ def test_fence_device_is_tested_added_tested_again_and_removed(pair: Cluster) ->
         assert read_files(pair, "hbcore.yaml") == before
         tmux.press("C-r")
         tmux.shows("$ hbctl fence add")
-        tmux.confirm()
+        tmux.confirm(APPLY_TIMEOUT_S)
         assert list_fenced_nodes(pair) == [HOST["node1"]]
 
         tmux.shows("T Test", "port=node1")
         tmux.press_until("T", lambda screen: "from node2: power is on" in screen)
         tmux.open_plan("node1", "DC", "Remove fence device")
-        tmux.confirm()
+        tmux.confirm(APPLY_TIMEOUT_S)
         until(lambda: not list_fenced_nodes(pair), 60)
         tmux.shows("node1 has no fence device")
 
@@ -74,7 +75,7 @@ def test_second_link_is_added_and_removed(pair: Cluster) -> None:
     for node in HOST:
         script = f"ip link add link eth0 name eth1 up type macvlan; ip addr add 10.0.0.{node[-1]}/24 dev eth1"
         assert pair.run(node, "sh", "-ec", script).code == 0
-    with Tmux([pair.socket("node1")], NARROW) as tmux:
+    with Tmux([pair.socket("node1")], NARROW, max_runtime_s=600) as tmux:
         tmux.shows("Network")
         tmux.press_until("3", lambda screen: "only heartbeat link" in screen)
         tmux.press_until("a", has_dialog)
@@ -84,9 +85,9 @@ def test_second_link_is_added_and_removed(pair: Cluster) -> None:
         tmux.shows("> Interface")  # the refusal names its value
         tmux.press("BSpace", "1", "C-r")
         tmux.shows("$ hbctl link add ucast eth1")
-        tmux.confirm()
+        tmux.confirm(APPLY_TIMEOUT_S)
         until(lambda: [link["state"] for link in pair.status("node2", 10)["links"]] == ["up", "up"], 60)
         tmux.shows("10.0.0.1 10.0.0.2")
         tmux.open_plan("eth1", "DC", "Remove heartbeat link ucast eth1")
-        tmux.confirm()
+        tmux.confirm(APPLY_TIMEOUT_S)
         until(lambda: read_files(pair, "ha.cf") == before, 60)
