@@ -44,7 +44,6 @@ LABELS = {  # function -> positions of its user-visible arguments
     "Button": (0,),
     "CommandEquivalent": (2,),
     "_render_section": (0,),
-    "Binding": (2,),
 }
 
 HINT = re.compile(r"[a-z]|Esc|Enter|Del|F\d( F\d)?")  # a key name, as in a (key, description) tuple
@@ -71,8 +70,6 @@ def extract_labels() -> dict[str, str]:
             ):
                 labels |= {f"={text}": text for text in _texts(node.elts[1])}
             name = getattr(node.func, "attr", getattr(node.func, "id", "")) if isinstance(node, ast.Call) else ""
-            if isinstance(node, ast.Call) and any(keyword.arg == "show" for keyword in node.keywords):
-                continue  # a hidden key binding
             unused.discard(name)
             for position in LABELS.get(name, ()):
                 if isinstance(node, ast.Call) and position < len(node.args):
