@@ -90,7 +90,7 @@ def test_tui_drains_restores_and_adds_real_servers(pair: Cluster) -> None:
         wait_states(pair, "up", "up")
         tmux.press_until("a", has_dialog)
         tmux.press("C-u", *"10.9.0.3", "C-r")  # a repeated "a" may have reached the field
-        tmux.shows("real=10.9.0.3:80 gate")
+        tmux.shows("$ hbctl lb add 10.9.0.3 --service 192.168.100.101:80", "ldirectord.cf +1 -0")
 
 
 def test_hung_load_balancer_process_is_replaced(pair: Cluster) -> None:
