@@ -13,12 +13,10 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from hbcore.config import cluster
 from hbcore.config.parsers import authkeys, ha_cf, haresources, hbcore_yaml
 from hbcore.config.syntax.lines import ProblemReport, find_closest
-from hbcore.messages.group_names import name_groups
 from hbcore.model.config import ClusterConfig, Problem, Severity
 from hbcore.model.keys import Keyring
 
@@ -77,9 +75,7 @@ def load_config(config_dir: Path, node: str | None = None) -> LoadResult:
         resources_text is None or _has_errors(resources_problems),
     )
     draft, cluster_problems = cluster.build_draft(parsed, node)
-    names = draft.display_names
     problems += (*ha_problems, *resources_problems, *yaml_problems, *cluster_problems)
-    problems = [replace(p, args=tuple(name_groups(p.code, p.args, names).items())) for p in problems]
     problems.sort(key=lambda p: (p.location.file, p.location.line))
     return LoadResult(draft if cluster.is_valid(draft, problems) else None, keys, tuple(problems), draft)
 

@@ -52,6 +52,7 @@ from hbcore.host.net.real_server import ARP_SYSCTL_VALUES
 from hbcore.host.process import realtime
 from hbcore.host.storage.node_state import has_run_config
 from hbcore.messages import format_exclusivity, format_message
+from hbcore.messages.group_names import name_groups
 from hbcore.model.config import (
     DEFAULT_RESOURCE_POLICY,
     SECOND,
@@ -112,7 +113,8 @@ def run_preflight(
         proc: The procfs mount point from which to read routes, addresses and sysctls.
     """
     loaded = load_config(config_dir, node)
-    problems = list(loaded.problems)
+    names = loaded.draft.display_names if loaded.draft else {}
+    problems = [replace(p, args=tuple(name_groups(p.code, p.args, names).items())) for p in loaded.problems]
     scripts: dict[str, Path] = {}
     config, draft = loaded.config, loaded.draft
     local_node = (node or os.uname().nodename).lower()
