@@ -92,8 +92,6 @@ class GroupWizard(ModalScreen[None]):
         &.-ascii #wizard-steps { border-bottom: ascii $border-blurred; }
         &.-ascii #wizard-sidebar { border-right: ascii $border-blurred; }
         #wizard-templates { height: auto; margin-bottom: 1; }
-        #wizard-heading { margin: 0 0 1 2; text-overflow: ellipsis; }
-        #wizard-messages { max-height: 4; text-wrap: wrap; }
         #wizard-form { height: 1fr; }
         #wizard-keys { margin-left: 1; }
         #wizard WizardButton {
@@ -106,6 +104,11 @@ class GroupWizard(ModalScreen[None]):
         #wizard #wizard-add { width: 22; margin-bottom: 1; }
         #wizard #wizard-remove { margin-right: 0; }
     }
+    """
+    # Unlike DEFAULT_CSS, these rules override the app's rule for `Bar`.
+    CSS = """
+    #wizard-heading { margin: 0 0 1 2; text-overflow: ellipsis; }
+    #wizard-messages { max-height: 4; text-wrap: wrap; }
     """
     AUTO_FOCUS = ""
     BINDINGS = [
@@ -339,8 +342,10 @@ class GroupWizard(ModalScreen[None]):
                 self.draft.select_template(self.templates[key], self.other_groups)
                 self.form.set_values({"name": self.draft.options["name"]})
                 self.paint()
-        elif self.resource is not None and self.draft.resources[int(key)] is not self.page:
-            await self.show_page(self.draft.resources[int(key)], focus=False)
+        elif self.resource is not None and key.isdigit():
+            resource = self.draft.resources[min(int(key), len(self.draft.resources) - 1)]  # one may just have gone
+            if resource is not self.page:
+                await self.show_page(resource, focus=False)
 
     def on_live_table_opened(self) -> None:
         self.form.focus_field()

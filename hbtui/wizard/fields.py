@@ -84,7 +84,7 @@ def build_policy_fields(
         configured = split_names(draft.config.relations.get(field.key, "")) if draft.config else []
         if has_option(field.key):
             validate = _build_groups_validator([*other_groups, *configured])
-            fields.append(replace(field, validate=validate, suggestions=other_groups))
+            fields.append(replace(field, hint="none", validate=validate, suggestions=other_groups))
     return fields
 
 

@@ -142,7 +142,7 @@ def test_same_keys_move_stop_and_start_groups_on_each_backend(engine: Engine) ->
 @pytest.mark.timeout(900)
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/Dummy")
 def test_same_keys_add_reorder_and_delete_a_group_on_each_backend(engine: Engine) -> None:
-    c = engine.c
+    c, before = engine.c, groups(engine.c).keys()
 
     def list_agents() -> list[str]:
         started = [group for group in c.status("node1")["groups"] if group["state"] == "started"]
@@ -160,4 +160,4 @@ def test_same_keys_add_reorder_and_delete_a_group_on_each_backend(engine: Engine
         group_form.apply_review(tmux)
         until(lambda: list_agents()[:1] == ["Dummy"], 30)
         group_form.delete_group(tmux, "app")
-        until(lambda: len(groups(c)) == 1, 30)
+        until(lambda: groups(c).keys() == before, 30)

@@ -17,10 +17,10 @@ import pytest
 from hbcore.admin.change.cib import CibDraft, _diff_groups, _mask_diffs
 from hbcore.admin.groups import cib_editor
 from hbcore.api.errors import ControlError
-from hbcore.api.requests.group import EditGroup, GroupSettings
+from hbcore.api.requests.group import EditGroup, GroupSettings, ResourceAddition
 from hbcore.api.requests.resource import AddResource
 from hbcore.lab.pacemaker import CIB_TEMPLATE, SERVICE_ADDRESS
-from hbcore.pacemaker.cib import constraint_edit, groups, primitives
+from hbcore.pacemaker.cib import constraint_edit, groups, policies, primitives
 from hbcore.pacemaker.cib.groups import CibGroupSettings, CibMemberEdits
 from hbcore.pacemaker.cib.primitives import PrimitiveSpec
 from hbcore.pacemaker.tools import parse_xml
@@ -358,3 +358,20 @@ def test_diff_hides_all_of_a_password_that_looks_like_two_parameters(cib: Elemen
     groups.update_member(cib, "shop-dummy", {"passwd": "a::rest=of-it", "state": "/run/x"}, {})
     text = "\n".join(_mask_diffs(dict(_diff_groups(before, cib)), before, cib)["shop"])
     assert "state=/run/x" in text and "of-it" not in text
+
+
+def test_reordered_resource_keeps_its_id_and_its_policy_is_read_back(cib: Element) -> None:
+    policy = {"monitor": "30s", "stop": "99s", "restarts": "2", "failure_timeout": "60s"}
+    settings = GroupSettings(policy=[f"3:{key}={value}" for key, value in policy.items()])
+    request = EditGroup(
+        group="shop",
+        settings=settings,
+        start_order=["shop-dummy", "shop-disk"],
+        add=[ResourceAddition(resource="192.168.100.102", after="")],
+        set=[("shop-dummy", f"{DUMMY}::fake=1")],
+    )
+    cib_editor.edit_group(CibDraft(cib, [], []), "shop", request)
+    members = list(groups.find_element(cib, "shop").iter("primitive"))
+    assert [member.get("id") for member in members[1:]] == ["shop-ip", "shop-dummy", "shop-disk"]
+    assert primitives.from_element(members[2]).parameters == {"fake": "1"}
+    assert policy.items() <= policies.read_policy(members[2]).items()
