@@ -346,15 +346,6 @@ class AppModel(Struct):
             return format_message("tui-node-still-up", node=self.short_name(command.node or ""))
         return None
 
-    @property
-    def can_act(self) -> bool | None:
-        """Whether the user may change the cluster: True if so, None if not at the moment, False for the viewer role.
-
-        Textual enables, grays out or hides a key binding for these three values.
-        """
-        reason = self.read_only_reason()
-        return True if reason is None else False if reason == "tui-viewer" else None
-
     def get_client(self, target: str) -> ApiClient:
         """Return the API client of a target.
 
