@@ -245,12 +245,15 @@ def render_alarm_line(
     """
     status = source.status
     assert status is not None
-    alarms = [item.alarm for item in entries if not item.from_comparison and item.alarm.code not in MAINTENANCE_CODES]
+    listed = [item for item in entries if not item.from_comparison and item.alarm.code not in MAINTENANCE_CODES]
     suffix: Cell = ()
-    if alarms:
-        text, critical = alarms[0].text, alarms[0].severity == "critical"
-        age = formatting.format_uptime(status.at + max(0.0, source.age(now)) - alarms[0].since)
-        more = f"  {format_message('tui-alarms-more', count=len(alarms) - 1)}" if len(alarms) > 1 else ""
+    if listed:
+        worst, reporters = listed[0].alarm, listed[0].nodes
+        text, critical = worst.text, worst.severity == "critical"
+        if len(reporters) == 1 and reporters[0] != status.node and reporters[0] not in text:
+            text = f"{reporters[0]}: {text}"  # it would read as if it concerned the connected node
+        age = formatting.format_uptime(status.at + max(0.0, source.age(now)) - worst.since)
+        more = f"  {format_message('tui-alarms-more', count=len(listed) - 1)}" if len(listed) > 1 else ""
         suffix = ((f"{age}{more}  ", "muted"), (key, "key"), (f" {_('Details')} ", "text"))
     elif not source.is_fresh(now):
         text, critical = source.reason or format_message("health-stale"), False

@@ -65,7 +65,7 @@ async def test_all_nodes_and_groups_are_visible_also_during_a_node_failure(
         first_row = find_line(tui, "✔ node1")
         tui.cluster.current_status = lose_first_node(status)
         tui.cluster.publish()
-        await tui.shows("CRITICAL", "node1 is unreachable", "BLOCKED")
+        await tui.shows("CRITICAL", "node1 is unreachable", "BLOCKED", "until node1 is fenced")  # the failover line
         await tui.until(lambda: list_rows(tui) == names)
         assert find_line(tui, "✖ node1  ") == first_row, "the alarm must not move the rows"
         assert "└" in tui.text, "a blocked group is expanded, as far as there is room"

@@ -323,6 +323,12 @@ def test_alarm_line_shows_the_worst_alarm_in_whole_words_and_counts_the_rest(wid
     assert cell_len(line) == width and "+2" in line and line.endswith("! Details ")
 
 
+def test_alarm_line_names_another_node_that_alone_reports_the_alarm() -> None:
+    status = lose_first_node(shop_status())
+    assert "node3" in render_alarm_line(status, [AlarmEntry(status.alarms[0], None, False, ("node3",))])
+    assert "node3" not in render_alarm_line(status, [AlarmEntry(status.alarms[0], None, False, ("node2", "node3"))])
+
+
 def test_alarm_line_explains_a_verdict_that_no_alarm_does() -> None:
     status = shop_status()
     assert render_alarm_line(status, []) == ""
