@@ -244,19 +244,21 @@ async def test_dialog_continues_through_another_node(tmp_path: Path, is_sent: bo
     sockets = [tmp_path / "1", tmp_path / "2"]
     app = HbApp([str(socket) for socket in sockets])
     async with (
-        serving(clusters[0], sockets[0]) as server,
+        serving(clusters[0], sockets[0]),
         serving(clusters[1], sockets[1]),
         app.run_test(size=NARROW, notifications=True) as pilot,
     ):
-        tui, proceed = TuiDriver(app, pilot, clusters[0], sockets[0]), hold_moves(clusters[0])
+        tui = TuiDriver(app, pilot, clusters[0], sockets[0])
         await tui.until(lambda: all(source.status is not None for source in app.model.store.sources.values()))
         app.confirm(Action(verb="group-move", group=GROUP, node=NODE2))
         operation = (await tui.wait_for_preview()).operation
         old, new = clusters if operation.target == str(sockets[0]) else clusters[::-1]
+        proceed = hold_moves(old)
         if is_sent:
             await tui.press("y")
             await tui.until(lambda: operation.accepted)
-        await (old.server or server).close()
+        assert old.server is not None
+        await old.server.close()
         if is_sent:
             await new.move(GROUP, NODE2)
             await tui.shows("Done after")
