@@ -47,10 +47,8 @@ def test_partition_shows_split_brain_banner_in_time_with_recovery_advice() -> No
         tmux.shows(f"SPLIT-BRAIN: {GROUP} runs on node1 AND node2")
         tmux.press_until("!", lambda screen: "Recovery options" in screen)
         tmux.shows("██ SPLIT-BRAIN", "node2 sees", "LOST", "Repair the network")
-        print(tmux.screen())
         tmux.click("Stop the cluster")
         tmux.shows("hbctl cluster stop --force")
-        print(tmux.screen())
         tmux.press("Home")
         tmux.press_until("a", lambda screen: "optional" in screen)
         tmux.press("-l", REASON)  # may follow a second "a" if the TUI was slow to show the field
