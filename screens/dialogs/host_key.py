@@ -32,7 +32,6 @@ class HostKeyDialog(ModalScreen[str]):
         border: round $primary; border-title-style: bold; scrollbar-size-vertical: 1;
     }
     HostKeyDialog.-ascii #host-key { border: ascii $primary; }
-    HostKeyDialog #host-key > #question { text-wrap: wrap; }
     HostKeyDialog Horizontal { height: 1; margin-top: 1; }
     HostKeyDialog Button { min-width: 0; margin-right: 2; background: $panel; }
     """
@@ -81,7 +80,9 @@ class HostKeyDialog(ModalScreen[str]):
             (),
             ((format_message("tui-host-compare"), "muted"),),
         ]
-        self.query_one("#question", Bar).show(lines)
+        question = self.query_one("#question", Bar)
+        question.styles.text_wrap = "wrap"  # the app's rule for bars takes precedence over DEFAULT_CSS
+        question.show(lines)
         discard_typeahead(self)
 
     def on_button_pressed(self, event: Button.Pressed) -> None:
