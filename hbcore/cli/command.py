@@ -90,7 +90,8 @@ class Invocation:
 
         from hbcore.api.client.target import parse_host
 
-        return replace(parse_host(text), sudo=self.sudo)
+        target = parse_host(text)
+        return replace(target, sudo=self.sudo or target.sudo)
 
     def call_api(self, job: Callable[[ApiClient], Awaitable[T]]) -> T:
         """Connect to the daemon, and run `job` until it returns or the user presses Ctrl-C.

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from msgspec import Struct, field
 
 from hbcore.api.node_facts import ConfigProblemFact, NodeFacts, ServiceFact
+from hbcore.messages import format_message
 from hbcore.model.config import SECOND, Severity
 
 MAX_CLOCK_SKEW_NS = SECOND  # skew confuses logs and the expiry of overrides; leases do not use the wall clock
@@ -56,6 +57,13 @@ class DoctorFinding(Struct, frozen=True):
     fix: str
     args: Mapping[str, object] = field(default_factory=dict)
     text: str = ""
+
+    def format_text(self) -> str:
+        args = {name: format_message(str(value)) if name == "direction" else value for name, value in self.args.items()}
+        return self.text or format_message(self.code, **args)
+
+    def format_fix(self) -> str:
+        return format_message(self.fix, **self.args) if self.fix else ""
 
 
 def diagnose_node(facts: NodeFacts, peer: NodeFacts | None = None) -> Iterator[DoctorFinding]:

@@ -20,6 +20,7 @@ from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback, answer_query, plan_change
 from hbcore.admin.doctor.collect import collect_facts, is_enabled_at_boot, is_unit_running
 from hbcore.admin.inventory import list_services
+from hbcore.admin.keepalived.syntax import ImportReport, parse_file
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.node_facts import NodeFacts
 from hbcore.api.requests.provision import (
@@ -28,6 +29,7 @@ from hbcore.api.requests.provision import (
     InspectDraft,
     ProbeAddress,
     ProbeHeartbeats,
+    ReadKeepalivedFiles,
     ReadStatus,
     RehearseFailover,
     ReleaseUnits,
@@ -39,7 +41,7 @@ from hbcore.host.neighbor.probe import ProbeResult
 from hbcore.host.neighbor.service import NeighborService
 from hbcore.host.net import procfs_net
 from hbcore.host.procfs import ROOT
-from hbcore.messages.coded_text import join_sentences
+from hbcore.messages.coded_text import coded, join_sentences
 
 PROBE_TIMEOUT_S = 8.0  # the hosts may start their probes seconds apart
 PROBE_INTERVAL_S = 0.1
@@ -133,6 +135,17 @@ async def _find_no_addresses(addresses: object) -> set[str]:
 @answer_query.register
 def read_status(request: ReadStatus, context: AdminContext) -> ClusterStatus:
     return local_daemon.get_status()
+
+
+@answer_query.register
+def read_keepalived_files(request: ReadKeepalivedFiles, context: AdminContext) -> dict[str, bytes]:
+    report = ImportReport()
+    texts = parse_file(request.path, get_local_node_name(), report).texts
+    for problem in report.finish():
+        if problem.location.file not in texts:  # the client could not tell that an included file is missing
+            text = coded(problem.code, **dict(problem.args))
+            raise ControlError("problem-at", location=problem.location.file, text=text)
+    return {path: text.encode("utf-8", "surrogateescape") for path, text in texts.items()}
 
 
 @plan_change.register

@@ -2,7 +2,7 @@
 
 `syntax` parses a file into a tree of directives. `vrrp` and `virtual_servers` read from that tree what keepalived
 really does on one node, and `leftovers` reports every directive that they did not use. `plan` combines the nodes into
-one cluster, and `render` writes its files. `importer` is the entry point.
+one cluster, and `render` writes its files. `importer` is the entry point, and `sources` finds its input.
 
 The behavior that is reproduced is that of keepalived 2.2.7 (docs/decisions/0038-keepalived-import.md).
 """

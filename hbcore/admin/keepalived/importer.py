@@ -46,33 +46,44 @@ class ImportResult(Struct, frozen=True):
     texts: Mapping[str, str] = {}
 
 
-def import_keepalived(paths: Mapping[str, str], twin: Twin | None = None) -> ImportResult:
+class KeepalivedFile(Struct, frozen=True):
+    """A node's keepalived.conf. `copies` are the texts of it and its includes by path, if it is on another host."""
+
+    path: str
+    copies: Mapping[str, str] | None = None
+
+
+def import_keepalived(files: Mapping[str, KeepalivedFile], twin: Twin | None = None) -> ImportResult:
     """Translate keepalived configurations. Only a temporary directory is written.
 
     Args:
-        paths: The path of keepalived.conf for each node name.
-        twin: The second node, if there is only one path.
+        files: The file of each node, by node name.
+        twin: The second node, if there is only one file.
     """
     report = ImportReport()
-    setups = [read_node(node, path, report, has_twin=twin is not None) for node, path in paths.items()]
+    setups = [
+        read_node(node, file.path, report, file.copies, has_twin=twin is not None) for node, file in files.items()
+    ]
     if report.has_errors:
         return ImportResult(report.finish())
     if twin is not None:
-        setups.append(_read_twin(setups[0], twin, report))
+        setups.append(_read_twin(setups[0], files[setups[0].node], twin, report))
     plan = build_plan(setups, report)
     _inspect_commands(plan, report)
     if report.has_errors:
         return ImportResult(report.finish())
-    files = render_plan(plan)
-    _validate(files, setups[0].location, report)
+    rendered = render_plan(plan)
+    _validate(rendered, setups[0].location, report)
     if report.has_errors:
         return ImportResult(report.finish())
-    return ImportResult(report.finish(), plan, {name: file.text for name, file in files.items()})
+    return ImportResult(report.finish(), plan, {name: file.text for name, file in rendered.items()})
 
 
-def read_node(node: str, path: str, report: ImportReport, *, has_twin: bool = False) -> NodeSetup:
+def read_node(
+    node: str, path: str, report: ImportReport, copies: Mapping[str, str] | None = None, *, has_twin: bool = False
+) -> NodeSetup:
     """Return what keepalived does on `node` with the file at `path`, and report what is not translated."""
-    parsed = parse_file(path, node, report)
+    parsed = parse_file(path, node, report, copies)
     location = parsed.root.location
     if has_twin and parsed.is_conditional:
         report.error(location, "import-twin-conditional", node=node, path=path)
@@ -85,7 +96,7 @@ def read_node(node: str, path: str, report: ImportReport, *, has_twin: bool = Fa
     return NodeSetup(node, location, units, services, alert_urls)
 
 
-def _read_twin(setup: NodeSetup, twin: Twin, report: ImportReport) -> NodeSetup:
+def _read_twin(setup: NodeSetup, file: KeepalivedFile, twin: Twin, report: ImportReport) -> NodeSetup:
     """Return the setup of the assumed second node, and report the assumption."""
     for instance in (instance for unit in setup.units for instance in unit.instances):
         report.warning(
@@ -97,7 +108,7 @@ def _read_twin(setup: NodeSetup, twin: Twin, report: ImportReport) -> NodeSetup:
             other=instance.priority,
         )
     # The file is read again because the priority decides which checks apply. Its problems are already known.
-    root = parse_file(setup.location.file, twin.node, ImportReport()).root
+    root = parse_file(file.path, twin.node, ImportReport(), file.copies).root
     reader = VrrpReader(root, ImportReport(), lambda priority: _get_twin_priority(priority, twin))
     return replace(setup, node=twin.node, units=reader.read_units())
 

@@ -6,10 +6,11 @@ can print or copy one. No input raises an exception.
 
 from __future__ import annotations
 
+import fnmatch
 import glob
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from ipaddress import ip_address
 from itertools import islice
 from pathlib import Path
@@ -146,19 +147,29 @@ class ImportReport:
 
 
 class ParsedFile(Struct, frozen=True):
-    """The tree of one node's keepalived.conf. `is_conditional` means that some lines apply only to certain hosts."""
+    """One node's keepalived.conf.
+
+    Attributes:
+        root: The tree of its directives.
+        is_conditional: Some lines apply only to certain hosts.
+        texts: The text of each file that was read, without passwords, by path.
+    """
 
     root: Directive
     is_conditional: bool
+    texts: Mapping[str, str]
 
 
-def parse_file(path: str, node: str, report: ImportReport) -> ParsedFile:
-    """Parse keepalived.conf and its includes as keepalived would on the host named `node`."""
-    parser = _Parser(path, node, report)
+def parse_file(path: str, node: str, report: ImportReport, copies: Mapping[str, str] | None = None) -> ParsedFile:
+    """Parse keepalived.conf and its includes as keepalived would on the host named `node`.
+
+    `copies` are the `ParsedFile.texts` from that host, which are then read instead of this machine's files.
+    """
+    parser = _Parser(path, node, report, copies)
     parser.read(path, parser.root.location, 0)
     for block in parser.open_blocks[1:]:
         report.warning(block.location, "import-unclosed", keyword=block.keyword)
-    return ParsedFile(parser.root, parser.is_conditional)
+    return ParsedFile(parser.root, parser.is_conditional, parser.texts)
 
 
 def split_words(text: str) -> list[str] | None:
@@ -176,8 +187,10 @@ def _unquote(word: str) -> str:
 
 
 class _Parser:
-    def __init__(self, path: str, node: str, report: ImportReport) -> None:
-        self.root = Directive("", (), SourceLocation(path), has_block=True, handled=True)
+    def __init__(self, path: str, node: str, report: ImportReport, copies: Mapping[str, str] | None) -> None:
+        self._copies, self._prefix = copies, "" if copies is None else f"{node}:"
+        self.texts: dict[str, str] = {}
+        self.root = Directive("", (), SourceLocation(self._prefix + path), has_block=True, handled=True)
         self.open_blocks = [self.root]
         self.is_conditional = False
         self._node, self._report = node, report
@@ -189,16 +202,19 @@ class _Parser:
             self._report.error(origin, "import-too-large")
             self._file_count = MAX_FILES
             return
-        if not os.path.exists(path):
-            self._report.error(SourceLocation(path), "import-file-missing")
+        if not (os.path.exists(path) if self._copies is None else path in self._copies):
+            self._report.error(SourceLocation(self._prefix + path), "import-file-missing")
             return
         problems: list[Problem] = []
-        text = read_config_file(Path(), path, problems)
+        text = read_config_file(Path(), path, problems) if self._copies is None else self._copies[path]
         for problem in problems:
             self._report.add(problem.location, problem.severity, problem.code, **dict(problem.args))
-        for number, line in enumerate((text or "").split("\n"), 1):
+        lines = [_PASSWORD.sub(r"\1", line.strip()) for line in (text or "").split("\n")]
+        if text is not None:
+            self.texts[path] = "\n".join(lines)
+        for number, line in enumerate(lines, 1):
             self._line_count += 1
-            location = SourceLocation(path, number)
+            location = SourceLocation(self._prefix + path, number)
             words = self._split_line(line, location)
             if words and _INCLUDE.fullmatch(words[0]):
                 self._include(" ".join(map(_unquote, words[1:])), location, depth)
@@ -206,8 +222,8 @@ class _Parser:
                 self._add_words(words, location)
 
     def _split_line(self, line: str, location: SourceLocation) -> list[str]:
-        """Return the words of a line, still quoted. Comments, passwords and lines for other hosts are omitted."""
-        match = _BEFORE_COMMENT.match(_PASSWORD.sub(r"\1", line.strip()))
+        """Return the words of a line, still quoted. Comments and lines for other hosts are omitted."""
+        match = _BEFORE_COMMENT.match(line)
         body = match[0].strip() if match else ""
         if condition := re.match(r"@(\^?)(\S+)\s*", body):
             self.is_conditional = True
@@ -225,15 +241,19 @@ class _Parser:
         return []
 
     def _include(self, pattern: str, location: SourceLocation, depth: int) -> None:
-        directory = glob.escape(os.path.dirname(location.file))
-        matches = islice(glob.iglob(os.path.join(directory, pattern.replace("\0", ""))), MAX_FILES + 1)
-        paths = sorted(path for path in matches if not os.path.isdir(path))
+        directory = glob.escape(os.path.dirname(location.file.removeprefix(self._prefix)))
+        paths = sorted(self._find_files(os.path.join(directory, pattern.replace("\0", ""))))
         if not paths:
             self._report.warning(location, "import-include-empty", pattern=pattern)
-        elif os.path.isabs(pattern) and self._node != os.uname().nodename.lower():
+        elif self._copies is None and os.path.isabs(pattern) and self._node != os.uname().nodename.lower():
             self._report.warning(location, "import-include-local", pattern=pattern, node=self._node)
         for path in paths:
             self.read(path, location, depth + 1)
+
+    def _find_files(self, pattern: str) -> Iterator[str]:
+        if self._copies is None:
+            return (path for path in islice(glob.iglob(pattern), MAX_FILES + 1) if not os.path.isdir(path))
+        return (path for path in fnmatch.filter(self._copies, pattern) if path.count("/") == pattern.count("/"))
 
     def _add_words(self, words: list[str], location: SourceLocation) -> None:
         statement: list[str] = []

@@ -5,4 +5,7 @@ with what it needs, and return a `plan.ProvisionPlan` for the difference. Nothin
 command after an interruption finds the remaining steps in the same way.
 
 `hosts` connects to the hosts and matches their subnets, and `preflight` checks them before anything is changed.
+
+`migration` installs a configuration beside a running keepalived, and starts a stopped node once that is safe. `facade`
+offers all of this to the TUI, and `checklist` arranges the findings for it.
 """

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -12,6 +13,8 @@ from typing import TypeVar
 from msgspec import Struct
 
 from hbcore.admin.channel import AdminChannel
+from hbcore.admin.check.preflight import get_local_node_name
+from hbcore.api.client.target import ConnectionTarget
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.config_files import ReadHostFiles
 from hbcore.api.requests.provision import HostSubnet, HostSurvey, SurveyHost
@@ -70,6 +73,12 @@ class Host(Struct, frozen=True):
 def _read_keys(files: FileContents) -> Sequence[object]:
     keyring = authkeys.parse((files.get("authkeys") or b"").decode("utf-8", "replace"))[0]
     return keyring.keys if keyring else ()
+
+
+def is_local_root(target: ConnectionTarget) -> bool:
+    """True if an SSH target names this machine and the user is root, who then needs no SSH access to it."""
+    name = get_local_node_name()
+    return target.host.lower() in (name, name.partition(".")[0]) and target.port is None and os.geteuid() == 0
 
 
 def inspect_host(channel: AdminChannel) -> Host:

@@ -44,6 +44,10 @@ class ProvisionStep(Struct, frozen=True):
     base: str
     descriptions: list[Message]
 
+    @property
+    def text(self) -> str:
+        return ", ".join(message.text for message in self.descriptions)
+
     def run(self, on_progress: ProgressCallback, reason: str = "") -> list[Message]:
         """Apply the request and return its messages. Raises ControlError if it fails."""
         with attribute_errors(self.node):
@@ -80,6 +84,12 @@ class ProvisionPlan(Struct, frozen=True, kw_only=True):
         """The running services that the plan stops."""
         requests = (step.request for step in self.steps)
         return sorted({unit for request in requests if isinstance(request, ReleaseUnits) for unit in request.stop})
+
+    def run_steps(self, on_step: Callable[[int], object], on_progress: ProgressCallback, reason: str = "") -> None:
+        """Run the steps in order, calling `on_step` with the index of each first. Raises ControlError if one fails."""
+        for index, step in enumerate(self.steps):
+            on_step(index)
+            step.run(on_progress, reason)
 
 
 class ProvisionOutcome(Struct, frozen=True):

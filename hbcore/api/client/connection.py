@@ -459,7 +459,7 @@ def _create_transport(
 ) -> ApiTransport:
     if target.socket is not None and not target.sudo:
         return UnixSocketTransport(target.socket)
-    from hbcore.api.client.ssh import SudoTransport, build_remote_command, create_ssh_transport
+    from hbcore.api.client.ssh import LocalHbctlTransport, build_remote_command, create_ssh_transport
 
     arguments = ["stdio", *(["--role", role] if role else [])]
     if target.socket is not None:
@@ -467,7 +467,7 @@ def _create_transport(
     elif direct:
         arguments.append("--direct")
     if target.is_local:
-        return SudoTransport(target, arguments)
+        return LocalHbctlTransport(target, arguments)
     command = build_remote_command(" ".join(arguments), sudo=target.sudo and target.user != "root")
     return create_ssh_transport(target, command, host_key_prompt)
 

@@ -40,7 +40,7 @@ from hbcore.api.client.peer_sessions import (
 from hbcore.api.client.session import ClientSession, Connected, Disconnected, SessionUpdate
 from hbcore.api.client.ssh import build_remote_command, build_sudo_argv
 from hbcore.api.client.ssh_config import list_ssh_hosts
-from hbcore.api.client.target import ConnectionTarget, parse_host, parse_target
+from hbcore.api.client.target import SUDO_PREFIX, ConnectionTarget, parse_host, parse_target
 from hbcore.api.client.transport import HostKeyPrompt, UnknownHostKey
 from hbcore.api.errors import ControlError
 from hbcore.redact import MASK, find_secrets, is_secret_name, mask_secrets, split_parameters
@@ -49,6 +49,7 @@ __all__ = [
     "MASK",
     "POLL_INTERVAL_S",
     "RELOAD_TIMEOUT_S",
+    "SUDO_PREFIX",
     "ApiClient",
     "ClientSession",
     "ClusterPartition",

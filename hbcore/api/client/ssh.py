@@ -40,7 +40,8 @@ _STDERR_TAIL_BYTES = 2000
 
 def build_remote_command(arguments: str, *, sudo: bool = False) -> str:
     """Return the remote hbctl command line. `arguments` is not quoted, so it must not contain user input."""
-    return f"{'sudo -n ' if sudo else ''}{os.environ.get('HBCORE_REMOTE') or 'hbctl'} {arguments}"
+    program = os.environ.get("HBCORE_REMOTE") or "hbctl"
+    return f"{'sudo -n ' if sudo and not program.startswith('sudo ') else ''}{program} {arguments}"
 
 
 def create_ssh_transport(target: ConnectionTarget, command: str, host_key_prompt: HostKeyPrompt | None) -> ApiTransport:
@@ -147,8 +148,8 @@ class OpenSshTransport(ProcessTransport):
         super().__init__(target, [*argv, "--", target.host, *shlex.split(command)], "no-ssh")
 
 
-class SudoTransport(ProcessTransport):
-    """A transport that runs hbctl on this host through sudo, which may ask for a password on the terminal.
+class LocalHbctlTransport(ProcessTransport):
+    """A transport that runs hbctl on this host; with `target.sudo` through sudo, which may prompt on the terminal.
 
     Only that process is privileged. The caller keeps the user's SSH keys and editor, and owns the files that it writes.
     """
@@ -156,7 +157,7 @@ class SudoTransport(ProcessTransport):
     def __init__(self, target: ConnectionTarget, arguments: Sequence[str]) -> None:
         is_hbctl = os.path.basename(sys.argv[0]) == "hbctl"  # a sudoers rule would name this program
         hbctl = [os.path.abspath(sys.argv[0])] if is_hbctl else python_argv("hbcore.cli.hbctl")
-        super().__init__(target, [*build_sudo_argv(), *hbctl, *arguments], "no-sudo")
+        super().__init__(target, [*(build_sudo_argv() if target.sudo else ()), *hbctl, *arguments], "no-sudo")
 
 
 def build_sudo_argv() -> list[str]:

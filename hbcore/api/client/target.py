@@ -17,10 +17,11 @@ from hbcore.api.server.listener import check_socket_path, default_socket_path
 # A host name or address: RFC 1123 characters, "_" (common in practice), and ":" and "%zone" for IPv6. No leading "-".
 _HOST_PATTERN = re.compile(r"[A-Za-z0-9_:][A-Za-z0-9_.:%-]{0,253}\Z")
 _USER_PATTERN = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.@\\-]{0,63}\Z")
+SUDO_PREFIX = "sudo+"  # no user or host name contains a "+"
 
 
 class ConnectionTarget(Struct, frozen=True):
-    """A local socket or an SSH host. With `sudo` and neither of them, it is this host.
+    """A local socket or an SSH host. With neither of them, it is an hbctl process on this host.
 
     If `user` or `port` is None, ssh_config determines it. With `sudo`, hbctl runs there as root and relays the calls.
 
@@ -67,12 +68,12 @@ def parse_target(text: str | None) -> ConnectionTarget:
 
 
 def parse_host(text: str) -> ConnectionTarget:
-    """Parse [USER@]HOST[:PORT]. HOST may be in brackets, which an IPv6 address with a port requires.
+    """Parse [sudo+][USER@]HOST[:PORT]. HOST may be in brackets, which an IPv6 address with a port requires.
 
     Raises:
         ControlError: With the code "bad-target".
     """
-    user, at_sign, rest = text.rpartition("@")
+    user, at_sign, rest = text.removeprefix(SUDO_PREFIX).rpartition("@")
     port = ""
     if rest.startswith("["):
         host, bracket, suffix = rest[1:].partition("]")
@@ -89,7 +90,8 @@ def parse_host(text: str) -> ConnectionTarget:
         valid = valid and port.isascii() and port.isdigit() and len(port) <= 5 and 0 < int(port) < 65536
     if not valid or _HOST_PATTERN.match(host) is None:
         raise ControlError("bad-target", target=text[:80])
-    return ConnectionTarget(host=host, user=user or None, port=int(port) if port else None)
+    sudo = text.startswith(SUDO_PREFIX)
+    return ConnectionTarget(host=host, user=user or None, port=int(port) if port else None, sudo=sudo)
 
 
 def _is_socket(path: Path) -> bool:

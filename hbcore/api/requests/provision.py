@@ -94,6 +94,12 @@ class ReadStatus(QueryRequest[ClusterStatus], frozen=True, kw_only=True):
     """Return the status from the host's daemon."""
 
 
+class ReadKeepalivedFiles(QueryRequest[dict[str, bytes]], frozen=True, kw_only=True):
+    """Return the keepalived.conf at `path` and the files that it includes, without their passwords, by path."""
+
+    path: Annotated[str, Meta(pattern=r"\A/", max_length=4096)]
+
+
 class _SetupStep(ChangeRequest, frozen=True, kw_only=True):
     """A step of `hbctl cluster setup`, which has no command of its own."""
 

@@ -10,12 +10,11 @@ import click
 
 from hbcore.admin import new_config
 from hbcore.admin.check import preflight
-from hbcore.admin.keepalived.importer import Twin, import_keepalived
+from hbcore.admin.keepalived.importer import import_keepalived
 from hbcore.admin.keepalived.plan import PlannedGroup
-from hbcore.api.errors import ControlError
+from hbcore.admin.keepalived.sources import fetch_files, parse_sources
 from hbcore.cli.command import Invocation, argument, local_command, option
 from hbcore.cli.output import print_json, print_lines
-from hbcore.config.syntax import values
 from hbcore.messages import format_message
 from hbcore.model.config import Severity
 
@@ -44,10 +43,10 @@ def import_config(
     Raises:
         ControlError: The arguments are invalid, or a file exists or cannot be written.
     """
-    paths, twin = _parse_nodes(sources, peer, peer_priority)
+    paths, twin = parse_sources(sources, peer, peer_priority)
     directory = Path(output).absolute()
     new_config.refuse_existing(directory)
-    result = import_keepalived(paths, twin)
+    result = import_keepalived(fetch_files(paths, invocation.open_channel), twin)
     written = [str(directory / name) for name in result.texts]
     groups = result.plan.groups if result.plan else ()
     if result.plan is None:
@@ -80,31 +79,6 @@ def import_config(
     else:
         print_lines(lines)
     return 0 if result.plan else 1
-
-
-def _parse_nodes(
-    sources: Sequence[str], peer: str | None, peer_priority: int | None
-) -> tuple[dict[str, str], Twin | None]:
-    """Return the path of each node's file, and the node that --peer names."""
-    paths: dict[str, str] = {}
-    for source in sources:
-        name, _, path = source.partition("=")
-        if not path:
-            raise ControlError("import-usage-source", value=source)
-        paths[_parse_new_node(name, paths)] = path
-    if (len(paths) == 1) != (peer is not None) or (peer_priority and not peer):
-        raise ControlError("import-usage-peer")
-    return paths, Twin(_parse_new_node(peer, paths), peer_priority) if peer is not None else None
-
-
-def _parse_new_node(word: str, known: dict[str, str]) -> str:
-    node = values.parse_node_name(word)
-    if isinstance(node, values.ParseFailure):
-        error = format_message(node.code, option="NODE", **dict(node.args))
-        raise ControlError("init-option", option="NODE", error=error)
-    if node in known:
-        raise ControlError("import-usage-duplicate", node=node)
-    return node
 
 
 def _summarize_group(group: PlannedGroup) -> dict[str, object]:

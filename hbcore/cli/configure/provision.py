@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 from contextlib import AbstractContextManager
 from typing import Any
 
 from hbcore.admin.channel import AdminChannel, open_channel
-from hbcore.admin.check.preflight import get_local_node_name
+from hbcore.admin.provision.hosts import is_local_root
 from hbcore.admin.provision.plan import WAIT_TIMEOUT_S, ProvisionOutcome, ProvisionPlan
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import Message
@@ -22,9 +21,7 @@ from hbcore.model.config import Severity
 
 def open_host(invocation: Invocation, host: str) -> AbstractContextManager[AdminChannel]:
     """Open a channel to [USER@]HOST[:PORT]. root needs no SSH access to the machine on which it runs hbctl."""
-    target, local_name = invocation.parse_host(host), get_local_node_name()
-    is_local = target.host.lower() in (local_name, local_name.partition(".")[0]) and target.port is None
-    return open_channel(None) if is_local and os.geteuid() == 0 else invocation.open_channel(host)
+    return open_channel(None) if is_local_root(invocation.parse_host(host)) else invocation.open_channel(host)
 
 
 def report_progress(invocation: Invocation, message: Message) -> None:
@@ -99,14 +96,15 @@ def _execute(invocation: Invocation, plan: ProvisionPlan, report: dict[str, Any]
     def on_progress(message: Message) -> None:
         report_progress(invocation, message)
 
-    for number, step in enumerate(plan.steps, 1):
-        text = ", ".join(message.text for message in step.descriptions)
-        on_progress(Message(code="setup-step", text=f"[{number}/{len(plan.steps)}] {step.node}: {text}"))
-        try:
-            step.run(on_progress, invocation.reason)
-        except ControlError as error:
-            raise ControlError(error.code, format_message("setup-resume", error=error.text.rstrip("."))) from None
-        report["changed"] = True
+    def on_step(index: int) -> None:
+        step, report["changed"] = plan.steps[index], index > 0
+        on_progress(Message(code="setup-step", text=f"[{index + 1}/{len(plan.steps)}] {step.node}: {step.text}"))
+
+    try:
+        plan.run_steps(on_step, on_progress, invocation.reason)
+    except ControlError as error:
+        raise ControlError(error.code, format_message("setup-resume", error=error.text.rstrip("."))) from None
+    report["changed"] = bool(plan.steps)
     if not invocation.wait:
         return ProvisionOutcome(False, [], [])
     return plan.verify(on_progress, invocation.timeout_s or WAIT_TIMEOUT_S)

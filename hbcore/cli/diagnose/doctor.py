@@ -58,17 +58,12 @@ def format_finding(finding: DoctorFinding) -> list[str]:
         "doctor-line",
         node=finding.node,
         severity=format_message(f"severity-{finding.severity}"),
-        text=_format_text(finding),
+        text=finding.format_text(),
     )
     return [
         headline,
-        *([format_message("doctor-fix", text=format_message(finding.fix, **finding.args))] if finding.fix else []),
+        *([format_message("doctor-fix", text=finding.format_fix())] if finding.fix else []),
     ]
-
-
-def _format_text(finding: DoctorFinding) -> str:
-    args = {name: format_message(str(value)) if name == "direction" else value for name, value in finding.args.items()}
-    return finding.text or format_message(finding.code, **args)
 
 
 def finding_to_json(finding: DoctorFinding) -> dict[str, Any]:
@@ -76,6 +71,6 @@ def finding_to_json(finding: DoctorFinding) -> dict[str, Any]:
         "node": finding.node,
         "severity": str(finding.severity),
         "code": finding.code.removeprefix("dr-"),
-        "text": _format_text(finding),
-        "fix": format_message(finding.fix, **finding.args) if finding.fix else "",
+        "text": finding.format_text(),
+        "fix": finding.format_fix(),
     }

@@ -29,7 +29,8 @@ COMMAND_OUTPUT = {
     "example-config-import": "hbctl config import keepalived lb1=lb1.conf lb2=lb2.conf --output ha.d\nhbctl config "
     "import keepalived lb1=/etc/keepalived/keepalived.conf --peer lb2 --output /etc/ha.d",
     "help-import-format": "the software whose configuration is read",
-    "help-import-sources": "a node's name, as printed by its `uname -n`, and its keepalived.conf",
+    "help-import-sources": "a node's name, as printed by its `uname -n`, and its keepalived.conf: a path, or "
+    "[USER@]HOST:/PATH to read it over SSH",
     "help-import-output": "directory for the new configuration; existing files are never overwritten",
     "help-import-peer": "with a single file: the other node, which is assumed to have the same settings",
     "help-import-peer-priority": "the priority of the node named by --peer (default: one lower than in the file)",

@@ -34,7 +34,6 @@ from hbcore.api.node_facts import (
     UserFact,
 )
 from hbcore.api.sanitize import MalformedMessageError, decode
-from hbcore.cli.diagnose.doctor import _format_text
 from hbcore.config.load import load_config
 from hbcore.host import procfs
 from hbcore.host.firewall.inspect_nftables import SimulatedPacket
@@ -326,7 +325,7 @@ def test_clock_offset_is_reported_only_beyond_the_measurement_error(offset_ns: i
 
 def test_duplicate_name_self_and_unknown_peer_are_distinguished() -> None:
     (finding,) = diagnose_pair(HEALTHY, with_changes(PEER, node="node1"), 0, 0)
-    text = _format_text(finding)
+    text = finding.format_text()
     assert finding.severity is Severity.ERROR and "02:00:00:00:00:01" in text and "02:00:00:00:00:02" in text
     assert codes(diagnose_pair(HEALTHY, with_changes(HEALTHY), 0, 0)) == ["peer-is-self"]
     assert codes(diagnose_pair(HEALTHY, with_changes(PEER, node="node7"), 0, 0)) == ["unlisted-host"]
@@ -393,7 +392,7 @@ def test_every_finding_has_a_fully_formatted_message_and_fix() -> None:
     remote = with_changes(PEER, users=[UserFact("u", 2, 2)], node="node3", files=[ConfigFileDigest("ha.cf", "2")])
     for finding in [*diagnose_node(local), *diagnose_node(local, remote), *diagnose_pair(local, remote, 9 * SECOND, 0)]:
         assert finding.code in CATALOG and finding.fix in CATALOG
-        for text in (_format_text(finding), format_message(finding.fix, **finding.args)):
+        for text in (finding.format_text(), format_message(finding.fix, **finding.args)):
             assert not [name for _, name, _, _ in string.Formatter().parse(text) if name], text
 
 
