@@ -135,20 +135,20 @@ def main(argv: Sequence[str] | None = None) -> int:
     from hbcore.api.schema import Role
     from hbtui import settings
     from hbtui.app import run
-    from hbtui.terminal import hangup
+    from hbtui.terminal import hangup, job_control
 
     hangup.start_watcher(sys.stdout.fileno())
     try:
         role: Role | None = "viewer" if args.viewer else None
         demo_command = () if args.demo is None else build_lab_command(args.engine, args.nodes)
         local_socket = parse_target(None).socket
-        welcome = not demo_command and not args.targets and not (local_socket is not None and local_socket.exists())
+        welcome = not demo_command and not args.targets and not os.path.exists(local_socket or "")
         user_settings = settings.load(settings.default_path())
         if len(targets) == 1:
             targets = user_settings.clusters.get(targets[0], targets)
         if not args.ascii and not os.environ.get("HBTUI_GLYPHS") and user_settings.glyphs != "auto":
             glyphs = select_glyphs(user_settings.glyphs)
-        return run(
+        status = run(
             targets,
             user_settings,
             glyphs,
@@ -157,6 +157,9 @@ def main(argv: Sequence[str] | None = None) -> int:
             no_color="NO_COLOR" in os.environ,
             welcome=welcome,
         )
+        if status == job_control.RESTART_WITH_SUDO:
+            _enable_sudo([""], [*raw_args, "--sudo"])
+        return status
     except ControlError as error:
         print(f"hbtui: {error}", file=sys.stderr)
         return 2

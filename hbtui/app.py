@@ -17,7 +17,7 @@ from textual.command import CommandPalette
 from textual.screen import Screen
 from textual.widgets import Input
 
-from hbcore.api.client.public import ControlError, UnknownHostKey, list_ssh_hosts
+from hbcore.api.client.public import ControlError, UnknownHostKey
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.schema import Action, Role
 from hbcore.messages import format_message
@@ -36,7 +36,7 @@ from hbtui.views.rows import Cell
 from hbtui.widgets.bar import Bar
 from hbtui.widgets.line_view import LineView
 from screens.actions import demo as demo_actions
-from screens.actions import edit_group, group, history, membership, node, resource, session
+from screens.actions import edit_group, group, history, membership, node, resource, session, setup
 from screens.actions import filter as filter_actions
 from screens.base import BaseApp, UiAction, View
 from screens.dashboard import Dashboard
@@ -46,7 +46,6 @@ from screens.pages.alarms import AlarmsPage
 from screens.pages.clusters import ClustersPage
 from screens.pages.overrides import OverridesPage
 from screens.pages.settings import SettingsPage
-from screens.pages.welcome import WelcomePage
 from screens.pages.what_if import WhatIfPage
 from screens.tabs.configuration import ConfigurationTab
 from screens.tabs.events import EventsTab
@@ -55,6 +54,7 @@ from screens.tabs.load_balancer import LoadBalancerTab
 from screens.tabs.network import NetworkTab
 from screens.tabs.overview import OverviewTab
 from screens.tabs.risks import RisksTab
+from screens.welcome import WelcomeScreen
 
 FRAME_INTERVAL_S = 0.1  # coalesces a burst of updates into one repaint
 IDLE_REPAINT_S = 1.5  # nodes send their status once a second
@@ -63,7 +63,7 @@ TICK_S = 0.25  # the one timer of an idle TUI
 
 TABS = (OverviewTab, EventsTab, NetworkTab, FencingTab, LoadBalancerTab, ConfigurationTab, RisksTab)
 PAGES = (AlarmsPage, ClustersPage, OverridesPage, SettingsPage, WhatIfPage)  # those with actions of their own
-ACTION_MODULES = (filter_actions, node, group, resource, edit_group, membership, history, session, demo_actions)
+ACTION_MODULES = (filter_actions, node, group, resource, edit_group, membership, history, session, setup, demo_actions)
 
 
 class HbApp(BaseApp):
@@ -94,7 +94,7 @@ class HbApp(BaseApp):
             role: A lower role to request than the one the user is entitled to.
             demo: A demo to start and connect to instead of `targets`.
             no_color: Use the terminal's own colors (NO_COLOR).
-            welcome: Open the welcome page, because no target was given and there is no local cluster.
+            welcome: Open the welcome screen at once, because no target was given and there is no local cluster.
             user_settings: The contents of the settings file.
 
         Raises:
@@ -105,6 +105,8 @@ class HbApp(BaseApp):
         self.model = AppModel(glyphs=glyphs or choose_glyphs(), keymap=dict(keys or {}))
         self.demo = demo
         self.welcome = welcome
+        self.requested_role = role
+        self._trusted_host_keys: set[UnknownHostKey] = set()
         self.no_color = no_color
         self.feed = StatusFeed(self.model, self.handle_feed_update, self.prompt_host_key, role, self._is_idle)
         self.feed.set_targets(targets)
@@ -162,7 +164,7 @@ class HbApp(BaseApp):
         else:
             self.feed.start()
             if self.welcome:
-                self.call_later(self.open_page, WelcomePage(self.model, list_ssh_hosts()))
+                self.push_screen(WelcomeScreen())
         self.set_interval(TICK_S, self.tick)
 
     def load_settings(self) -> TuiSettings:
@@ -247,7 +249,20 @@ class HbApp(BaseApp):
     def repaint(self) -> None:
         self._repaint_pending = False
         self._painted_at = self.model.clock()
-        self.dashboard.paint()
+        if self.screen_stack:  # a timer may fire during shutdown
+            self.update_welcome()
+            self.dashboard.paint()
+
+    def update_welcome(self) -> None:
+        """Cover the dashboard while no target has a cluster, and uncover it as soon as one sends a status."""
+        sources, screen = self.model.store.sources.values(), self.screen
+        if isinstance(screen, WelcomeScreen):
+            if any(source.status is not None for source in sources):
+                self.pop_screen()
+            else:
+                screen.follow_connection()
+        elif screen is self.dashboard and self.dashboard.page is None and all(s.lacks_cluster for s in sources):
+            self.push_screen(WelcomeScreen())
 
     def check_split_brain(self) -> None:
         """Compare the nodes' statuses, and update the split-brain banner on every screen.
@@ -465,11 +480,15 @@ class HbApp(BaseApp):
         """Prompt the user about an unknown SSH host key and return the choice, or "abort" if there is none.
 
         The caller is a connection's task, which has no Textual context, so the dialog is opened from the app's message
-        loop.
+        loop. A key that is trusted "once" stays trusted until the TUI exits, since a task needs several connections.
         """
+        if host_key in self._trusted_host_keys:
+            return "once"
         decision: asyncio.Future[str] = asyncio.get_running_loop().create_future()
 
         def on_dismiss(choice: str | None) -> None:
+            if choice == "once":
+                self._trusted_host_keys.add(host_key)
             if not decision.done():
                 decision.set_result(choice or "abort")
 
@@ -496,7 +515,7 @@ def run(
         demo_command: The command that starts a demo lab; empty for no demo.
         role: A lower role to request than the one the user is entitled to.
         no_color: Use the terminal's own colors (NO_COLOR).
-        welcome: Open the welcome page first.
+        welcome: Open the welcome screen first.
 
     Raises:
         ControlError: A target is invalid.

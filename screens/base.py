@@ -10,9 +10,9 @@ from msgspec import Struct
 from textual import getters, work
 from textual.containers import Vertical
 
-from hbcore.api.client.public import ApiClient, ControlError
+from hbcore.api.client.public import ApiClient, ControlError, UnknownHostKey
 from hbcore.api.requests.base import ChangeRequest
-from hbcore.api.schema import Action
+from hbcore.api.schema import Action, Role
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.keymap import format_keys
@@ -102,11 +102,13 @@ class BaseApp(TypeaheadApp):
     Attributes:
         model: The cluster's state and the selection.
         demo: The running demo, if any.
+        requested_role: The lower role that the user asked for on the command line, if any.
         all_actions: Every action, including those of views that are not open.
     """
 
     model: AppModel
     demo: Demo | None
+    requested_role: Role | None
     all_actions: Sequence[UiAction]
 
     @property
@@ -207,6 +209,10 @@ class BaseApp(TypeaheadApp):
 
     def action_suspend(self) -> None:
         """Suspend the TUI and return to the shell, if there is one."""
+        raise NotImplementedError
+
+    async def prompt_host_key(self, host_key: UnknownHostKey) -> str:
+        """Ask whether to trust an unknown SSH host key. This is a `HostKeyPrompt`."""
         raise NotImplementedError
 
     def launch_demo(self) -> None:

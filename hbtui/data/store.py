@@ -18,6 +18,8 @@ from hbtui.data.latency_history import LatencyHistory
 
 STALE_AFTER_S = 3.0  # three missed updates: the server sends at least one a second (hbcore.api.schema)
 MAX_EVENTS = 2000
+DENIED_CODES = ("socket-not-permitted", "remote-not-permitted", "not-permitted")
+NO_DAEMON_CODES = ("no-daemon", "no-remote-daemon")
 
 SourcePhase = Literal["connecting", "live", "lost", "history"]  # "history": a historical status (history_cursor.py)
 
@@ -99,6 +101,16 @@ class StatusSource(Struct):
     def has_option(self, option: str) -> bool:
         """True if the backend supports this option of `hbctl group add`."""
         return option in (self.capabilities or BackendCapabilities(engine="", verbs=[])).options
+
+    @property
+    def lacks_cluster(self) -> bool:
+        """True if the host has never sent a status, because its daemon is not running or refuses the user.
+
+        This does not apply to an explicit socket, for which the user expects a daemon.
+        """
+        is_host = not self.target or self.transport == "ssh"
+        is_refused = self.phase == "lost" and self.error_code in (*NO_DAEMON_CODES, *DENIED_CODES)
+        return is_host and is_refused and self.status is None
 
     @property
     def name(self) -> str:

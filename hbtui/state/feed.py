@@ -23,6 +23,7 @@ from msgspec.structs import replace
 
 from hbcore.api.client.public import (
     POLL_INTERVAL_S,
+    SUDO_PREFIX,
     ApiClient,
     ClientSession,
     Connected,
@@ -239,7 +240,8 @@ class StatusFeed:
     def _add_peer_session(self, node: str, entry: StatusSource) -> None:
         list_routes = partial(self._list_routes, self._nodes[node], entry, self._sessions[entry.target].target)
         routes = list_routes()
-        if not routes or (target := str(routes[0])) in self._sessions:
+        prefix = SUDO_PREFIX if routes and routes[0].sudo and not routes[0].is_local else ""
+        if not routes or (target := f"{prefix}{routes[0]}") in self._sessions:
             return
         self._sessions[target] = PeerSession(
             node,

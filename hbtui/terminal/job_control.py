@@ -1,8 +1,10 @@
-"""Detect whether a shell can take over the terminal while the TUI is suspended."""
+"""Detect whether a shell can take over the terminal while the TUI is suspended, and hand it to sudo."""
 
 from __future__ import annotations
 
 import os
+
+RESTART_WITH_SUDO = 125  # the app's exit status that makes the hbtui command run itself again through sudo
 
 
 def can_suspend() -> bool:

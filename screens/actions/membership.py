@@ -2,6 +2,79 @@
 
 from __future__ import annotations
 
-from screens.base import UiAction
+from textual.screen import Screen
 
-ACTIONS: tuple[UiAction, ...] = ()
+from hbcore.api.requests.nodes import CancelNodeChange, RemoveNode
+from hbcore.messages import format_message
+from hbcore.messages.i18n import _
+from screens.actions.setup import open_flow
+from screens.base import BaseApp, UiAction
+
+NODE = ("node",)
+
+
+def open_new_node(app: BaseApp, old: str = "") -> None:
+    cluster = app.model.source.target
+
+    def build() -> Screen[None]:
+        from screens.setup.node import NewNodeFlow
+
+        return NewNodeFlow(cluster, old)
+
+    open_flow(app, build)
+
+
+def replace_node(app: BaseApp) -> None:
+    if (node := app.model.selected_node()) is not None:
+        open_new_node(app, node.name)
+
+
+def remove_node(app: BaseApp) -> None:
+    """Confirm the removal. With unicast heartbeats, ask first for the addresses whose lines are removed from ha.cf."""
+    from hbtui.widgets.form import FormField
+    from screens.dialogs.form import FormDialog
+
+    node, status = app.model.selected_node(), app.model.status
+    if node is None or status is None:
+        return
+    title = format_message("tui-node-remove-title", node=node.name)
+    if not any(link.media.startswith("ucast") for link in status.links):
+        app.confirm(RemoveNode(node=node.name), title)
+        return
+    field = FormField(
+        "old-address", "Old addresses", "from its name",
+        help="With unicast heartbeats, the old node's addresses in ha.cf, if its name does not resolve to them.",
+    )  # fmt: skip
+    app.push_screen(
+        FormDialog(title, [field], lambda values: RemoveNode(node=node.name, old_address=values[field.key].split()))
+    )
+
+
+def find_backend_blocker(app: BaseApp) -> str | None:
+    capabilities = app.model.source.capabilities
+    return format_message("tui-node-pacemaker") if capabilities and capabilities.engine == "pacemaker" else None
+
+
+def find_add_blocker(app: BaseApp) -> str | None:
+    is_demo = app.demo is not None and app.model.source.transport != "ssh"
+    return find_backend_blocker(app) or (format_message("tui-node-demo") if is_demo else None)
+
+
+def find_remove_blocker(app: BaseApp) -> str | None:
+    node = app.model.selected_node()
+    if node is not None and node.contact in ("self", "two-way", "one-way"):
+        return find_backend_blocker(app) or format_message("tui-node-running", node=node.name)
+    return find_backend_blocker(app)
+
+
+ACTIONS = (
+    UiAction("node.add", "n", "Add node", open_new_node, "Check a host, and make it a node of the cluster", "nodes",
+             mutates=True, blocker=find_add_blocker),
+    UiAction("node.remove", "delete", "Remove node", remove_node, "Remove a stopped node from the cluster", "nodes",
+             NODE, mutates=True, blocker=find_remove_blocker),
+    UiAction("node.replace", "", "Replace node", replace_node, "Replace a stopped node with a new host", "nodes", NODE,
+             mutates=True, blocker=lambda app: find_add_blocker(app) or find_remove_blocker(app)),
+    UiAction("node.cancel", "", "Cancel node change",
+             lambda app: app.confirm(CancelNodeChange(), _("Cancel node change")),
+             "Revert an interrupted change of the node list", "nodes", mutates=True, blocker=find_backend_blocker),
+)  # fmt: skip

@@ -43,6 +43,8 @@ IMPURE |= {"tempfile", "threading", "time", "uuid"}
 SSH = "hbcore.api.client.ssh_paramiko"
 # Generates the tunnel's certificates, in a separate process.
 CERTIFICATE_MODULES = ("hbcore.tunnel.certificates",)
+# The screens that use the provisioning facade. They are imported when a flow is opened.
+SETUP_SCREENS = tuple(f"screens.setup.{name}" for name in ("create", "keepalived", "node", "provision"))
 
 # Imports every module of the package argv[1], except __main__ (which would run) and those in argv[2:]. Prints the newly
 # loaded modules, and which module of the package imported what. Modules that were loaded at interpreter startup appear
@@ -154,7 +156,7 @@ def test_only_one_module_imports_paramiko() -> None:
 
 @pytest.mark.parametrize("package", ["hbtui", "screens"])
 def test_tui_loads_no_engine_and_no_ssh_library(package: str) -> None:
-    trace = probe(package)
+    trace = probe(package, *SETUP_SCREENS)
     core_modules = {name for name in trace.loaded if name.startswith("hbcore.")}
     assert {name.split(".")[1] for name in core_modules} <= {"api", "messages", "paths", "redact"}
     assert (ROOT / "hbcore/api/server/server.py").exists() and "hbcore.api.server.server" not in core_modules
@@ -162,6 +164,12 @@ def test_tui_loads_no_engine_and_no_ssh_library(package: str) -> None:
     requested = {imported for _, imported in trace.asked if imported.partition(".")[0] == "hbcore"}
     unexpected = {name for name in requested if name not in TUI_ALLOWED_IMPORTS and name in trace.loaded}
     assert {name for name in unexpected if not name.startswith(("hbcore.messages.", "hbcore.api.requests"))} == set()
+
+
+def test_setup_screens_load_nothing_that_needs_linux() -> None:
+    trace = probe("screens.setup")
+    assert "hbcore.admin.provision.facade" in trace.loaded and "pyroute2" not in trace.roots()
+    assert not [name for name in trace.loaded if name.startswith(("hbcore.daemon", "hbcore.admin.handlers."))]
 
 
 def test_only_the_app_imports_screens() -> None:

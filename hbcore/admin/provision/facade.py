@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import contextlib
+import contextvars
 import queue
 import threading
 from collections.abc import Callable, Sequence
@@ -46,6 +47,7 @@ __all__ = [
     "ProvisionOutcome",
     "ProvisionSession",
     "SetupOptions",
+    "select_local_daemon",
 ]
 
 T = TypeVar("T")
@@ -69,6 +71,11 @@ class CheckedPlan(Struct, frozen=True):
     networks: Sequence[str] = ()
     is_resumed: bool = False
     holders: Sequence[str] = ()
+
+
+def select_local_daemon(target: str) -> str:
+    """Return "" for an SSH target that is this machine and needs no SSH; otherwise return the target."""
+    return "" if not target or is_local_root(parse_host(target)) else target
 
 
 class _CancelableChannel:
@@ -100,7 +107,7 @@ class ProvisionSession:
     """
 
     def __init__(self, host_key_prompt: HostKeyPrompt, on_progress: ProgressCallback) -> None:
-        self._loop = asyncio.get_running_loop()
+        self._loop, self._context = asyncio.get_running_loop(), contextvars.copy_context()
         self._host_key_prompt, self._on_progress = host_key_prompt, on_progress
         self._jobs: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
         self._canceled = threading.Event()  # that of the running job
@@ -120,6 +127,7 @@ class ProvisionSession:
 
         def build(hosts: list[Host]) -> CheckedPlan:
             plan = plan_setup(options, self._open_host, contextlib.ExitStack(), self._report)
+            plan = replace(plan, findings=[f for f in plan.findings if f.code != "no-group"])  # it is asked for later
             is_probed = options.address and not any(host.survey.daemon_running for host in hosts)
             skipped = [*([] if is_probed else ["address"]), *([] if options.services else ["services"])]
             servers = hosts[: len(options.servers)]
@@ -214,6 +222,7 @@ class ProvisionSession:
                 raise ControlError(errors[0].code, errors[0].coded)
             if draft.changed:
                 messages = ProvisionStep(host.node, host.channel, request, draft.base, []).run(self._report)
+            messages = [message for message in messages if message.code not in ("review-written", "review-loaded")]
             fixed = make_message("node-not-fenced", node=request.node) if isinstance(request, AddFenceDevice) else None
             missing = [message for message in outcome.missing if message != fixed]
             return ProvisionOutcome(outcome.joined, [*outcome.messages, *messages], missing)
@@ -252,7 +261,7 @@ class ProvisionSession:
     def _call_on_loop(self, callback: Callable[[T], object], value: T) -> None:
         canceled = self._canceled
         with contextlib.suppress(RuntimeError):  # the loop is closed
-            self._loop.call_soon_threadsafe(lambda: canceled.is_set() or callback(value))
+            self._loop.call_soon_threadsafe(lambda: canceled.is_set() or callback(value), context=self._context)
 
     def _report(self, message: Message) -> None:
         self._call_on_loop(self._on_progress, message)
@@ -274,8 +283,8 @@ class ProvisionSession:
 
     def _open_host(self, text: str) -> contextlib.nullcontext[AdminChannel]:
         # Unlike hbctl, this process has threads and must not fork a job, so even this host is served by a child.
-        is_local = not text or is_local_root(parse_host(text))
-        return contextlib.nullcontext(self._connect(ConnectionTarget() if is_local else parse_host(text)))
+        target = parse_host(text) if select_local_daemon(text) else ConnectionTarget()
+        return contextlib.nullcontext(self._connect(target))
 
     def _inspect(self, target: str) -> Host:
         self._report(make_message("setup-connecting", host=target or "localhost"))

@@ -43,6 +43,7 @@ from hbcore.api.client.ssh_config import list_ssh_hosts
 from hbcore.api.client.target import SUDO_PREFIX, ConnectionTarget, parse_host, parse_target
 from hbcore.api.client.transport import HostKeyPrompt, UnknownHostKey
 from hbcore.api.errors import ControlError
+from hbcore.paths import get_config_dir
 from hbcore.redact import MASK, find_secrets, is_secret_name, mask_secrets, split_parameters
 
 __all__ = [
@@ -92,6 +93,7 @@ __all__ = [
     "format_quorum",
     "get_address",
     "get_check_state",
+    "get_config_dir",
     "get_fencing_state",
     "is_secret_name",
     "list_addresses",

@@ -41,6 +41,11 @@ COMMAND_OUTPUT = {
     "import-usage-duplicate": "Node {node} is named twice.",
     "import-group": "group {group}: preferred node {node}, virtual IPs: {addresses}, checks: {checks}, hooks: "
     "{hooks}, virtual services: {services}",
+    "import-other-hosts": "The configuration is for {nodes}, but the hosts are named {hosts}. Use the names that "
+    "`uname -n` prints.",
+    "import-host-configured": "{node} already has a different configuration, or runs hbcored, so nothing was changed. "
+    "Move its files out of /etc/ha.d, or write the new ones to a directory.",
+    "import-installed": "The configuration is installed on {nodes}. hbcored has not been started.",
     "import-failed": "Nothing was written. Correct these errors in a copy of the file, and import it again.",
     "import-next": "Review the files in {dir}, copy them to /etc/ha.d on every node, and run `hbctl check` there. "
     "Then follow docs/guide/keepalived.md: the order in which keepalived stops and hbcored starts matters.",

@@ -66,6 +66,7 @@ MESSAGES: dict[str, str] = {
     "fix-setup-install": "install it on {node}, or correct its name",
     "setup-refused": "Nothing was changed. Fix the errors and repeat the command.",
     # the plan
+    "setup-will-fix": "the setup will {text}",
     "setup-steps": "Steps:",
     "setup-step-write": "write the configuration and the key",
     "setup-step-replace": "replace the configuration, keeping the old files as NAME{suffix}",

@@ -1,3 +1,85 @@
 """Messages of the TUI's first run, cluster setup and membership changes."""
 
-MESSAGES: dict[str, str] = {}
+MESSAGES: dict[str, str] = {
+    "tui-welcome-about": "High availability for Linux servers, version {version}",
+    "tui-welcome-this-host": "this host",
+    "tui-welcome-checking": "Looking for a cluster on {host}...",
+    "tui-welcome-none": "There is no cluster on {host} yet.",
+    "tui-welcome-stopped": "A cluster is configured on {host}, but hbcored is stopped.",
+    "tui-welcome-denied": "Permission denied: you may not access hbcored on {host}. Use sudo, or join the group "
+    "haclient (read-only: haviewer).",
+    "tui-welcome-unknown": "hbcored does not answer on {host}. {error}",
+    "tui-connect-intro": "hbtui logs in over SSH with your keys and ~/.ssh/config. Any node of the cluster will do.",
+    "tui-flow-leave": "Press Esc again to leave. The current step completes on its host; repeat the same entries "
+    "later to continue.",
+    "tui-setup-unavailable": "This machine cannot set up nodes ({error}). Run hbtui on one of them.",
+    "tui-setup-two-nodes": "Enter at least two hosts, separated by spaces.",
+    "tui-setup-check-access": "SSH, root, hbtui",
+    "tui-setup-check-names": "Host name, clock",
+    "tui-setup-check-network": "Heartbeat port, firewall",
+    "tui-setup-check-managers": "No other cluster manager",
+    "tui-setup-check-address": "Virtual IP unused",
+    "tui-setup-check-services": "Services",
+    "tui-setup-check-other": "Configuration, system",
+    "tui-setup-state-ok": "ok",
+    "tui-setup-state-planned": "will be fixed",
+    "tui-setup-state-unknown": "not checked",
+    "tui-setup-state-warning": "warning",
+    "tui-setup-state-error": "failed",
+    "tui-setup-passed": "No check has failed.",
+    "tui-setup-ready": "Nothing is changed until you confirm.",
+    "tui-setup-failed": "Fix the errors and check again, or go back to change your entries.",
+    "tui-setup-stops": "This stops {units} on {nodes}. From then on, only the cluster starts it.",
+    "tui-setup-warnings": "Read the warnings first.",
+    "tui-setup-fix-sudo": "go back, and select Use sudo",
+    "tui-create-alert-added": "The alert recipient has been added. To test it, use the Config tab.",
+    "tui-setup-resume": "{error}. Go back to try again; completed steps are not repeated.",
+    "tui-create-nodes": "Which hosts form the cluster? Each needs hbtui, and must accept your SSH key. Nothing is "
+    "changed before the last step.",
+    "tui-create-service": "What should stay available? Leave this empty to add groups later, with all options.",
+    "tui-create-resume": "These hosts already have a configuration for this cluster. Leave this empty to complete its"
+    " setup.",
+    "tui-create-protection": "Fencing and alerts are optional. You can also add them later, in the Fencing and Config"
+    " tabs.",
+    "tui-create-subnet": "Choose an address in {networks}, or enter ADDRESS/MASK/DEVICE.",
+    "tui-create-device": "Device of {node}",
+    "tui-create-parameters": "Enter the agent's parameters as NAME=VALUE, separated by spaces.",
+    "tui-create-alert-url": "Enter a URL, such as https://example.org/hook.",
+    "tui-create-verify": "wait until the nodes have joined and the groups run",
+    "tui-create-verify-test": "wait until the group runs, then test a failover",
+    "tui-create-add-fence": "add and test {agent} for {node}",
+    "tui-create-add-alert": "add the alert recipient",
+    "tui-create-not-added": "Could not {step}: {error}. Try again from the dashboard.",
+    "tui-create-ready": "The cluster is running on {nodes}.",
+    "tui-node-intro": "The new node needs the same release of hbtui, and must accept your SSH key. The cluster keeps "
+    "running while it joins.",
+    "tui-node-one-host": "Enter one host. Nodes are added one at a time.",
+    "tui-node-links": "Enter pairs of an interface and an address: eth0 192.0.2.3",
+    "tui-node-replace-title": "Replace {node}",
+    "tui-node-remove-title": "Remove {node}",
+    "tui-node-verify": "wait until the new node has joined",
+    "tui-node-interrupted": "interrupted; add the node again to continue",
+    "tui-node-pacemaker": "Change the nodes of a Pacemaker cluster with pcs or crmsh.",
+    "tui-node-demo": "The demo has no SSH and no spare host. For more nodes, run `hbtui --demo --nodes N`.",
+    "tui-node-running": "{node} is still running. Shut it down, or run `hbctl cluster stop` on it.",
+    "tui-import-source": "hbtui translates the keepalived.conf of every node, and shows the result first. keepalived "
+    "keeps running.",
+    "tui-import-files": "Enter NODE=FILE for every node, or one NODE=FILE and the other node's name.",
+    "tui-import-path": "Enter an absolute path.",
+    "tui-import-services": "Virtual servers in the load balancer of {group}: {count}",
+    "tui-import-errors": "Cannot be translated ({count})",
+    "tui-import-warnings": "Behaves differently ({count})",
+    "tui-import-notes": "Does not apply to hbcored ({count})",
+    "tui-import-translated": "Read the differences before you go on. Nothing has been written yet.",
+    "tui-import-destination": "Where should the new configuration go? hbcored is not started, and keepalived keeps "
+    "its addresses.",
+    "tui-import-written": "The files are in {dir}. Copy them to /etc/ha.d on every node, and run `hbctl check` there.",
+    "tui-import-guide": "Read docs/guide/keepalived.md first. It also explains how to roll back, and that stopping "
+    "keepalived runs its notify scripts.",
+    "tui-import-outage": "With virtual servers, or addresses on several nodes, plan a short outage: stop keepalived "
+    "on all nodes before you start hbcored.",
+    "tui-import-holder": "{node} has the virtual IPs now, so run these commands in this order:",
+    "tui-import-assumed": "Make sure that {node} has all virtual IPs. Then run these commands in this order:",
+    "tui-import-order": "After each start, wait until `hbctl status` answers; on {node}, until the groups run. There "
+    "is no failover between steps 1 and 3.",
+}

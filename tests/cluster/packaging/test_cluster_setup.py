@@ -8,79 +8,27 @@ from __future__ import annotations
 
 import itertools
 import json
-import os
-import subprocess
-import sys
 import time
-from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import pytest
 
-from tests.support.cluster.containers import NET, NUMBERS, VIP, Container, Network, create_network
+from tests.support.cluster.containers import NET, VIP, Container
 from tests.support.cluster.queries import until
-
-pytestmark = [
-    pytest.mark.needs("/lib/systemd/systemd", "dbus-daemon", "sshd", "ssh-keygen", "apache2", "nft"),
-    pytest.mark.skipif(os.geteuid() != 0, reason="containers with their own systemd need root"),
-    pytest.mark.timeout(600),
-]
-SETUP = ("cluster", "setup", "node1", "node2", "--address", VIP, "--service", "apache2")
-OTHER_SETUP = ("cluster", "setup", "node1", "node2", "--address", f"{NET}.101")
-ADD_SUDO_USER = "useradd -m -p '*' alice && echo 'alice ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/alice"
-UNIT_STATES = "systemctl is-enabled hbcored apache2; systemctl is-active hbcored"
-BLOCK_HEARTBEATS = (
-    "nft 'add table t; add chain t c {type filter hook output priority 0;}; add rule t c udp dport 694 drop'"
+from tests.support.cluster.workstation import (
+    ADD_SUDO_USER,
+    BLOCK_HEARTBEATS,
+    NEEDS_SERVERS,
+    UNIT_STATES,
+    Workstation,
+    admin,
 )
 
+__all__ = ["admin"]  # fixtures
 
-class Workstation:
-    """The administrator's machine, from which hbctl reaches the servers over SSH."""
-
-    def __init__(self, network: Network) -> None:
-        self.network, self._key = network, network.directory / "key"
-        subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", self._key], check=True)
-        self._known_hosts, self._config = network.directory / "known_hosts", network.directory / "ssh_config"
-        self._config.write_text(
-            "".join(f"Host node{number}\n  HostName {NET}.{number}\n" for number in NUMBERS)
-            + f"Host *\n  User root\n  IdentityFile {self._key}\n  UserKnownHostsFile {self._known_hosts}\n"
-        )
-
-    def add_server(self, device: str = "eth0") -> Container:
-        server = self.network.add(device=device)
-        server.path("/etc/ssh/authorized_keys").write_text(self._key.with_suffix(".pub").read_text())
-        host_key = server.path("/etc/ssh/ssh_host_ed25519_key.pub").read_text()
-        with self._known_hosts.open("a") as file:
-            file.write(f"{NET}.{len(self.network.containers)} {host_key}")
-        return server
-
-    def start(self, *arguments: str) -> subprocess.Popen[str]:
-        environment = {"HBCORE_SSH_CONFIG": str(self._config), "XDG_STATE_HOME": str(self.network.directory)}
-        return subprocess.Popen(
-            [*self.network.prefix, sys.executable, "-m", "hbcore.cli.hbctl", *arguments],
-            env={**os.environ, **environment, "SSH_AUTH_SOCK": ""},
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-        )
-
-    def run(self, *arguments: str, code: int = 0) -> str:
-        with self.start(*arguments) as process:
-            output = process.communicate()[0]
-        print("$ hbctl", *arguments, f"\n{output}")
-        assert process.returncode == code
-        return output
-
-    def run_json(self, *arguments: str, code: int = 0) -> Any:
-        return json.loads(self.run(*arguments, "--json", code=code))
-
-
-@pytest.fixture
-def admin(tmp_path: Path) -> Iterator[Workstation]:
-    with create_network(tmp_path) as network:
-        yield Workstation(network)
+pytestmark = NEEDS_SERVERS
+SETUP = ("cluster", "setup", "node1", "node2", "--address", VIP, "--service", "apache2")
+OTHER_SETUP = ("cluster", "setup", "node1", "node2", "--address", f"{NET}.101")
 
 
 def read_config(server: Container) -> dict[str, bytes]:

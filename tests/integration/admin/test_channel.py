@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 from pathlib import Path
@@ -13,12 +14,14 @@ from hbcore.api.client.target import ConnectionTarget
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.config_files import ReadHostFiles
 from hbcore.api.requests.load_balancer import DrainServer
+from hbcore.api.requests.provision import ReadKeepalivedFiles
 from hbcore.api.schema import ApplyResult
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.api.sshd import HBCTL, USER, SshNode, place
 from tests.support.cluster.queries import HOST
 from tests.support.forking import run_module
+from tests.support.paths import ROOT
 
 __all__ = ["place"]  # fixtures
 
@@ -113,3 +116,18 @@ def test_sudo_that_needs_a_password_is_explained(place: SshNode) -> None:
     with pytest.raises(ControlError) as error, open_channel(ConnectionTarget(host="node1", sudo=True)):
         pass
     assert error.value.code == "sudo-failed"
+
+
+def test_keepalived_files_are_imported_over_ssh_with_their_includes(place: SshNode, config: Path) -> None:
+    main, text = place.dir / "keepalived.conf", (ROOT / "tests/data/keepalived/01-checks.conf").read_text()
+    main.write_text(f"include {place.dir}/*.vrrp\n")
+    (place.dir / "web.vrrp").write_text(text)
+    with open_channel(NODE) as channel:
+        copies = channel.query(ReadKeepalivedFiles(path=str(main)))
+        with pytest.raises(ControlError):
+            channel.query(ReadKeepalivedFiles(path=str(place.dir / "absent")))
+    assert len(copies) == 2 and "example1" in text and b"example1" not in b"".join(copies.values())
+    arguments = ["config", "import", "keepalived", f"lb1=node1:{main}", "--peer", "lb2", "--json"]
+    report = json.loads(run_module("hbcore.cli.hbctl", [*arguments, "--output", str(place.dir / "new")]).stdout)
+    assert report["groups"][0]["addresses"] == ["198.18.0.2/24", "198.18.0.3/24"]
+    assert {problem["file"] for problem in report["problems"]} >= {f"lb1:{place.dir}/web.vrrp"}

@@ -142,6 +142,10 @@ class Tmux:
         self.key_count += len(keys)
         self._tmux("send-keys", *keys)
 
+    def paste(self, text: str) -> None:
+        """Send text as a bracketed paste, which is much faster than typing it."""
+        self._tmux("send-keys", "-l", f"\x1b[200~{text}\x1b[201~")
+
     def until(self, condition: Callable[[str], bool], seconds: float = TIMEOUT_S) -> float:
         """Wait for a condition on the screen's text and return the elapsed seconds. On timeout, fail with that text."""
         started = time.monotonic()

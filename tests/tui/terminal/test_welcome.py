@@ -1,4 +1,4 @@
-"""The welcome screen, which appears when no local daemon runs. Most tests drive it in tmux."""
+"""The welcome screen in a real terminal. It appears when no local daemon runs."""
 
 from __future__ import annotations
 
@@ -6,61 +6,59 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.api.client.public import list_ssh_hosts
-from tests.support.tui.pilot import running_tui
+from hbcore.config.load import load_config
+from hbtui import settings
+from tests.support.tui.first_run import nowhere
 from tests.support.tui.terminal import fake_node
 from tests.support.tui.tmux import NARROW, Tmux
+
+__all__ = ["nowhere"]  # fixtures
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout")]
 
 
-@pytest.fixture
-def nowhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Simulate a host without a daemon, whose SSH configuration lists two hosts."""
-    (tmp_path / "more").write_text("Host hb2\n")
-    (tmp_path / "config").write_text('Host *\n  User root\nHost hb1 !x *.org\n  HostName 10.0.0.1\nInclude "more"\n')
-    monkeypatch.setenv("HBCORE_SSH_CONFIG", str(tmp_path / "config"))
-    monkeypatch.setenv("HBCORE_RUNTIME", str(tmp_path))
-    return tmp_path
-
-
-def test_ssh_host_list_skips_patterns_and_follows_includes(nowhere: Path) -> None:
-    assert list_ssh_hosts() == ["hb1", "hb2"]
-    (nowhere / "more").write_text(f"Include {nowhere}/config\n")
-    assert list_ssh_hosts() == ["hb1"], "an Include cycle must terminate"
-
-
-def test_welcome_screen_connects_to_a_typed_target(nowhere: Path) -> None:
+def test_welcome_screen_connects_to_a_typed_target_and_remembers_it(nowhere: Path) -> None:
     with Tmux([], NARROW) as tmux, fake_node() as (socket, _):
-        tmux.shows("No cluster is running on this host", "hb1", "hbtui hb2", "hbtui --demo", "hbctl cluster setup")
-        tmux.press("Down", "Down")
-        tmux.press_until("Enter", lambda screen: "[USER@]HOST" in screen)
-        tmux.press(*str(socket), "Enter")
-        tmux.shows("httpd", "2 Groups", "live")
+        tmux.shows("no cluster on this host")
+        assert "UNKNOWN" not in tmux.screen() and "Overview" not in tmux.screen()
+        tmux.click("Connect to a cluster")
+        tmux.shows("> Nodes", "hb1  hb2")
+        tmux.paste(str(socket))
+        tmux.press("Down", "Down", *"shop", "Enter")
+        tmux.shows("Overview", "2/2")
+    assert settings.load(settings.default_path()).clusters == {"shop": [str(socket)]}
 
 
 def test_welcome_screen_closes_when_a_local_daemon_appears(nowhere: Path) -> None:
     with Tmux([], NARROW) as tmux:
-        tmux.shows("No cluster is running on this host")
+        tmux.shows("no cluster on this host")
         with fake_node() as (socket, _):
             (nowhere / "hbcore.sock").symlink_to(socket)
-            tmux.shows("httpd", "2 Groups", "live")
+            tmux.shows("Overview", "2/2")
 
 
 @pytest.mark.needs("ip", "nsenter")
 def test_welcome_screen_starts_the_demo(nowhere: Path) -> None:
     with Tmux([], NARROW) as tmux:
-        tmux.shows("try it")
-        tmux.press("Down", "Down", "Down")
-        tmux.press_until("Enter", lambda screen: "DEMO" in screen)
-        tmux.shows("replies", "httpd", "P off")
+        tmux.click("Start the demo")
+        tmux.shows("Overview", "P Power off", seconds=120)
 
 
-async def test_invalid_host_is_reported_and_the_connection_is_kept() -> None:
-    async with running_tui(NARROW) as tui:
-        tui.app.switch_cluster(["-oProxyCommand=x"])
-        await tui.shows("httpd")
-        await tui.until(
-            lambda: any("-oProxyCommand" in str(notification.message) for notification in tui.app._notifications)
-        )
-        assert tui.app.model.source.target == str(tui.socket)
+def test_keepalived_file_is_imported_into_a_directory(nowhere: Path) -> None:
+    with Tmux([], NARROW) as tmux:
+        tmux.click("Import keepalived")
+        tmux.shows("> Read from")
+        tmux.press("Right", "Down")
+        tmux.paste("lb1=tests/data/keepalived/01-checks.conf lb2")
+        tmux.press("C-n")
+        tmux.shows("198.18.0.2/24 198.18.0.3/24", "01-checks.conf:6")
+        tmux.click("Enter Next")
+        tmux.click("Directory")
+        tmux.shows("> Directory")
+        tmux.press("End", "C-u")
+        tmux.paste(str(nowhere / "new"))
+        tmux.press("Enter")
+        tmux.shows("disable --now keepalived")
+    config = load_config(nowhere / "new").config
+    assert config is not None and config.nodes == ("lb1", "lb2")
+    assert [address.ip for address in config.groups[0].addresses] == ["198.18.0.2", "198.18.0.3"]

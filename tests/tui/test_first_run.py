@@ -1,0 +1,96 @@
+"""The welcome screen, its flows and the membership actions, without real nodes."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+from hbcore.api.client.public import list_ssh_hosts, parse_target
+from hbtui.app import HbApp
+from screens.actions import membership
+from screens.setup.connect import ConnectFlow
+from screens.setup.keepalived import ImportFlow
+from screens.welcome import WelcomeScreen
+from tests.support.tui.first_run import nowhere
+from tests.support.tui.memory_cluster import NODE2, FakeCluster, healthy_status
+from tests.support.tui.pilot import NARROW, TuiDriver, running_tui
+
+__all__ = ["nowhere"]  # fixtures
+
+
+@contextlib.asynccontextmanager
+async def run_without_cluster(directory: Path) -> AsyncIterator[tuple[TuiDriver, WelcomeScreen]]:
+    app = HbApp()
+    async with app.run_test(size=NARROW) as pilot:
+        tui = TuiDriver(app, pilot, FakeCluster(healthy_status()), directory)
+        await tui.until(lambda: isinstance(app.screen, WelcomeScreen) and app.screen.state != "checking")
+        assert isinstance(app.screen, WelcomeScreen)
+        yield tui, app.screen
+
+
+def test_ssh_host_list_skips_patterns_and_follows_includes(nowhere: Path) -> None:
+    assert list_ssh_hosts() == ["hb1", "hb2"]
+    (nowhere / "more").write_text(f"Include {nowhere}/config\n")
+    assert list_ssh_hosts() == ["hb1"], "an Include cycle must terminate"
+
+
+def test_target_with_the_sudo_prefix_uses_sudo() -> None:
+    target = parse_target("sudo+alice@hb1:2222")
+    assert (target.sudo, target.user, target.host, target.port) == (True, "alice", "hb1", 2222)
+    assert not parse_target("sudo@hb1").sudo
+
+
+async def test_failed_connection_stays_in_the_form_and_a_stopped_node_is_recognized(nowhere: Path) -> None:
+    async with run_without_cluster(nowhere) as (tui, welcome):
+        assert welcome.state == "none" and not {"s", "u"} & {choice.key for choice in welcome.choices}
+        await tui.press("c")
+        flow = tui.app.screen
+        assert isinstance(flow, ConnectFlow)
+        flow.entry.form.set_values({"hosts": "-oProxyCommand=x"})
+        await tui.press("ctrl+n")
+        await tui.until(lambda: "-oProxyCommand=x" in flow.entry.form.errors.get("hosts", ""))
+        (nowhere / "ha.cf").touch()
+        await tui.press("escape", "escape")
+        await tui.until(lambda: welcome.state == "stopped")
+        assert welcome.choices[0].key in ("s", "u")
+
+
+async def test_refused_user_is_not_told_that_there_is_no_cluster(nowhere: Path) -> None:
+    def refuse(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        error = {"code": -32000, "message": "Permission denied.", "data": "not-permitted"}
+        writer.write(json.dumps({"jsonrpc": "2.0", "id": None, "error": error}).encode() + b"\n")
+        writer.close()
+
+    server = await asyncio.start_unix_server(refuse, nowhere / "hbcore.sock")
+    async with server, run_without_cluster(nowhere) as (_, welcome):
+        assert welcome.state == "denied"
+
+
+async def test_import_with_an_error_names_its_line_and_cannot_go_on(nowhere: Path) -> None:
+    text = "vrrp_instance a {\ninterface eth0\nuse_vmac\nvirtual_router_id 1\nvirtual_ipaddress {\n10.0.0.9\n}\n}\n"
+    (nowhere / "k.conf").write_text(text)
+    async with run_without_cluster(nowhere) as (tui, _):
+        await tui.press("i")
+        await tui.until(lambda: isinstance(tui.app.screen, ImportFlow))
+        flow = tui.app.screen
+        assert isinstance(flow, ImportFlow)
+        flow.source.form.set_values({"mode": "files", "files": f"lb1={nowhere}/k.conf lb2"})
+        await tui.press("ctrl+n")
+        await tui.until(lambda: flow.translation.result is not None)
+        await tui.press("enter")
+        assert flow.step is flow.translation
+        assert f"{nowhere}/k.conf:3" in [line.text for line in flow.translation.report.lines]
+
+
+async def test_invalid_host_keeps_the_connection_and_a_running_node_cannot_be_removed() -> None:
+    async with running_tui(NARROW) as tui:
+        tui.app.switch_cluster(["-oProxyCommand=x"])
+        await tui.until(lambda: any("-oProxyCommand" in str(note.message) for note in tui.app._notifications))
+        assert tui.app.model.source.target == str(tui.socket)
+        await tui.select(f"node:{NODE2}")
+        offered = [action for action in tui.app.list_offered_actions() if action in membership.ACTIONS]
+        blocked = {action.id: action.find_blocker(tui.app) is not None for action in offered}
+        assert blocked == {"node.add": False, "node.remove": True, "node.replace": True, "node.cancel": False}
