@@ -172,7 +172,8 @@ class WelcomeScreen(ModalScreen[None]):
     def render_choice(self, choice: WelcomeChoice, *, is_selected: bool) -> Content:
         gap = " " * (max(display_width(other.label) for other in self.choices) + 3 - display_width(choice.label))
         marker = ("   > " if is_selected else "     ", "title")
-        runs = (marker, (f"{choice.key}  ", "key"), (choice.label + gap, "strong"), (choice.description, "muted"))
+        description = (choice.description, "text" if is_selected else "muted")
+        runs = (marker, (f"{choice.key}  ", "key"), (choice.label + gap, "strong"), description)
         return build_content(runs, self.app.current_theme.ansi)
 
     @on(OptionList.OptionHighlighted)

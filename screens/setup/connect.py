@@ -19,7 +19,7 @@ class ConnectFlow(Flow):
 
     def __init__(self, clusters: Mapping[str, Sequence[str]], saved: str = "") -> None:
         super().__init__(_("Connect to a cluster"))
-        self.clusters, self.saved = clusters, saved
+        self.clusters, self.submits_at_once = clusters, bool(saved)
         self.targets: Sequence[str] = ()
         hosts = FormField(
             "hosts", "Nodes", hint="root@node1 root@node2", required=True, suggestions=[*clusters, *list_ssh_hosts()],
@@ -28,10 +28,6 @@ class ConnectFlow(Flow):
         fields, intro = [hosts, SUDO_FIELD, REMEMBER_FIELD], format_message("tui-connect-intro")
         self.entry = FormStep("", intro, fields, {"hosts": saved}, next_label=_("Connect"), on_submit=self.try_targets)
         self.steps = [self.entry]
-
-    def on_mount(self) -> None:
-        if self.saved:
-            self.call_after_refresh(self.action_next)
 
     async def try_targets(self, values: dict[str, str]) -> None:
         """Raise FieldError unless some target answers, or at least has hbtui: the welcome screen then offers more."""

@@ -194,7 +194,7 @@ class Flow(ModalScreen[None]):
         self.steps: Sequence[Step] = ()
         self.index = 0
         self.is_busy = False
-        self.error_code = ""  # that of the displayed error
+        self.submits_at_once = False  # the first step is already filled in
         self._leave_armed = False
 
     @property
@@ -258,7 +258,7 @@ class Flow(ModalScreen[None]):
         self._start_task(self.step.load)
 
     def _start_task(self, task: Callable[[], Awaitable[None]]) -> None:
-        self.is_busy, self._leave_armed, self.error_code = True, False, ""
+        self.is_busy, self._leave_armed = True, False
         self.show_status()
         self.paint()
         self._run_task(task)
@@ -272,12 +272,14 @@ class Flow(ModalScreen[None]):
             self.show_status()
             self.step.form.show_errors({error.key: str(error)}, focus=True)
         except ControlError as error:
-            self.error_code = error.code
             self.show_status(error.text, "bad")
         self.is_busy = self._leave_armed = False
         self.paint()
         if isinstance(self.step, ReportStep):  # a key must not confirm what the user has not seen
             discard_typeahead(self)
+        if self.submits_at_once:
+            self.submits_at_once = False
+            self.call_next(self.action_next)
 
     def _find_step(self, direction: int) -> int | None:
         indexes = range(self.index + direction, len(self.steps) if direction > 0 else -1, direction)

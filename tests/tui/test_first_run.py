@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 from hbcore.api.client.public import list_ssh_hosts, parse_target
+from hbtui import settings
 from hbtui.app import HbApp
 from screens.actions import membership
 from screens.setup.connect import ConnectFlow
@@ -44,16 +45,15 @@ def test_target_with_the_sudo_prefix_uses_sudo() -> None:
 
 
 async def test_failed_connection_stays_in_the_form_and_a_stopped_node_is_recognized(nowhere: Path) -> None:
+    settings.save(settings.default_path(), ["cluster", "shop"], ["-oProxyCommand=x"])
     async with run_without_cluster(nowhere) as (tui, welcome):
         assert welcome.state == "none" and not {"s", "u"} & {choice.key for choice in welcome.choices}
-        await tui.press("c")
+        await tui.press("1")
         flow = tui.app.screen
         assert isinstance(flow, ConnectFlow)
-        flow.entry.form.set_values({"hosts": "-oProxyCommand=x"})
-        await tui.press("ctrl+n")
         await tui.until(lambda: "-oProxyCommand=x" in flow.entry.form.errors.get("hosts", ""))
         (nowhere / "ha.cf").touch()
-        await tui.press("escape", "escape")
+        await tui.press("escape")
         await tui.until(lambda: welcome.state == "stopped")
         assert welcome.choices[0].key in ("s", "u")
 

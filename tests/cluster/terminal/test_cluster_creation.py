@@ -69,7 +69,7 @@ def test_cluster_is_created_from_the_welcome_screen_and_gets_a_third_node(admin:
         enter(tmux, "Nodes *", "alice@node1 alice@node2")
         enter(tmux, "Remember as", "shop")
         tmux.click("^N Next")
-        tmux.click("Trust once")
+        tmux.click("Trust until I quit")
         tmux.shows("Root privileges are required on node2")
         tmux.click("Esc Back")
         tmux.click("run hbctl as root")
