@@ -12,12 +12,11 @@ from hbcore.messages import CATALOG, format_message
 from hbcore.messages.i18n import _
 from hbtui.demo import Demo
 from hbtui.demo_tour import Tour, TourState, TourStep
-from hbtui.keymap import format_keys, resolve_keys
+from hbtui.keymap import resolve_keys
 from hbtui.views.rows import Cell
 from hbtui.views.sparkline import TextRun
 from hbtui.widgets.bar import Bar
 from hbtui.widgets.key_line import KeyHint, KeyLine
-from screens.actions.demo import ACTIONS
 from screens.base import BaseApp, UiAction
 
 KEY_MARK = "\0"  # stands for the key in a hint, which is styled separately
@@ -77,16 +76,14 @@ class DemoBar(Vertical):
         if demo is None:
             return
         self.client_line.show([render_client(demo)])
-        self.keys.show([self.build_key_hint(action) for action in ACTIONS if action.is_offered(self.app)])
+        faults = (action for action in self.app.all_actions if action.section == "demo")
+        self.keys.show([self.build_key_hint(action) for action in faults if action.is_offered(self.app)])
         self.hint_line.show([((" ", "text"), *self.render_hint(demo))])
 
-    def format_key(self, action: UiAction) -> str:
-        return next(iter(format_keys(action.id, action.keys, self.app.model.keymap)), "")
-
     def build_key_hint(self, action: UiAction) -> KeyHint:
-        enabled = action.find_blocker(self.app) is None
-        essential = action.id == "demo.heal"
-        return KeyHint(self.format_key(action), _(action.label), partial(self.app.perform, action), enabled, essential)
+        app = self.app
+        enabled, essential = action.find_blocker(app) is None, action.id == "demo.heal"
+        return KeyHint(action.format_key(app), _(action.label), partial(app.perform, action), enabled, essential)
 
     def render_hint(self, demo: Demo) -> Cell:
         model, tab = self.app.model, self.app.view.ID
@@ -115,7 +112,7 @@ class DemoBar(Vertical):
         return (
             (format_message("tui-demo-try"), "title"),
             (before, "text"),
-            (self.format_key(action), "key"),
+            (action.format_key(self.app), "key"),
             (after, "text"),
         )
 
