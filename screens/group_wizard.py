@@ -209,8 +209,9 @@ class GroupWizard(ModalScreen[None]):
         try:
             client = self.model.get_client(self.model.source.target)
             inventories = await client.get_inventory()
-            has_fencing = self.model.source.supports("fence-agents")
-            self.catalog.add_inventories(inventories, await client.list_agents(fencing=True) if has_fencing else ())
+            self.catalog.add_inventories(inventories)  # usable even if the fence agents are slow or fail to load
+            if self.model.source.supports("fence-agents"):
+                self.catalog.add_inventories(inventories, await client.list_agents(fencing=True))
         except ControlError as error:
             self.notice = str(error)
         self._inventory_loaded.set()
