@@ -184,7 +184,8 @@ class Tmux:
             )
             while (is_stuck := _find_cursor_lines(self.screen()) == before) and time.monotonic() < retry_at:
                 time.sleep(POLL_S)
-            key = "Home" if is_stuck and key == "Down" else "Down"
+            if is_stuck or key == "Home":  # unlike Home, Up also crosses into the table above
+                key = "Up" if key == "Down" else "Down"
 
     def click(self, text: str, button: str = "left") -> None:
         """Click on `text` with SGR mouse sequences: in the dialog if one is open, otherwise on its first occurrence."""
