@@ -56,7 +56,7 @@ def find_backend_blocker(app: BaseApp) -> str | None:
 
 
 def find_add_blocker(app: BaseApp) -> str | None:
-    is_demo = app.demo is not None and app.model.source.transport != "ssh"
+    is_demo = app.shown_demo is not None
     return find_backend_blocker(app) or (format_message("tui-node-demo") if is_demo else None)
 
 

@@ -210,6 +210,7 @@ AGENTS = (
 def install() -> None:
     """Install everything. Call this in a node's init process, once it has entered its root file system."""
     fence_agent = Path(__file__).parents[1].joinpath("fence_agent.py").read_text()
+    ipmi_agent = Path(__file__).with_name("ipmi_agent.py").read_text()
     server = Path(__file__).with_name("server.py").read_text()
     shebang = f"#!{os.path.realpath(sys.executable)} -IS\n"
     for directory in filter(os.path.isdir, UNIT_DIRS):
@@ -221,6 +222,7 @@ def install() -> None:
     _shadow(Path("/usr/lib"), lambda name: name != "ocf")
     _shadow(SBIN_DIR.resolve(), lambda name: not name.startswith("fence_"))
     _write_program(SBIN_DIR / "fence_lab", shebang + fence_agent)
+    _write_program(SBIN_DIR / "fence_ipmilan", shebang + ipmi_agent)
     for name in servers:
         _write_program(SBIN_DIR / name, shebang + server)
     for service in SERVICES:

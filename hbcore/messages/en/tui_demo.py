@@ -38,7 +38,7 @@ MESSAGES: dict[str, str] = {
     "tui-demo-try-help": "anything you like. Press {key} for all keys, including more faults.",
     "tui-demo-tip": "Tip: ",
     "tui-demo-tip-network": "eth1 (10.0.1.1, 10.0.1.2, ...) is free for a second heartbeat link.",
-    "tui-demo-tip-fencing": "the demo's agent is fence_lab. Its only parameter, port, is the node name.",
+    "tui-demo-tip-fencing": "add fence_ipmilan to node1: ip 10.0.2.1, user admin, password letmein.",
     "tui-demo-tip-load-balancer": "the demo cannot run a load balancer, which requires IPVS and real servers.",
     "tui-demo-tip-configuration": "any URL that starts with http://alerts.example.com/ receives alerts.",
 }

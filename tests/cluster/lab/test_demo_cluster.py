@@ -74,7 +74,9 @@ def test_two_nodes_have_no_open_risk_and_run_every_stand_in() -> None:
 def test_three_nodes_can_be_fenced_alerted_and_given_a_second_link() -> None:
     with running_demo("node1", "node2", "node3") as cluster:
         run_hbctl(cluster, "alert", "test")
-        run_hbctl(cluster, "fence", "test")
+        assert cluster.run("node1", "sh", "-c", "umask 077; echo letmein > /run/password").code == 0
+        device = ("fence_ipmilan", "ip=10.0.2.3", "username=admin", "--password-file", "/run/password")
+        run_hbctl(cluster, "fence", "add", "node3", *device, "--replace", "--yes")
         run_hbctl(cluster, "link", "add", "bcast", "eth1", "--yes")
         assert cluster.run("node2", "touch", "/srv/db/row").code == 0
 
