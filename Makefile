@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
 .PHONY: help venv lint quick test test-system test-all unit integration sim tui cluster repo stories soak chaos bench kernel61 \
-	debian13 golden translations docs demo lock deb rpm installed clean
+	debian13 golden translations docs pictures demo lock deb rpm installed clean
 
 unexport PYTHONDONTWRITEBYTECODE # otherwise every daemon that a test starts compiles its modules again
 
@@ -61,6 +61,10 @@ translations: ## update and compile the Chinese catalog, and list what is untran
 docs: ## build the documentation in build/docs; fails on a broken link or anchor
 	@scripts/setup test
 	@$(BIN)/python -m mkdocs build --strict
+
+pictures: ## record the demo, and regenerate docs/pictures (root, on an idle machine; 2 min)
+	@scripts/setup pictures
+	@$(BIN)/python -m tests.tools.screenshots $(ARGS)
 
 soak: ## run the soak tests and regenerate docs/internals/measurements.md (hours; resumes; ARGS="--only KIND" or --fresh)
 	@scripts/setup test-system

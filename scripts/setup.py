@@ -1,4 +1,4 @@
-"""Install what a make target needs: `setup.py venv|demo|test|bench|test-system|test-all`.
+"""Install what a make target needs: `setup.py venv|demo|test|pictures|bench|test-system|test-all`.
 
 This script manages `.venv`, its stamp files, and the system packages in `packages.apt`. It uses only the standard
 library. If the setup is already complete, it returns within milliseconds. A failed run leaves neither a stamp nor the
@@ -26,7 +26,7 @@ from typing import IO, NoReturn
 
 ROOT = Path(__file__).resolve().parent.parent
 VENV = ROOT / ".venv"
-LEVELS = ("venv", "demo", "test", "bench", "test-system", "test-all")  # each includes the ones before it
+LEVELS = ("venv", "demo", "test", "pictures", "bench", "test-system", "test-all")  # each includes the earlier ones
 LOCK_FILES = dict.fromkeys(LEVELS[:2], "requirements.lock") | dict.fromkeys(LEVELS[2:], "requirements-dev.lock")
 SEARCH_PATH = os.pathsep.join([os.environ.get("PATH", os.defpath), "/usr/local/sbin", "/usr/sbin", "/sbin"])
 POLICY_PATH = Path("/usr/sbin/policy-rc.d")
