@@ -69,7 +69,7 @@ def relaunch(*options: str) -> str:
 
 INTRODUCTION = """Start with `hbctl status`, then run `hbctl doctor`. The tables show what they report for each fault.
 
-- **First message** is the first message in `hbctl status` and in the TUI's red banner. If the cell begins with another
+- **First message** is the first message in `hbctl status` and on the TUI's alarm line. If the cell begins with another
   command, it is that command's output. A dash means that there is no message.
 - **`hbctl doctor`** is its first finding, with the suggested fix.
 
@@ -283,7 +283,7 @@ def read_first_message(cluster: Cluster, fault: Fault) -> str:
 def extract_status_message(status: dict[str, Any]) -> str:
     """Return the most prominent message of a status.
 
-    This is the first alarm, which the TUI shows as a red banner, or else the first reason for a group's or node's
+    This is the first alarm, which the TUI shows on its alarm line, or else the first reason for a group's or node's
     state.
     """
     messages = [alarm["text"] for alarm in status["alarms"]]

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import re
 import subprocess
 import sys
 import tempfile
@@ -29,12 +30,13 @@ from tests.support.tui.tmux import APPLY_BUTTON, SUCCESS_TEXTS, Tmux, has_dialog
 
 Frame = tuple[float, str]  # the seconds since the start, and the screen with ANSI color sequences
 
-SIZE = (120, 28)  # the narrowest terminal that has the detail pane
+SIZE = (120, 32)  # wide enough for the detail pane, and high enough for all steps of a failover
 FRAME_INTERVAL_S = 0.1
-LAST_FRAME_MS = 1000
+LAST_FRAME_MS = 2500
 MAX_RUNTIME_S = 600
 NEW_ADDRESS = "192.168.100.101"
 CLEAR_SCREEN = "\x1b[?25l\x1b[0m\x1b[H\x1b[2J"  # also hides the cursor
+BLANK_TEXT = re.compile(r"<text [^>]*> +</text>")
 
 # termtosvg resizes the template, and fills in #generated-style and #screen. Its cells are 8 by 17 pixels.
 TEMPLATE = f"""\
@@ -71,7 +73,10 @@ def write_svg(path: Path, frames: Sequence[Frame]) -> None:
         template.write_text(TEMPLATE)
         mode = ["--still-frames"] if len(frames) == 1 else ["--loop-delay", str(LAST_FRAME_MS)]
         subprocess.run(["termtosvg", "render", cast, output, "--template", template, *mode], check=True, timeout=300)
-        path.write_bytes((next(output.iterdir()) if output.is_dir() else output).read_bytes())
+        svg = (next(output.iterdir()) if output.is_dir() else output).read_text()
+    # termtosvg writes box-drawing characters as character references, which take twice the space.
+    svg = re.sub(r"&#(\d{4,});", lambda match: chr(int(match[1])), BLANK_TEXT.sub("", svg))
+    path.write_text(svg, "utf-8")
     print(f"{path}: {path.stat().st_size // 1024} KiB, {len(frames)} frames, {frames[-1][0]:.1f} s")
 
 
@@ -129,16 +134,16 @@ def play_scenes(recorder: Recorder) -> None:
     wait_until_healthy(tmux)
     recorder.hold(3.0)  # the first health checks and fence device checks
     with recorder.record_scene("Three nodes and four resource groups"):
-        recorder.hold(2.5)
+        recorder.hold(2.0)
 
     with recorder.record_scene("Standby in three keys:  Down  s  y"):
         tmux.press("Down")
-        recorder.hold(0.7)
+        recorder.hold(0.5)
         tmux.press("s")
         tmux.shows(APPLY_BUTTON)
-        recorder.hold(2.3, "confirm")
+        recorder.hold(2.0, "confirm")
         tmux.confirm()
-        recorder.hold(2.0)
+        recorder.hold(1.8)
     tmux.press_until("u", has_dialog)
     tmux.confirm()
     tmux.hides(SUCCESS_TEXTS[0])
@@ -146,16 +151,20 @@ def play_scenes(recorder: Recorder) -> None:
     tmux.select("web")
 
     with recorder.record_scene("node1 loses power: the failover, step by step"):
-        recorder.hold(1.0)
+        recorder.hold(0.7)
         cut_power(tmux)
-        recorder.hold(4.0, "failover")
-    tmux.press("A")
+        recorder.hold(1.5, "failover")
+        tmux.press("Enter")
+        recorder.hold(2.5)
+    tmux.press("Escape")
+    tmux.shows("UPTIME")
+    tmux.press_until("A", lambda screen: "nodes 3/3" in screen)
     wait_until_healthy(tmux)
 
     with recorder.record_scene("Add a web site with a health check:  a"):
         recorder.hold(0.4)
         group_form.open_wizard(tmux)
-        recorder.hold(1.5, "wizard")
+        recorder.hold(1.2, "wizard")
         tmux.press("Enter", "Enter")
         tmux.shows("An unused address")
         for character in NEW_ADDRESS:
@@ -163,10 +172,10 @@ def play_scenes(recorder: Recorder) -> None:
             recorder.hold(0.04)
         tmux.press("Enter")
         tmux.shows("Health check")
-        recorder.hold(1.5)
+        recorder.hold(1.2)
         tmux.press("C-r")
         tmux.shows(APPLY_BUTTON)
-        recorder.hold(2.0)
+        recorder.hold(0.3)  # the last frame then stays for LAST_FRAME_MS
 
 
 def make_pictures(directory: Path) -> None:
@@ -181,7 +190,7 @@ def make_pictures(directory: Path) -> None:
         chinese.hold(3.0)
         tmux.select("web")
         cut_power(tmux)
-        chinese.hold(4.0, "failover.zh")
+        chinese.hold(1.5, "failover.zh")
     directory.mkdir(parents=True, exist_ok=True)
     write_svg(directory / "demo.svg", english.frames)
     for name, screen in (english.screenshots | chinese.screenshots).items():

@@ -41,7 +41,7 @@ MESSAGES: dict[str, str] = {
     "tui-no-other-node": "There is no other node to move {group} to.",
     "tui-copied": "Copied: {text}",
     "tui-ime": "An input method is active. Turn it off (Shift or Ctrl+Space), or use the mouse or Ctrl+P.",
-    # The plan dialog
+    # The confirmation dialog
     "tui-output-loading": "Fetching script output from all nodes ...",
     "tui-node-safe-to-stop": "This node can be safely rebooted or powered off.",
     "tui-output-none": "No script has run since the daemons started.",
