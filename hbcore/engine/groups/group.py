@@ -38,6 +38,7 @@ class AcceptedRestart(Struct):
     token: str  # identifies the request
     first_service: str  # it and the services after it are restarted
     after_seq: int  # the state write that must succeed before it begins
+    accepted_ns: int
     begun_ns: int = 0  # 0 until it has begun
 
 

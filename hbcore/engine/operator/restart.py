@@ -18,10 +18,12 @@ from hbcore.engine.groups.blockers import SCRIPT_MISSING
 from hbcore.engine.groups.group import AcceptedRestart, Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.state import EngineState
+from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import MAX_NAME
 
 RESTART_OVERRIDE = "restart"
 REQUEST_LIFETIME_S = 60  # a request that a partition or a reboot has delayed must not cause an outage much later
+VERIFY_TIMEOUT_NS = 10 * SECOND  # several of the owner's routine address probes
 UNDECIDED_PHASES = (GroupPhase.PROBING, GroupPhase.FOUND)  # a new daemon has not adopted the group yet
 
 
@@ -65,25 +67,28 @@ def advance_restart(state: EngineState, group: Group, now_ns: int, *, may_start:
     """Accept, begin or answer a requested restart.
 
     `may_start` is the result of `controller.can_start_resources`. Nothing is stopped that could not be started again.
+    An owner without its peer is verified only for a moment after each address probe, so the restart waits for one.
     """
     stage, token = parse_value(state.overrides.value(RESTART_OVERRIDE, group.name))
     is_running = group.phase is GroupPhase.RUNNING and not group.lifecycle.needs_recovery
     # Without its script, a stop would fail, and that can get the node fenced.
-    may_begin = may_start and is_running and group.environment.problem != SCRIPT_MISSING
+    is_possible = (
+        is_running and group.environment.problem != SCRIPT_MISSING and (may_start or not group.ownership.verified)
+    )
     if (restart := group.restart) is not None:
-        if result := _advance_accepted(state, group, restart, now_ns, may_begin=may_begin):
+        if result := _advance_accepted(state, group, restart, now_ns, is_possible=is_possible):
             group.restart = None
             if token == restart.token:  # otherwise a later request has replaced it
                 _answer(state, group, result, token, now_ns)
     elif group.is_owner and group.phase not in UNDECIDED_PHASES and is_unanswered(state, group):
-        service = _find_service(state, group, token) if stage == RestartStage.REQUESTED and may_begin else ""
+        service = _find_service(state, group, token) if stage == RestartStage.REQUESTED and is_possible else ""
         _answer(state, group, RestartStage.ACCEPTED if service else RestartStage.FAILED, token, now_ns)
         if service:
-            group.restart = AcceptedRestart(token, service, state.next_persist_seq)
+            group.restart = AcceptedRestart(token, service, state.next_persist_seq, now_ns)
 
 
 def _advance_accepted(
-    state: EngineState, group: Group, restart: AcceptedRestart, now_ns: int, *, may_begin: bool
+    state: EngineState, group: Group, restart: AcceptedRestart, now_ns: int, *, is_possible: bool
 ) -> RestartStage | None:
     """Begin an accepted restart once that is on disk. Return its result, or None while it is in progress."""
     if restart.begun_ns:
@@ -96,8 +101,10 @@ def _advance_accepted(
         )
         return RestartStage.DONE if has_restarted and group.phase is GroupPhase.RUNNING else RestartStage.FAILED
     is_saved = state.durable_seq >= restart.after_seq
-    if not may_begin or (not is_saved and state.disk_unusable):
+    if not is_possible or (not is_saved and state.disk_unusable):
         return RestartStage.FAILED
+    if not group.ownership.verified:
+        return RestartStage.FAILED if now_ns - restart.accepted_ns >= VERIFY_TIMEOUT_NS else None
     if is_saved:
         restart.begun_ns = now_ns
         group.log.add("restarting", kind="stop", resource=restart.first_service)

@@ -88,7 +88,8 @@ def test_local_tui_continues_through_the_tunnel_and_a_later_one_explains_the_mov
             assert c.hbctl("node1", "cluster", "stop", "--force").code == 0
             tmux.shows("via node2", f"{GROUP} moved node1 → node2")
             tmux.open_plan(GROUP, "R", "Restart")
-            tmux.press_until("y", lambda _: "asked-group-restart" in c.hbctl("node2", "events", "--json").out)
+            tmux.confirm()
+            assert '"restarting"' in c.hbctl("node2", "events", "--json").out
         with Tmux([c.socket("node2")], WIDE) as tmux:
             tmux.shows(f"{GROUP} moved node1 → node2")
             tmux.select(GROUP)

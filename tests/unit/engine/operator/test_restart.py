@@ -7,7 +7,9 @@ from msgspec.structs import replace
 
 from hbcore.engine import controller
 from hbcore.engine.groups.blockers import SCRIPT_MISSING
+from hbcore.engine.operator import restart
 from hbcore.engine.operator.postconditions import PendingCommand
+from hbcore.engine.policy import two_node
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND
 from hbcore.model.events import WallClockRead
@@ -94,6 +96,23 @@ def test_owner_that_may_not_start_resources_stops_nothing() -> None:
     engine.state.overrides.put("fencing", "node1", "node2", now_s=0, by="node2")
     command = request_restart(sim, 1)
     assert record_changes(sim, 0.5) == [] and command.failed_ns
+
+
+@pytest.mark.parametrize(("is_clean", "delay_s"), [(True, 2.0), (False, 2.6)])  # between two address probes
+def test_owner_without_its_peer_restarts_at_any_time(is_clean: bool, delay_s: float) -> None:
+    sim = MajoritySim(database_config(2))
+    sim.node(2).request_shutdown() if is_clean else sim.node(2).power_off()
+    sim.run(delay_s)
+    command = request_restart(sim, 1)
+    assert record_changes(sim, 2.5) == ["-proxy", "-mysqld", "+mysqld", "+proxy"] and command.done_ns
+
+
+def test_owner_that_is_never_verified_gives_up_the_restart(monkeypatch: pytest.MonkeyPatch) -> None:
+    sim = MajoritySim(database_config(2))
+    monkeypatch.setattr(two_node, "_is_ownership_verified", lambda *_: False)
+    monkeypatch.setattr(restart, "VERIFY_TIMEOUT_NS", SECOND)
+    command = request_restart(sim, 1)
+    assert record_changes(sim, 2) == [] and command.failed_ns
 
 
 def test_plan_says_that_a_named_address_is_not_restarted() -> None:
