@@ -145,8 +145,8 @@ class HbApp(BaseApp):
         yield SystemCommand(_("screenshot"), _("save a screenshot (SVG)"), self.deliver_screenshot)
 
     def action_command_palette(self) -> None:
-        """Open Textual's command palette with a translated placeholder."""
-        if not isinstance(self.screen, CommandPalette):
+        """Open Textual's command palette, except over a dialog, which its commands would close with all input."""
+        if self.screen is self.dashboard:
             palette = CommandPalette(placeholder=format_message("tui-palette-search"), id="--command-palette")
             self.push_screen(palette.set_class(self.model.glyphs.ascii, "-ascii"))
 
@@ -333,9 +333,13 @@ class HbApp(BaseApp):
         if self.screen is self.dashboard:
             self.action_perform("ui.menu")
 
-    def perform(self, action: UiAction) -> None:
-        self.model.selection = self.view.selection
-        if not action.is_offered(self):  # the selection has changed since the footer or a list showed it
+    def perform(self, action: UiAction, selection: str | None = None) -> None:
+        self.model.selection, view = self.view.selection, self.find_view(action)
+        if (  # the view or the selection has changed since the footer or a list showed the action
+            (view is not None and not isinstance(self.view, view))
+            or (action.kinds and selection not in (None, self.model.selection))
+            or not action.is_offered(self)
+        ):
             self.notify(format_message("tui-action-not-offered"), severity="warning", markup=False)
         elif (blocker := action.find_blocker(self)) is not None:
             self.notify(blocker, severity="warning", markup=False)
@@ -379,13 +383,14 @@ class HbApp(BaseApp):
     async def connect_to_cluster(self, targets: Sequence[str]) -> None:
         self.leave_history()
         try:
-            await self.feed.switch_cluster(targets)
+            closing = self.feed.switch_cluster(targets)
         except ControlError as error:
             self.notify(str(error), severity="warning", markup=False)
             return
         self.show_tab(OverviewTab.ID)
         self.dashboard.clear_filters()
         self.repaint()
+        await closing  # last, because the new cluster may open a host key dialog in the meantime
 
     # -- History -------------------------------------------------------------------------------------------------------
 
@@ -445,8 +450,11 @@ class HbApp(BaseApp):
         self.dashboard.show_view(self.dashboard.tab)
 
     def close_dialogs(self) -> None:
-        while self.screen is not self.dashboard:
-            self.pop_screen()
+        while (screen := self.screen) is not self.dashboard:
+            if isinstance(screen, HostKeyDialog):
+                screen.dismiss("abort")  # a connection is waiting for the answer
+            else:
+                self.pop_screen()
 
     def show_object(self, key: str) -> None:
         self.show_tab(OverviewTab.ID)

@@ -137,8 +137,11 @@ class BaseApp(TypeaheadApp):
         """Return the class of the view that declares an action, or None for a global action."""
         raise NotImplementedError
 
-    def perform(self, action: UiAction) -> None:
-        """Run an action, or notify the user why it is disabled."""
+    def perform(self, action: UiAction, selection: str | None = None) -> None:
+        """Run an action, or notify the user why it is disabled.
+
+        `selection` is the row for which the user chose the action. If that row has vanished, the cursor is on another.
+        """
         raise NotImplementedError
 
     def confirm(

@@ -193,13 +193,18 @@ class Dashboard(Screen[None]):
         now, source, entries = model.clock(), model.source, model.list_alarms()
         self._header_state = self._get_header_state()
         self._ring_for_new_alarms(entries)
-        alarms, sources = [entry.alarm for entry in entries], list(model.store.sources.values())
+        alarms = [entry.alarm for entry in entries]
         tiny = 0 < width < TINY_WIDTH or 0 < height < TINY_HEIGHT
         self.set_class(tiny, "-tiny")
         if tiny:
             self.top_bar.show(wrap_runs(header.render_tiny_line(source, now, alarms), width)[:height])
             return
-        self.top_bar.show([header.render_top_line(sources, source, now, time.time(), model.glyphs, width, alarms)])
+        if model.history_point is None:
+            self.top_bar.show([header.render_top_line(source, now, time.time(), model.glyphs, width, alarms)])
+        else:
+            live_entries = model.node_views.list_alarms(model.store, model.live_source, now)
+            health, __ = header.describe_health(model.live_source, now, [entry.alarm for entry in live_entries])
+            self.top_bar.show([header.render_history_line(model.history_point.status, health, time.time(), width)])
         self._paint_tabs()
         self._paint_notices(entries)
 

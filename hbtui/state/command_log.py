@@ -29,6 +29,7 @@ class CommandLogEntry(Struct):
         result: The latest report on its completion.
         undo_steps: The remaining steps to undo it, in order.
         caveat: What limits its success, or why its result is unknown.
+        config_digest: The digest of the configuration that it has put into effect, or "".
     """
 
     at: float
@@ -40,6 +41,7 @@ class CommandLogEntry(Struct):
     result: SettleResult | None = None
     undo_steps: list[UndoStep] = field(default_factory=list)
     caveat: str = ""
+    config_digest: str = ""
 
     @property
     def in_progress(self) -> bool:

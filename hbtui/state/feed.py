@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 from math import isinf
 
@@ -115,8 +115,8 @@ class StatusFeed:
         self._tasks = {target: asyncio.create_task(self._read_updates(target)) for target in self._sessions}
         self._supervisor = self._supervisor or asyncio.create_task(self._supervise())
 
-    async def switch_cluster(self, targets: Sequence[str]) -> None:
-        """Connect to new targets and close the previous sessions.
+    def switch_cluster(self, targets: Sequence[str]) -> Awaitable[None]:
+        """Connect to new targets at once. Await the result to close the previous sessions.
 
         Raises:
             ControlError: A target is invalid. The previous sessions remain in use.
@@ -124,7 +124,7 @@ class StatusFeed:
         sessions, tasks = self._sessions, self._tasks
         self.set_targets(targets)
         self.start()
-        await _close_sessions(sessions.values(), tasks.values())
+        return _close_sessions(sessions.values(), tasks.values())
 
     async def disconnect(self, transport: str) -> None:
         """Close all connections and clear the model.

@@ -40,7 +40,7 @@ from hbcore.messages import format_message
 from hbtui.data import filter
 from hbtui.data.merged_events import merge_events
 from hbtui.data.node_views import AlarmEntry, NodeViewSet
-from hbtui.data.store import STALE_AFTER_S, StatusSource, StatusStore
+from hbtui.data.store import StatusSource, StatusStore
 from hbtui.state.command_log import CommandLog
 from hbtui.state.history_cursor import HistoryPoint
 from hbtui.views import failover, formatting, split_brain_banner
@@ -162,13 +162,13 @@ class AppModel(Struct):
         """Return each node's own status, omitting stale ones except that of the displayed node."""
         if self.history_point is not None:
             return {self.history_point.status.node: self.history_point.status}
-        now, current_node = self.clock(), self.source.node
-        views = self.node_views.by_node(self.store).values()
-        return {
-            view.node: view.status
-            for view in views
-            if now - view.received_at < STALE_AFTER_S or view.node == current_node
-        }
+        nodes = {self.source.node, *self._list_responding()}
+        return {node: view.status for node, view in self.node_views.by_node(self.store).items() if node in nodes}
+
+    def _list_responding(self) -> list[str]:
+        """Return the nodes whose own status is not overdue. In a large cluster, most are polled only now and then."""
+        now, sources = self.clock(), self.store.sources.values()
+        return [source.node for source in sources if source.status is not None and source.age(now) < source.max_age_s]
 
     def add_peer_checks(self, status: ClusterStatus) -> ClusterStatus:
         """Return the displayed status with the health checks from the other nodes' own statuses, if those are fresh."""
@@ -237,8 +237,7 @@ class AppModel(Struct):
 
     def is_responding(self, node: str) -> bool:
         """True if the TUI has a fresh status from the node itself, even if its peers consider it lost."""
-        view = self.node_views.by_node(self.store).get(node)
-        return view is not None and self.clock() - view.received_at < STALE_AFTER_S
+        return node in self._list_responding()
 
     def render_banner(self, width: int, height: int) -> list[Cell]:
         """Return the lines of the split-brain banner, or an empty list if there is nothing to report.
@@ -410,6 +409,7 @@ class AppModel(Struct):
                 result = ApplyResult(refusal=error.message)
             refusal = result.refusal.text if result.refusal else ""
             self.log.record_config_change(time.time(), target, draft.command, refusal, reason, changed=result.changed)
+            self.log.entries[-1].config_digest = "" if refusal else result.config_digest
             return result
 
         return await asyncio.shield(apply_and_log())  # the change is logged even if its dialog is closed

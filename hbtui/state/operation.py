@@ -105,6 +105,13 @@ class Operation:
         """True if this is the operation that the undo key would revert."""
         return self.log_entry is not None and self.log_entry is self.model.log.last_undoable
 
+    @property
+    def undoes_later_change(self) -> bool:
+        """True if the configuration has changed again since the change that this is meant to undo."""
+        status, digest = self.model.status, self.undoes.config_digest if self.undoes is not None else ""
+        nodes = status.nodes if status is not None and digest else ()
+        return any(node.contact == "self" and node.config_digest not in (None, "", digest) for node in nodes)
+
     async def load_preview(self) -> None:
         """Ask the node what the operation would do now.
 
@@ -156,9 +163,10 @@ class Operation:
                 self.progress = "; ".join(message.text for message in result.messages)
         except ControlError as error:
             entry.command_id = 0  # only the lost daemon knew this ID
-            if self.model.store is store and await self._observe_effects(response.plan.effects):
-                return Outcome("done", self._format_elapsed("tui-plan-done", started_at))
             entry.caveat = format_message("tui-plan-unknown", reason=str(error))
+            if self.model.store is store and await self._observe_effects(response.plan.effects):
+                entry.caveat, entry.result = "", None
+                return Outcome("done", self._format_elapsed("tui-plan-done", started_at))
             return Outcome("failed", entry.caveat)
         code = "tui-plan-timeout" if not result.done else "tui-plan-done" if result.ok else "tui-plan-not-ok"
         text = format_message(code, elapsed=formatting.format_latency(max(1.0, result.elapsed_ms)))

@@ -98,7 +98,6 @@ def _justify(left: Cell, right: Cell, width: int) -> Cell:
 
 
 def render_top_line(
-    sources: list[StatusSource],
     current: StatusSource,
     now: float,
     wall_time: float,
@@ -109,8 +108,7 @@ def render_top_line(
     """Return the top line: verdict, cluster, counts and quorum, then the data's age, role, connected node and clock.
 
     Args:
-        sources: All sources, including the displayed one.
-        current: The displayed source. If it is historical, the result is that of `render_history_line`.
+        current: The displayed source.
         now: The current time, in monotonic seconds.
         wall_time: The current time, in Unix seconds.
         glyphs: The glyph set.
@@ -118,8 +116,6 @@ def render_top_line(
         alarms: The alarms of all nodes, which affect the verdict.
     """
     status = current.status
-    if current.phase == "history" and status is not None:
-        return render_history_line(sources, status, now, wall_time, width)
     state, fresh = _evaluate_state(current, now, alarms), current.is_fresh(now)
     # Each part has a priority, and the highest number is dropped first. Those with 0 are always kept.
     left: list[tuple[int, Cell]] = [(0, ((f" {format_message(f'tui-health-{state}')} ", _BADGE_TONES[state]),))]
@@ -172,14 +168,8 @@ def _render_counts(status: ClusterStatus, *, fresh: bool) -> list[Cell]:
     ]
 
 
-def render_history_line(
-    sources: list[StatusSource], status: ClusterStatus, now: float, wall_time: float, width: int
-) -> Cell:
+def render_history_line(status: ClusterStatus, live_health: str, wall_time: float, width: int) -> Cell:
     """Return the highlighted top line that shows which past moment is displayed and, if it fits, the health now."""
-    live_health = next(
-        (describe_health(source, now)[0] for source in sources if source.is_fresh(now)),
-        format_message("tui-health-unknown"),
-    )
     node = formatting.build_short_names([member.name for member in status.nodes]).get(status.node, status.node)
     ago = formatting.format_duration(wall_time - status.at)
     text = format_message(

@@ -44,6 +44,7 @@ class ActionList(PickerDialog):
         super().__init__(title, _build_columns(rows), rows, app.model.glyphs)
         self.frame.styles.width = min(MAX_WIDTH, app.size.width - 2)
         self.frame.styles.max_height = app.size.height - 2  # the verdict stays visible
+        self.row_key = app.view.selection
         app.clear_notifications()  # they would cover entries
 
     def list_hints(self) -> Sequence[KeyHint]:
@@ -58,7 +59,7 @@ class ActionList(PickerDialog):
             self.notify(blocker or "", severity="warning", markup=False)
         elif app.screen is self:
             self.dismiss(key)
-            app.call_later(app.perform, action)
+            app.call_later(app.perform, action, self.row_key)
 
 
 class ActionMenu(ActionList):

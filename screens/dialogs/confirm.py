@@ -4,7 +4,8 @@ Success closes the dialog and shows a toast. A failure stays on screen. The oper
 continues and reports its outcome if the dialog is closed early.
 
 Enter never applies anything when the dialog opens. Keys typed before a command's plan is visible are discarded. A `y`
-typed before the preview of a change arrives counts only if that has no refusal, error, warning, move or stop.
+typed before the preview of a change arrives counts only if that has no refusal, error, warning, move or stop,
+and is not an undo, whose content the user has not chosen.
 """
 
 from __future__ import annotations
@@ -226,7 +227,7 @@ class ConfirmDialog(ModalScreen[bool]):
     def on_mount(self) -> None:
         self.set_class(self.model.glyphs.ascii, "-ascii")
         self.frame.border_subtitle = Content(self.model.status.cluster if self.model.status else "")
-        if self._confirm_name or isinstance(self.operation.command, Action):
+        if self._confirm_name or self.operation.undoes or isinstance(self.operation.command, Action):
             self.app.discard_typeahead()
         self.set_interval(0.2, self.tick)
         self.refresh_preview()
@@ -251,7 +252,7 @@ class ConfirmDialog(ModalScreen[bool]):
         preview, confirmed_early = self.operation.preview, self.confirmed_early
         self.confirmed_early = False
         if isinstance(preview, DraftResult) and not (
-            validation.needs_review(preview) or self.note or self.name_missing
+            validation.needs_review(preview) or self.note or self.name_missing or self.operation.undoes
         ):
             if confirmed_early:
                 self.action_apply()
@@ -334,6 +335,8 @@ class ConfirmDialog(ModalScreen[bool]):
             ]
         if isinstance(command, Action) and command.confirm_off:
             warnings.insert(0, (format_message("tui-fence-why", node=command.node), "warn"))
+        if self.operation.undoes_later_change:
+            warnings.insert(0, (format_message("tui-undo-later-change"), "warn"))
         if self.sent_at is not None:
             warnings = [(text, "bad") for text in self.failure.details] if self.failure else []
         warning_lines = preview_view.render_warnings(warnings, model, width)

@@ -12,7 +12,7 @@ from itertools import islice
 from typing import Any, cast
 
 from textual.command import DiscoveryHit, Hit, Hits, Provider
-from textual.content import Content
+from textual.content import Content, Span
 
 from hbcore.api.schema import Action, ClusterStatus
 from hbcore.messages import format_message
@@ -37,7 +37,7 @@ def iter_commands(app: BaseApp, query: str = "") -> Iterator[PaletteEntry]:
         name = " ".join(dict.fromkeys(label.lower() for label in labels))
         name += f" {model.selection_name}".rstrip() if item.kinds else ""
         name += f"  ({key})" if (key := item.format_key(app)) else ""
-        yield name, item.find_blocker(app) or _(item.help), partial(app.perform, item)
+        yield name, item.find_blocker(app) or _(item.help), partial(app.perform, item, model.selection)
     if status is None:
         return
     if model.read_only_reason() is None:
@@ -75,6 +75,11 @@ def _iter_actions(status: ClusterStatus, query: str) -> Iterator[tuple[str, Acti
                     yield f"{verb} {name} {node.name}", Action(verb=f"group-{verb}", group=group.name, node=node.name)
 
 
+def _escape(text: str) -> str:
+    """Escape a help text, which the palette parses as markup. `textual.markup.escape` misses some brackets."""
+    return text.replace("[", "\\[")
+
+
 class PaletteProvider(Provider):
     """The Textual command provider for the palette. If the query is a time, it also offers to show the history then."""
 
@@ -84,7 +89,7 @@ class PaletteProvider(Provider):
 
     async def discover(self) -> Hits:
         for name, text, run in islice(iter_commands(self._host), MAX_SUGGESTIONS):
-            yield DiscoveryHit(Content(name), run, text=name, help=text)
+            yield DiscoveryHit(Content(name), run, text=name, help=_escape(text))
 
     async def search(self, query: str) -> Hits:
         at = parse_timestamp(query, time.time())
@@ -93,6 +98,7 @@ class PaletteProvider(Provider):
             yield Hit(1.0, Content(name), partial(self._host.show_history, at), text=name, help=text)
         matcher = self.matcher(query)
         for name, text, run in iter_commands(self._host, query.strip()):
-            score = matcher.match(name)
-            if score > 0:
-                yield Hit(score, matcher.highlight(name), run, text=name, help=text)
+            score, offsets = matcher.fuzzy_search.match(query, name)
+            if score > 0:  # `matcher.highlight` would parse the name as markup
+                spans = [Span(offset, offset + 1, matcher.match_style) for offset in offsets]
+                yield Hit(score, Content(name, spans), run, text=name, help=_escape(text))

@@ -17,6 +17,7 @@ from hbcore.api.client.public import ControlError
 from hbcore.api.schema import Action, ActionPlan, BackendCapabilities, ClusterStatus, Message, SettleResult
 from hbcore.pacemaker.backend import ABILITIES as PACEMAKER_ABILITIES
 from hbtui.app import TABS, HbApp
+from hbtui.state.command_log import describe_result
 from hbtui.widgets.live_table import LiveTable
 from screens.dialogs.action_lists import ActionMenu, HelpDialog
 from screens.dialogs.confirm import CONFIRM_DELAY_S
@@ -260,6 +261,8 @@ async def test_dialog_continues_through_another_node(tmp_path: Path, is_sent: bo
         assert old.server is not None
         await old.server.close()
         if is_sent:
+            await tui.until(lambda: app.model.log.entries[-1].command_id == 0)
+            assert describe_result(app.model.log.entries[-1])[1] == "warn", "the result is not known yet"
             await new.move(GROUP, NODE2)
             await tui.shows("Done after")
         else:
@@ -302,6 +305,32 @@ async def test_footer_menu_and_palette_follow_the_selection_and_work_by_mouse() 
         assert [(action.verb, action.node) for action in executed(tui)] == [("takeover", NODE2)]
         await tui.press("space", "colon")
         await tui.until(lambda: isinstance(tui.app.screen, CommandPalette))
+
+
+async def test_action_is_not_run_on_another_row_or_view_than_it_was_chosen_for() -> None:
+    async with running_tui(WIDE, large_status(2, 3, 1)) as tui:
+        await tui.select("group:group-001")
+        await tui.press("space")
+        groups = tui.cluster.current_status.groups
+        tui.cluster.update_status(groups=[groups[0], groups[2]])
+        await tui.until(lambda: tui.app.view.selection == "group:group-002")
+        await tui.press("X")
+        await tui.shows("does not apply")
+        assert not has_dialog(tui)
+        details = next(action for action in tui.app.all_actions if action.id == "overview.details")
+        await tui.press("2")
+        await tui.until(lambda: tui.app.view.selection.startswith("event:"))
+        tui.app.perform(details)  # as a click on the footer does before that is repainted
+        assert tui.app.view.ID == "events"
+
+
+async def test_palette_does_not_open_over_a_dialog() -> None:
+    async with running_tui(NARROW) as tui:
+        await tui.select(NODE1_ROW)
+        await tui.press("s")
+        dialog = await tui.wait_for_preview()
+        await tui.press("ctrl+p", "d")
+        await tui.until(lambda: dialog.shows_details)
 
 
 async def test_help_finds_the_actions_of_other_views_and_runs_an_offered_one() -> None:

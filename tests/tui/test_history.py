@@ -160,3 +160,14 @@ async def test_history_comes_from_a_peer_while_the_local_node_was_down() -> None
     assert visited == [(1199, NODE2), (1101, NODE2), (1050, NODE1)]
     between_events = await cursor.seek(1150)
     assert between_events is not None and between_events.status.node == NODE2
+
+
+async def test_history_bar_gives_the_live_verdict_with_the_alarms_of_other_nodes() -> None:
+    async with running_tui(WIDE) as tui:
+        tui.app.show_history(record_incident(tui) - 100)
+        await tui.until(lambda: tui.app.model.history_point is not None and "HEALTHY" in tui.lines[0])
+        store, other = tui.app.model.store, replace(degraded_status(), node=NODE2, groups=healthy_status().groups)
+        source = store.add_source("other")
+        source.phase, source.interval_s = "live", 600.0
+        store.publish("other", other, tui.app.model.clock())
+        await tui.until(lambda: "CRITICAL" in tui.lines[0])

@@ -130,11 +130,20 @@ async def test_typeahead_does_not_answer_an_unexpected_host_key_prompt() -> None
         prompt = asyncio.create_task(tui.app.prompt_host_key(UnknownHostKey("node9", 22, "ssh-ed25519", "SHA256:abc")))
         await asyncio.sleep(0)  # let the dialog start to open
         tui.type("wow", "enter", "escape")
-        await tui.shows("Trust once")
+        await tui.shows("SHA256:abc")
         await wait_until_idle(tui)
         assert not prompt.done() and isinstance(tui.app.screen, HostKeyDialog)
         await tui.press("o")
         assert await prompt == "once"
+
+
+async def test_host_key_prompt_is_answered_when_its_dialog_is_closed_by_navigation() -> None:
+    async with running_tui(WIDE) as tui:
+        prompt = asyncio.create_task(tui.app.prompt_host_key(UnknownHostKey("node9", 22, "ssh-ed25519", "SHA256:abc")))
+        await tui.shows("SHA256:abc")
+        tui.app.show_tab("events")
+        await tui.until(prompt.done)
+        assert prompt.result() == "abort"
 
 
 class SlowContainer(Vertical):

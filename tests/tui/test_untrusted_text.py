@@ -10,6 +10,7 @@ import msgspec
 import pytest
 
 from hbcore.api.schema import Action, ActionPlan
+from hbcore.messages import format_message
 from tests.support.tui.memory_cluster import degraded_status
 from tests.support.tui.pilot import NARROW, WIDE, running_tui
 from tests.support.tui.untrusted_status import hostile_status
@@ -78,3 +79,12 @@ async def test_unknown_state_values_are_displayed_as_unknown() -> None:
     node = msgspec.structs.replace(status.nodes[0], contact="by-rumour", connectivity="maybe")
     async with running_tui(WIDE, msgspec.structs.replace(status, groups=[group], nodes=[node, status.nodes[1]])) as tui:
         await tui.shows("promoted", "by-rumour", "maybe")
+
+
+async def test_palette_does_not_parse_names_and_reasons_as_markup() -> None:
+    status = degraded_status()
+    group = msgspec.structs.replace(status.groups[0], title="[/x]")
+    async with running_tui(WIDE, msgspec.structs.replace(status, groups=[group])) as tui:
+        await tui.select(f"group:{group.name}")
+        await tui.press("colon", *"start")
+        await tui.shows("start [/x]  (S)", format_message("tui-blocked-running", group="[/x]"))

@@ -22,6 +22,7 @@ from hbcore.messages.coded_text import get_argument, ref_of
 StepKind = Literal[
     "lost",
     "rejoined",
+    "answering",
     "fencing",
     "fence-failed",
     "fenced",
@@ -156,6 +157,7 @@ class FailoverTracker:
         self._placements: dict[str, tuple[str, int]] = {}  # by group: the node on which it is started or "", and epoch
         self._resource_states: dict[tuple[str, str], dict[str, str]] = {}  # by (node, group), then by resource
         self._is_lost: dict[tuple[str, str], bool] = {}  # by (node, reporter)
+        self._answering: dict[str, set[str]] = {}  # by reporter: the groups for whose address a lost node answers
         self._replay = _Replay(0.0)
         self._replay_key: object = None
 
@@ -165,7 +167,7 @@ class FailoverTracker:
         Nodes learn of a change at different times, so only the `primary` status, which the user sees, is believed about
         where groups run.
         """
-        steps = [*self._observe_nodes(status)]
+        steps = [*self._observe_nodes(status), *self._observe_answers(status)]
         for group in status.groups:
             if _is_movable(group):
                 if primary if group.kind else group.node == status.node:  # hbcored knows only its own resources
@@ -183,6 +185,12 @@ class FailoverTracker:
                     status.at, "lost" if is_lost else "rejoined", node.name, peer=status.node, approximate=True
                 )
             self._is_lost[key] = is_lost
+
+    def _observe_answers(self, status: ClusterStatus) -> Iterator[FailoverStep]:
+        groups = {group.name for group in status.groups if any(r.code == "why-vip-answers" for r in group.reasons)}
+        for group in groups - self._answering.get(status.node, set()):
+            yield FailoverStep(status.at, "answering", "", group)
+        self._answering[status.node] = groups
 
     def _observe_resources(self, group: GroupStatus, at: float) -> Iterator[FailoverStep]:
         node = group.node or ""
@@ -281,10 +289,13 @@ class _Replay:
         self._losses: dict[tuple[str, str], FailoverStep] = {}  # the latest, by (node, reporter)
         self._rejoined_at: dict[tuple[str, str], float] = {}  # for those of `_losses` that have ended
         self._fence_steps: dict[str, list[FailoverStep]] = {}  # by node
+        self._answered_at: dict[str, float] = {}  # by group: when a lost node was found to answer for its address
 
     def add(self, step: FailoverStep) -> None:
         contact = step.node, step.peer
-        if step.group:
+        if step.kind == "answering":
+            self._answered_at[step.group] = step.at
+        elif step.group:
             self._add_group_step(step)
         elif step.kind == "lost":
             if self._rejoined_at.pop(contact, None) is not None or contact not in self._losses:
@@ -359,6 +370,8 @@ class _Replay:
         since: float | None = None
         if steps and steps[0].kind == "lost":
             since = steps[0].at - self._deadtime_s
+            if self._answered_at.get(group, 0.0) > since:
+                since = None  # the service outlived the node's heartbeats
         elif steps and steps[0].kind not in (*_FENCE_KINDS, *_START_KINDS):
             since = steps[0].at
         cause = next((step.cause for step in steps if step.cause), "")

@@ -5,6 +5,7 @@ The lab's client verifies which node serves the page, and the screen is read fro
 
 from __future__ import annotations
 
+import re
 import time
 
 import pytest
@@ -42,7 +43,6 @@ def suspend_daemon(c: Cluster, tmux: Tmux, seconds: float) -> tuple[str, list[tu
             elapsed = time.monotonic() - stopped_at
             sample = parse_header(tmux.screen())
             assert sample is not None, tmux.screen()
-            assert sample.node == node, f"the TUI switched to {sample.node} after {elapsed:.2f} s"
             samples.append((elapsed, sample))
             time.sleep(0.05)
     finally:
@@ -51,12 +51,12 @@ def suspend_daemon(c: Cluster, tmux: Tmux, seconds: float) -> tuple[str, list[tu
 
 
 def assert_age_tracked(c: Cluster, tmux: Tmux, node: str, samples: list[tuple[float, Header]]) -> None:
-    """Assert that the displayed age kept up with the suspension, and that the data becomes live again."""
+    """Assert that the displayed age kept up while the suspended node was shown, and that data is live again."""
     recovery_s = tmux.until(
         lambda screen: (h := parse_header(screen)) is not None and h.phase == "live" and h.age < 1.0
     )
-    lag = max(elapsed - header.age for elapsed, header in samples)
-    first_aged_s = next((elapsed for elapsed, header in samples if header.age >= 1.0), 99.0)
+    lag = max((elapsed - header.age for elapsed, header in samples if header.node == node), default=0.0)
+    first_aged_s = next((elapsed for elapsed, header in samples if header.age >= 1.0 or header.node != node), 99.0)
     trace = ", ".join(f"{at:.1f}: {h.phase} {h.age:.1f}" for at, h in samples[:: max(1, len(samples) // 8)])
     print(f"{node} stopped: age behind by at most {lag:.2f} s, no longer under 1 s after {first_aged_s:.2f} s; {trace}")
     print(f"{node} continued: live after {recovery_s:.2f} s")
@@ -82,19 +82,22 @@ def test_tui_switches_over_and_shows_data_age_while_the_daemon_is_stopped() -> N
         tmux.until(lambda screen: not any("pinned" in row for row in get_selected_rows(screen)))
         since = time.monotonic()
         node, samples = suspend_daemon(c, tmux, 1.8)  # after 3 s the TUI would switch to the other node
-        assert all(header.phase == "live" for _, header in samples), "stale begins at 3 s"
+        assert all(header.phase == "live" for _, header in samples if header.age < 3.0), "stale begins at 3 s"
         assert_age_tracked(c, tmux, node, samples)
         c.wait_served(by="node1")
         assert net_outage_ms(c, c.report(since)["page"]) < 1000, "a stopped daemon must not interrupt the service"
 
 
 @pytest.mark.slow
-def test_narrow_tui_on_one_node_marks_data_stale_after_three_seconds() -> None:
+def test_narrow_tui_continues_through_the_tunnel_while_its_daemon_is_stopped() -> None:
     with Cluster() as c, Tmux([c.socket("node1")], NARROW) as tmux:
         start_cluster(c)
         tmux.shows("HEALTHY", "httpd")
         assert_switchover(c, tmux, "node2", ("node1", "s", "Standby node1"), "on node2")
-        node, samples = suspend_daemon(c, tmux, 3.7)
-        assert node == "node1"
-        assert samples[-1][1].phase == "stale", "older than 3 s is stale"
+        tmux.press_until("3", lambda screen: "RECEIVER" in screen)
+        tmux.until(lambda screen: bool(re.search(r"(?m)^[ >]node2 +✔", screen)))  # node2's own report
+        tmux.shows("via node1")
+        node, samples = suspend_daemon(c, tmux, 3.9)
+        assert (node, samples[-1][1].node) == ("node1", "node2"), "a status older than 3 s is replaced"
         assert_age_tracked(c, tmux, node, samples)
+        tmux.shows("via node1")

@@ -297,7 +297,7 @@ def test_freshness_text_reflects_connection_phase_and_data_age() -> None:
 @pytest.mark.parametrize("width", [40, 60, 80, 120])
 def test_top_line_has_the_verdict_first_and_the_age_of_stale_data_at_every_width(width: int) -> None:
     source = StatusSource("x", phase="live", role="viewer", node="node2", status=shop_status(), received_at=100.0)
-    fresh, stale = (join(header.render_top_line([source], source, now, 0.0, UNICODE, width)) for now in (100.3, 104.2))
+    fresh, stale = (join(header.render_top_line(source, now, 0.0, UNICODE, width)) for now in (100.3, 104.2))
     assert fresh.startswith(" HEALTHY  shop") and stale.startswith(" UNKNOWN  shop")
     assert cell_len(fresh) == cell_len(stale) == width
     assert "4.2 s" in stale and "3/3" not in stale and "yes" not in stale
@@ -356,9 +356,6 @@ def test_effects_are_done_when_the_status_shows_them() -> None:
     assert is_effect_done(PlannedEffect(kind="override", subject=group.name), status) is None
 
 
-def test_stale_status_is_unknown_and_the_history_bar_uses_a_live_source() -> None:
+def test_stale_status_is_unknown() -> None:
     dead = StatusSource("x", phase="lost", node=NODE1, status=healthy_status(), received_at=50.0)
-    live = StatusSource("y", phase="live", node=NODE2, status=degraded_status(), received_at=100.0)
     assert header.describe_health(dead, 100.3)[0] == "UNKNOWN"
-    ((text, _),) = header.render_history_line([dead, live], healthy_status(), 100.3, 0.0, 200)
-    assert header.describe_health(live, 100.3)[0] in text and "HEALTHY" not in text

@@ -64,6 +64,13 @@ def test_blocked_failover_has_its_reason_and_no_end() -> None:
     assert (failover.since, failover.until, failover.waiting) == (98.0, None, reasons[0].text)
 
 
+def test_downtime_is_unknown_if_the_lost_node_went_on_answering() -> None:
+    reasons = [Message(code="why-vip-answers", text="no failover")]
+    statuses = status(100.15, "unknown", "node1", lost=True, reasons=reasons), status(5000.0, "started", "node2")
+    failover = find(NODE_LOSS, *statuses)[0]
+    assert (kinds(failover)[0], failover.until, failover.downtime_s) == ("lost", 101.3, None)
+
+
 def test_resources_of_the_new_owner_are_steps() -> None:
     address, service = shop_status().groups[0].resources
     resources = [replace(address, since=101.15), replace(service, state="starting", since=101.2)]
