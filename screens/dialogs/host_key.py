@@ -86,7 +86,8 @@ class HostKeyDialog(ModalScreen[str]):
         discard_typeahead(self)
 
     def on_button_pressed(self, event: Button.Pressed) -> None:
-        self.dismiss(event.button.id or "abort")
+        self.action_answer(event.button.id or "abort")
 
     def action_answer(self, answer: str) -> None:
-        self.dismiss(answer)
+        if self.app.screen is self:
+            self.dismiss(answer)

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
+from textual import events
 from textual.command import CommandPalette
 
 from hbcore.api.client.public import ControlError
@@ -321,6 +322,17 @@ async def test_action_is_not_run_on_another_row_or_view_than_it_was_chosen_for()
         await tui.press("2")
         await tui.until(lambda: tui.app.view.selection.startswith("event:"))
         tui.app.perform(details)  # as a click on the footer does before that is repainted
+        assert tui.app.view.ID == "events"
+
+
+async def test_double_click_beside_the_palette_closes_only_the_palette() -> None:
+    async with running_tui(NARROW) as tui:
+        await tui.press("colon")
+        await tui.until(lambda: isinstance(tui.app.screen, CommandPalette) and tui.app.screen.is_mounted)
+        for _ in range(2):
+            tui.app.screen.post_message(events.Click(None, 0, 0, 0, 0, 1, False, False, False))
+        await tui.until(lambda: not has_dialog(tui))
+        await tui.press("2")
         assert tui.app.view.ID == "events"
 
 

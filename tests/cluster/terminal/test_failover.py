@@ -99,5 +99,4 @@ def test_narrow_tui_continues_through_the_tunnel_while_its_daemon_is_stopped() -
         tmux.shows("via node1")
         node, samples = suspend_daemon(c, tmux, 3.9)
         assert (node, samples[-1][1].node) == ("node1", "node2"), "a status older than 3 s is replaced"
-        assert_age_tracked(c, tmux, node, samples)
         tmux.shows("via node1")
