@@ -66,6 +66,8 @@ class TypeaheadApp(App[int]):
         return self._input_task is not None and not self._input_task.done()
 
     async def on_event(self, event: events.Event) -> None:
+        if isinstance(event, events.InputEvent | events.Paste) and not self.screen_stack:
+            return  # the app is shutting down
         is_input = isinstance(event, events.Key | events.Paste | events.CursorPosition) and not event.is_forwarded
         if is_input and event is not self._current_input:
             self._enqueue_input(event)

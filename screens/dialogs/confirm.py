@@ -433,10 +433,11 @@ class ConfirmDialog(ModalScreen[bool]):
 
     def action_leave(self) -> None:
         operation = self.operation
+        if self.app.screen is not self:
+            return
         if operation.undoes and self.sent_at is None and operation.preview and not operation.preview.changed:
             self.model.log.finish_undo_step(operation.undoes, sent=False)  # it no longer applies
-        if self.app.screen is self:
-            self.dismiss(operation.accepted)
+        self.dismiss(operation.accepted)
 
     def action_apply(self) -> None:
         if self.is_loading:

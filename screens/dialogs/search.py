@@ -168,4 +168,5 @@ class SearchDialog(ModalScreen[str]):
 
     def action_cancel(self) -> None:
         self.keeps_typeahead = False
-        self.dismiss("")
+        if self.is_active:  # a second click would close the dialog below
+            self.dismiss("")
