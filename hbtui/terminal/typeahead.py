@@ -77,7 +77,7 @@ class TypeaheadApp(App[int]):
     def pop_screen(self) -> AwaitComplete:
         """Close the top screen and discard the keys typed for it, unless it has `keeps_typeahead` set."""
         if len(self.screen_stack) < 2:  # both halves of a double click have dismissed the same dialog
-            return AwaitComplete.nothing()
+            return AwaitComplete()
         if not getattr(self.screen, "keeps_typeahead", False):
             self.discard_typeahead()
         return super().pop_screen()
