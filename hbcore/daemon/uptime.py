@@ -69,6 +69,8 @@ class Uptimes(Struct):
                 self.local[effect.group] = LocalUptime(None, resources)
                 if not resources:
                     del self.local[effect.group]
+            elif isinstance(effect, LogEvent) and effect.code == "group-stopped":  # finding it running again is news
+                self.local.pop(effect.about, None)
         return [effect for effect in effects if not (isinstance(effect, LogEvent) and self._is_adoption(effect))]
 
     def _is_adoption(self, entry: LogEvent) -> bool:

@@ -187,6 +187,8 @@ class ConfigurationTab(TableDetailView):
             case "settings":
                 data.settings = await client.query(ListSettings())
             case "alerts":
+                if loaded_revision != revision:  # a recipient may have another URL now
+                    data.tests.clear()
                 data.recipients = await client.query(ListAlertRecipients())
             case "constraints":
                 data.constraints = await client.query(ListConstraints())
@@ -288,7 +290,8 @@ class ConfigurationTab(TableDetailView):
     def edit_setting(self) -> None:
         from screens.dialogs.config_forms import build_setting_form
 
-        self.app.push_screen(build_setting_form(next(s for s in self.data.settings if s.key == self.selected_name)))
+        if (setting := next((item for item in self.data.settings if item.key == self.selected_name), None)) is not None:
+            self.app.push_screen(build_setting_form(setting))
 
     def reset_setting(self) -> None:
         title = format_message("tui-setting-reset", key=self.selected_name)
@@ -297,7 +300,7 @@ class ConfigurationTab(TableDetailView):
     def open_recipient_form(self, name: str = "") -> None:
         from screens.dialogs.config_forms import build_recipient_form
 
-        self.app.push_screen(build_recipient_form(self.model, name), lambda sent: self.data.tests.clear())
+        self.app.push_screen(build_recipient_form(self.model, name))
 
     def test_recipient(self) -> None:
         self.run_worker(self._send_test_alert(self.selected_name), exit_on_error=False)
@@ -330,7 +333,9 @@ class ConfigurationTab(TableDetailView):
         self.app.push_screen(build_constraint_form(self.list_groups()))
 
     def remove_constraint(self) -> None:
-        item = next(c for c in self.data.constraints if configuration.format_constraint_key(c) == self.selection)
+        by_key = {configuration.format_constraint_key(item): item for item in self.data.constraints}
+        if (item := by_key.get(self.selection)) is None:
+            return
         if item.kind == "other":
             text = format_message("pcmk-use-instead", command=f"pcs constraint delete {item.id}")
             self.notify(text, severity="warning", markup=False)

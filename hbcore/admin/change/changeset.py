@@ -98,15 +98,17 @@ class Changeset(Struct, frozen=True):
     def restarted_groups(self) -> dict[str, list[str]]:
         """The enabled groups in which the change disables resources, each with those resources.
 
-        A running group keeps the resources that it started with, so these groups are stopped for the change.
+        A running group keeps the resources that it started with, so `write` stops these and `reload` starts them.
+        A resource that was disabled by hand earlier may still run, but that is no reason for this change to restart it.
         """
         if self.rollout is None or not self.changed_files:
             return {}
-        restarted = {}
+        restarted, before = {}, _parse_groups(self.before)
         for group in parse_draft(self.after).groups:
             current = self.rollout.groups.get(group.name)
             if current is not None and current.target_state == "started":
                 active = {resource.name for resource in current.resources if not resource.disabled}
+                active &= before.get(group.name, {}).keys()
                 if names := [resource.name for resource in group.disabled if resource.name in active]:
                     restarted[group.name] = names
         return restarted
@@ -228,6 +230,7 @@ class Changeset(Struct, frozen=True):
                 continue
             except ControlError as error:
                 if updated_nodes:
+                    rollout.start_groups(self.restarted_groups, reason)
                     raise ControlError(
                         "review-partly-written", node=node, reason=error, done=", ".join(updated_nodes)
                     ) from None
@@ -280,13 +283,14 @@ class Changeset(Struct, frozen=True):
         except OSError as error:
             raise ControlError("receive-failed", path=error.filename or "-", error=error.strerror or error) from None
 
-    def reload(self, *, simultaneous: bool = False) -> None:
+    def reload(self, reason: str = "", *, simultaneous: bool = False) -> None:
         """Make every running node load the new configuration, one at a time unless `simultaneous` is set.
 
-        The version that `write` has stored is then logged as applied.
+        The version that `write` has stored is then logged as applied. The `restarted_groups` are started with the
+        operator's `reason`, even if a node fails to load it.
 
         Raises:
-            ControlError: A node did not load it.
+            ControlError: A node did not load it, or a group was left stopped.
         """
         if self.rollout is None:
             return
@@ -295,9 +299,12 @@ class Changeset(Struct, frozen=True):
             local_digests = {name: node.new.digest for name, node in self.transition.nodes.items()}
             # If only the new ping node answers, a node that has it would take the groups from one that does not.
             simultaneous = simultaneous or self.transition.changes_pings
-        self.rollout.reload(digests, simultaneous=simultaneous, local_digests=local_digests)
-        if self.changed_files and (versions := self.store.list_versions()):
-            self.rollout.log_applied(versions[0].number, versions[0].by)
+        try:
+            self.rollout.reload(digests, simultaneous=simultaneous, local_digests=local_digests)
+            if self.changed_files and (versions := self.store.list_versions()):
+                self.rollout.log_applied(versions[0].number, versions[0].by)
+        finally:
+            self.rollout.start_groups(self.restarted_groups, reason)
 
     def verify(self, report_progress: Callable[[str], object]) -> None:
         """Wait until the loaded change has taken effect: links work, load balancers have it, and new groups run.

@@ -120,10 +120,7 @@ def _apply(draft: Changeset, context: AdminContext, on_progress: ProgressCallbac
     refusal = None
     try:
         on_progress(make_message("review-loading"))
-        try:
-            draft.reload()
-        finally:
-            rollout.start_groups(draft.restarted_groups, context.reason)
+        draft.reload(context.reason)
         messages.append(make_message("review-loaded", nodes=", ".join((*rollout.peers, rollout.local_node))))
         if context.wait:
             draft.verify(lambda text: on_progress(Message(code="waiting", text=text)))

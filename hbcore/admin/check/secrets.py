@@ -31,7 +31,7 @@ def find_unusable_files(config: ClusterConfig, config_dir: Path, node: str) -> t
 
 def find_exposed_secrets(config: ClusterConfig, config_dir: Path) -> tuple[Problem, ...]:
     """Warn about passwords in world-readable files, and about those that a script receives on its command line."""
-    resources = [(group, resource) for group in config.groups for resource in group.resources]
+    resources = [(group, resource) for group in config.groups for resource in (*group.resources, *group.disabled)]
     reports = {name: ProblemReport(name) for name in ("haresources", HBCORE_YAML)}
     for group, resource in resources:
         if resource.secrets and resource.agent != "ocf":

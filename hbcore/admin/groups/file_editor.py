@@ -210,7 +210,7 @@ class GroupFileEditor:
         data = group_data.get("resources", {}).get(entry.resource, {})
         return ResourceConfigInfo(
             name=resource.name,
-            policy={key: value for key, value in data.items() if key not in ("check", "params")},
+            policy={key: value for key, value in data.items() if key not in ("check", "params", "disabled")},
             check=checks.describe_check(entry.check, self._resolve_check(data["check"])) if entry.check else {},
         )
 

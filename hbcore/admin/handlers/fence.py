@@ -278,7 +278,10 @@ def check_new_device(request: CheckNewFenceDevice, context: AdminContext) -> lis
     device = replace(
         device,
         options=(*device.options, *((name, value) for name, value in secrets.items() if value != MASK)),
-        secrets=tuple((name, stored[name]) for name, value in secrets.items() if value == MASK),
+        secrets=(
+            *((name, path) for name, path in device.secrets if name not in secrets),  # given as NAME_file=PATH
+            *((name, stored[name]) for name, value in secrets.items() if value == MASK),
+        ),
     )
     info = FenceDeviceInfo(node=node, level=1, agent=request.agent, params=options)
     checks = _check_from_all_nodes([(device, info)], request, config, context)

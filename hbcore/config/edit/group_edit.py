@@ -124,9 +124,8 @@ def edit(files: GroupFiles, group: int, change: GroupEdit) -> GroupFiles:
         )
     for index, word in change.replaced.items():
         text = haresources_edit.replace_word(text, group, index + 1, word)
-        # the policy may not suit another agent
         if word.partition("::")[0] != draft.words[index + 1].partition("::")[0]:
-            yaml, draft.names[index + 1] = _remove_policy(yaml, draft, index + 1), ""
+            yaml = _reset_policy(yaml, draft, index + 1)  # it may not suit another agent
         elif word != draft.words[index + 1] != draft.names[index + 1]:  # an entry under the old text would be orphaned
             path = ("groups", draft.name, "resources", draft.words[index + 1])
             yaml = yaml_edit.rename_key(yaml, path, draft.names[index + 1])
@@ -245,6 +244,27 @@ def _remove_policy(yaml: str, draft: _GroupDraft, index: int) -> str:
     return yaml
 
 
+def _reset_policy(yaml: str, draft: _GroupDraft, index: int) -> str:
+    """Like `_remove_policy`, but a disabled resource stays disabled."""
+    parent, name = ("groups", draft.name, "resources"), draft.names[index]
+    paths = [(*parent, key, "disabled") for key in (name, draft.words[index])]
+    values = [value for path in paths for value in yaml_edit.get_scalars(yaml, path)]
+    yaml = _remove_policy(yaml, draft, index)
+    return yaml_edit.set_data(yaml, paths[0], values[0]) if values else yaml
+
+
+def _rename_policies(yaml: str, draft: _GroupDraft, group: GroupLine) -> str:
+    """Return `yaml` with the resources' keys from before the edit replaced by their names in `group`."""
+    parent, names = ("groups", draft.name, "resources"), [resource.name for resource in group.resources]
+    renames = [(old, new) for old, new in zip(draft.names[1:], names, strict=True) if yaml and old and old != new]
+    # Two instances of an agent may swap their names. No real name contains a space.
+    for old, new in renames:
+        yaml = yaml_edit.rename_key(yaml, (*parent, old), f"new {new}")
+    for _, new in renames:
+        yaml = yaml_edit.rename_key(yaml, (*parent, f"new {new}"), new)
+    return yaml
+
+
 def _finish_edit(
     files: GroupFiles,
     text: str,
@@ -277,9 +297,7 @@ def _finish_edit(
         for kind in RELATIONS:
             if renamed and kind in yaml:  # each call parses the whole text
                 yaml = yaml_edit.replace_scalars(yaml, ("groups", draft.name, kind), renamed)
-        for old_name, resource in zip(draft.names[1:], group.resources, strict=True):
-            if yaml and old_name and old_name != resource.name:
-                yaml = yaml_edit.rename_key(yaml, ("groups", draft.name, "resources", old_name), resource.name)
+        yaml = _rename_policies(yaml, draft, group)
         if yaml and draft.name and draft.name != group.name:
             yaml = yaml_edit.rename_key(yaml, ("groups", draft.name), group.name)
         if draft is edited and change is not None:

@@ -5,7 +5,7 @@ MESSAGES: dict[str, str] = {
     "help-fence-list": "List the fence devices and unprotected nodes. Devices are tried in the order of their LEVEL, "
     "and all devices of a level must succeed. No device is contacted; use `hbctl fence test` for that.",
     "example-fence-list": "hbctl fence list",
-    "help-fence-agents": "List the installed fence agents, or show the parameters of one.",
+    "help-fence-agents": "List the fence agents, or show the parameters of one.",
     "example-fence-agents": "hbctl fence agents\nhbctl fence agents fence_ipmilan",
     "help-fence-agents-agent": "the fence agent to describe",
     "help-fence-add": "Add a fence device for a node. Run this once for each node, and install the package "

@@ -175,6 +175,9 @@ def test_new_device_is_tested_without_saving_it_or_its_password(place: Path, mon
     edited = CheckNewFenceDevice(node="node2", agent="fence_pdu", params={"ip": b"b", "password": MASK.encode()})
     dispatch.run_query(edited, AdminContext(config_dir=place))
     assert log.read_text().endswith(f"ip=b\npassword={SECRET}\n"), "the mask stands for the stored password"
+    (path,) = (place / "secrets").glob("fence-password*")
+    assert hbctl(place, f"fence test node2 fence_pdu ip=c password_file={path}")[0] == 0
+    assert log.read_text().endswith(f"ip=c\npassword={SECRET}\n")
 
 
 def test_agents_are_listed_and_described_without_deprecated_parameters(place: Path) -> None:

@@ -238,3 +238,25 @@ def test_invalid_request_changes_nothing(place: Path, line: str, code: str) -> N
     status, result = hbctl(place, line)
     assert status != 0 and result["error"]["code"] == code
     assert read_files(place) == (BASE["haresources"], YAML)
+
+
+def test_disabled_resource_stays_disabled_when_it_gets_another_agent(place: Path) -> None:
+    change(place, "resource set httpd --stop-timeout 99")
+    change(place, "resource disable httpd")
+    assert read_group_definition(AdminContext(config_dir=place), "web").members[1].policy == {"stop": "99"}
+    change(place, "group edit web --set httpd named")
+    (resource,) = load_group(place, 0).disabled
+    assert resource.name == "named" and resource.policy.stop_ns != 99 * SECOND
+
+
+def test_reordered_instances_of_an_agent_keep_their_own_policies(place: Path) -> None:
+    """They differ only in their passwords, so they are named by position."""
+    (place / "haresources").write_text(f"node1 {WEB} named::password=a named::password=b\n")
+    policies = "{'named::2': {stop: 22}, 'named::1': {stop: 11}}"
+    (place / "hbcore.yaml").write_text(f"schema: 1\ngroups:\n  {WEB}:\n    resources: {policies}\n")
+    assert hbctl(place, f"group edit {WEB} --start-order named::2 --start-order named::1")[0] == 0
+    resources = load_group(place, 0).resources[1:]
+    assert [(item.args[0], item.policy.stop_ns // SECOND) for item in resources] == [
+        ("password=b", 22),
+        ("password=a", 11),
+    ]
