@@ -316,11 +316,8 @@ def _build_group(
         holder = _find_maintained_holder(state, group, now_ns)
     run_state = _group_run_state(state, group, holder, now_ns)
     since = _to_unix_time(group.lifecycle.since_ns, now_ns)
-    disabled_state = "stopped"
     if holder in state.peers:
         report = state.peers[holder].group_report(group.wire_id)
-        if report is not None and report.digest != group.digest:  # the holder's configuration may still enable them
-            disabled_state = "unknown"
         seen = RemoteState(run_state, holder, report.epoch if report is not None else 0, since)
         # While the holder reloads, it probes the group again, which does not interrupt it.
         is_probing = report is not None and report.state is GroupRunState.UNKNOWN
@@ -330,7 +327,7 @@ def _build_group(
         since = uptime.since or since
         for member, resource in zip(group.lifecycle.resources, resources, strict=True):
             resource["since"] = uptime.resources.get(member.resource.name, resource["since"])
-    resources += (_build_disabled_resource(resource, disabled_state) for resource in definition.disabled)
+    resources += map(_build_disabled_resource, definition.disabled)
     fields: dict[str, object] = {
         "name": group.name,
         "title": definition.title,
@@ -488,11 +485,11 @@ def _build_resource(
     }
 
 
-def _build_disabled_resource(resource: Resource, resource_state: str) -> dict[str, object]:
+def _build_disabled_resource(resource: Resource) -> dict[str, object]:
     return {
         "name": resource.name,
         "agent": _format_agent(resource),
-        "state": resource_state,
+        "state": "stopped",
         "node": None,
         "failcount": 0,
         "reasons": [make_message("why-resource-disabled", resource=resource.name)],

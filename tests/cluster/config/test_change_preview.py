@@ -131,16 +131,13 @@ def test_constraint_resource_and_check_take_effect_on_a_running_group(c: Cluster
 
 @pytest.mark.slow
 def test_resource_disabled_by_hand_keeps_running_and_another_change_does_not_restart_its_group(c: Cluster) -> None:
-    def read_state(node: str) -> str:
-        return "".join(item["state"] for item in find_group(c, node, SECOND).get("resources", [])[1:])
-
     assert c.hbctl("node1", "group", "edit", SECOND, "--add", "marker").code == 0
     for path in (c.directory(node, "config") / "hbcore.yaml" for node in NODES):
         write_file(path, set_data(path.read_text(), ("groups", SECOND, "resources", "marker", "disabled"), "true"))
     owner = until(lambda: find_group(c, "node3", SECOND).get("node"))
-    for node in sorted(NODES, key=lambda node: node == owner):
+    for node in NODES:
         assert c.hbctl(node, "system", "reload").code == 0
-        until(lambda: read_state(node) == ("started" if node == owner else "unknown"), 60)  # noqa: B023
+    until(lambda: [item["state"] for item in find_group(c, owner, SECOND).get("resources", [])] == ["started"] * 2, 60)
     until(lambda: not any(node["unreachable"] for node in c.status(owner)["nodes"]), 60)
     request = {"type": "edit-group", "group": VIP, "settings": {"note": "unrelated"}}
     assert c.call_api(owner, "draft", timeout=60, request=request)["stops"] == []

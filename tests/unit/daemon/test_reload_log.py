@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from hbcore.daemon.reload_log import ROLLOUT_STEP_NS, ReloadLogFilter
+from hbcore.daemon.uptime import LocalUptime, Uptimes
 from hbcore.model.config import SECOND
 from hbcore.model.effects import LogEvent
 from tests.support.engine.single_node import owner_node
@@ -37,3 +38,12 @@ def test_configuration_difference_is_logged_only_if_it_lasts() -> None:
     assert pass_through(log_filter, node.now + ROLLOUT_STEP_NS - 1) == []
     assert pass_through(log_filter, node.now + ROLLOUT_STEP_NS) == ["config-mismatch"]
     assert pass_through(log_filter, node.now + ROLLOUT_STEP_NS, "config-in-sync") == ["config-in-sync"]
+
+
+def test_group_that_is_found_running_after_it_has_stopped_is_logged() -> None:
+    """A resource that had already failed gets no stop operation, so its start time is still on record."""
+    uptimes = Uptimes(local={"web": LocalUptime(1.0, {"httpd": 1.0})})
+    found, stopped = LogEvent("group-found", about="web"), LogEvent("group-stopped", about="web")
+    assert uptimes.filter_effects([found]) == []
+    assert uptimes.filter_effects([stopped]) == [stopped]
+    assert uptimes.filter_effects([found]) == [found]
