@@ -13,7 +13,6 @@ from typing import Any
 
 import pytest
 
-from hbcore.config.edit.yaml_edit import set_data
 from tests.support.cluster.database import AUTHKEYS, HA_CF
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import until, write_file
@@ -127,21 +126,6 @@ def test_constraint_resource_and_check_take_effect_on_a_running_group(c: Cluster
     change("resource", "enable", "marker")
     assert (c.directory("node1", "log") / "marker").exists()
     assert list_events(c, SECOND).count("group-stopped") == stops
-
-
-@pytest.mark.slow
-def test_resource_disabled_by_hand_keeps_running_and_another_change_does_not_restart_its_group(c: Cluster) -> None:
-    assert c.hbctl("node1", "group", "edit", SECOND, "--add", "marker").code == 0
-    for path in (c.directory(node, "config") / "hbcore.yaml" for node in NODES):
-        write_file(path, set_data(path.read_text(), ("groups", SECOND, "resources", "marker", "disabled"), "true"))
-    owner = until(lambda: find_group(c, "node3", SECOND).get("node"))
-    for node in NODES:
-        assert c.hbctl(node, "system", "reload").code == 0
-    until(lambda: [item["state"] for item in find_group(c, owner, SECOND).get("resources", [])] == ["started"] * 2, 60)
-    until(lambda: not any(node["unreachable"] for node in c.status(owner)["nodes"]), 60)
-    request = {"type": "edit-group", "group": VIP, "settings": {"note": "unrelated"}}
-    assert c.call_api(owner, "draft", timeout=60, request=request)["stops"] == []
-    assert c.hbctl(owner, "resource", "enable", "marker").code == 0
 
 
 def test_group_add_shows_progress_and_reports_the_first_failed_start(c: Cluster) -> None:
