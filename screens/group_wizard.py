@@ -130,15 +130,22 @@ class GroupWizard(ModalScreen[None]):
     app = getters.app(BaseApp)
 
     def __init__(
-        self, model: AppModel, group: str = "", config: GroupConfigInfo | None = None, resource: str | None = None
+        self,
+        model: AppModel,
+        group: str = "",
+        config: GroupConfigInfo | None = None,
+        resource: str | None = None,
+        *,
+        at_check: bool = False,
     ) -> None:
-        """Resume the group's draft, unless its configuration has changed since, or else begin one.
+        """Resume the group's draft, or else begin one.
 
         Args:
             model: The app's model, which keeps the drafts.
             group: The ID of the group to edit, or "" to add one.
             config: The configuration of that group.
             resource: The name of the resource whose page to open first.
+            at_check: Start at the health check of that resource or of the group.
         """
         super().__init__()
         self.model = model
@@ -147,16 +154,20 @@ class GroupWizard(ModalScreen[None]):
         self.catalog = ResourceCatalog([node.name for node in status.nodes] if status else [])
         self.templates = {item.name: item for item in templates.TEMPLATES if model.source.supports(item.requires)}
         kept = model.group_drafts.get(group)
-        self.draft = kept if kept is not None and kept.config == config else self.begin_draft(group, config)
-        self.notice = format_message("tui-wizard-resumed") if self.draft is kept else ""
+        self.draft = kept or self.begin_draft(group, config)
+        self.notice = format_message("tui-wizard-resumed") if kept else ""
+        if config is not None and config != self.draft.config:
+            self.rebase_draft(config)
         names = (resource, (resource or "").rpartition("@")[0])  # the instance of a clone is called NAME@NODE
         self.page: Page = next((r for r in self.draft.resources if r.original and r.original.name in names), "basics")
+        self._first_field = ""
+        if at_check:
+            checked, self._first_field = self.draft.prepare_check(self.resource)
+            self.page = checked or "policy"
         self.form = WizardForm(())
         self.is_validating = False
-        self._fields: dict[
-            Page, list[FormField]
-        ] = {}  # a cache, because every keystroke updates the marks of all pages
-        self._inventory_loaded = asyncio.Event()
+        self._fields: dict[Page, list[FormField]] = {}  # cached, because every keystroke updates all pages' marks
+        self._inventory_loaded, self._fence_agents_loaded = asyncio.Event(), asyncio.Event()
         self._validation_timer: Timer | None = None
         self._validated_request: ChangeRequest | None = None  # the one whose findings are shown
 
@@ -167,6 +178,11 @@ class GroupWizard(ModalScreen[None]):
         draft = GroupDraft(has_checks=has_checks)
         draft.select_template(templates.TEMPLATES[0], self.other_groups)
         return draft
+
+    def rebase_draft(self, config: GroupConfigInfo) -> None:
+        self.draft, self.notice = self.draft.rebase(config), format_message("tui-wizard-rebased")
+        if self.draft.is_edited:
+            self.model.group_drafts[self.draft.group] = self.draft
 
     def compose(self) -> ComposeResult:
         glyphs = self.model.glyphs
@@ -201,6 +217,8 @@ class GroupWizard(ModalScreen[None]):
         self.app.clear_notifications()  # they would cover the buttons
         self.load_inventory()
         await self.show_page(self.page)
+        if self._first_field:
+            self.form.focus_field(self._first_field)
 
     # -- What the nodes have installed ---------------------------------------------------------------------------------
 
@@ -209,18 +227,22 @@ class GroupWizard(ModalScreen[None]):
         try:
             client = self.model.get_client(self.model.source.target)
             inventories = await client.get_inventory()
-            self.catalog.add_inventories(inventories)  # usable even if the fence agents are slow or fail to load
+            self.catalog.add_inventories(inventories)
+            self._inventory_loaded.set()  # only the search waits for the fence agents
+            self.suggest_web_server()
+            self.paint()
             if self.model.source.supports("fence-agents"):
                 self.catalog.add_inventories(inventories, await client.list_agents(fencing=True))
         except ControlError as error:
             self.notice = str(error)
         self._inventory_loaded.set()
-        self.suggest_web_server()
+        self._fence_agents_loaded.set()
         self.paint()
 
-    async def wait_for_inventory(self) -> None:
+    async def wait_for_inventory(self, *, with_fence_agents: bool = False) -> None:
+        loaded = self._fence_agents_loaded if with_fence_agents else self._inventory_loaded
         with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self._inventory_loaded.wait(), LOAD_TIMEOUT_S)
+            await asyncio.wait_for(loaded.wait(), LOAD_TIMEOUT_S)
         self.suggest_web_server()
 
     def suggest_web_server(self) -> None:
@@ -229,7 +251,8 @@ class GroupWizard(ModalScreen[None]):
         if web_server and web_server is not self.page and SERVICE_KEY not in web_server.values and status is not None:
             resources = [resource for group in status.groups for resource in group.resources]
             used = {name for resource in resources for name in (resource.name, resource.agent.partition(":")[2])}
-            web_server.values[SERVICE_KEY] = next(iter(self.catalog.list_web_servers(used)), "")
+            if servers := self.catalog.list_web_servers(used):  # if none, the inventory may still arrive
+                web_server.values[SERVICE_KEY] = servers[0]
 
     async def load_metadata(self, resource: WizardResource) -> None:
         """Fetch what the resource's page needs. Without it, the page has only the parameters that are set."""
@@ -279,6 +302,8 @@ class GroupWizard(ModalScreen[None]):
         if isinstance(page, WizardResource) and page.kind == "balancer" and self.app.shown_demo is not None:
             return {SERVERS_KEY: format_message("tui-demo-no-balancer")}
         errors = fields.find_errors(self.get_fields(page), self.get_values(page))
+        if not errors and isinstance(page, WizardResource) and self.draft.is_duplicate(page):
+            return {self.get_fields(page)[0].key: format_message("tui-wizard-duplicate")}
         if not errors or not isinstance(page, WizardResource) or page.original is None:
             return errors
         old_values = page.original.values
@@ -289,6 +314,8 @@ class GroupWizard(ModalScreen[None]):
         """Replace the form with that of `page`. With `focus`, the first field that needs input gets the focus."""
         if isinstance(page, WizardResource):
             await self.load_metadata(page)
+        if self not in self.app.screen_stack or page not in self.pages:  # clicks are handled during that wait
+            return
         async with self.content.batch():  # it also locks: keys and clicks are handled by different tasks
             self.page, old_form = page, self.form
             self._fields.pop(page, None)
@@ -300,6 +327,7 @@ class GroupWizard(ModalScreen[None]):
                 await old_form.remove()
             await self.content.mount(self.form)
             self.paint()
+            self.place_cursors()
             self.show_problems()
             if focus and self.template_table.display:
                 self.set_focus(self.template_table)
@@ -310,14 +338,14 @@ class GroupWizard(ModalScreen[None]):
     def store_form(self) -> None:
         """Copy the form's values to the draft."""
         values, stored = self.form.values, self.get_values(self.page)
-        changed = {key: value for key, value in values.items() if value != stored.get(key, "")}
+        changed = fields.find_edits(stored, values)
         if not changed:
             return
         if (resource := self.resource) is None:
             stored |= changed
         else:
             self.draft.update_resource(resource, changed)
-            self.form.set_values({key: stored[key] for key in values if stored.get(key, "") != values[key]})
+            self.form.set_values({key: stored[key] for key in fields.find_edits(stored, values)})
             resource.problems = None
         self.note_edit()
 
@@ -392,6 +420,8 @@ class GroupWizard(ModalScreen[None]):
                     await self.show_page(page)
                 self.form.show_errors(errors, focus=True)
                 return
+        if not await self.check_config_unchanged() or not self.is_active:  # a double click opens only one review
+            return
         draft = self.draft
 
         def on_close(sent: bool) -> None:
@@ -403,6 +433,24 @@ class GroupWizard(ModalScreen[None]):
 
         title = self.title_text if draft.config else format_message("tui-wizard-add", group=draft.options["name"])
         self.app.confirm(draft.build_request(), title, on_close=on_close)
+
+    async def check_config_unchanged(self) -> bool:
+        """Return whether the draft is still based on the group's configuration. If not, rebase it and say so."""
+        if self.draft.config is None:
+            return True
+        try:
+            config = await self.model.get_client(self.model.source.target).get_group_config(self.draft.group)
+        except ControlError as error:
+            self.notice = str(error)
+            self.paint()
+            return False
+        if config == self.draft.config:
+            return True
+        self.rebase_draft(config)
+        self._fields.clear()
+        self.app.discard_typeahead()
+        await self.show_page("basics")
+        return False
 
     def action_leave(self) -> None:
         if self.draft.is_edited:
@@ -452,7 +500,9 @@ class GroupWizard(ModalScreen[None]):
         self.app.push_screen(SearchDialog(_("Disks"), self.catalog.list_disk_entries()), on_choice)
 
     async def open_search(self, service: WizardResource | None) -> None:
-        await self.wait_for_inventory()
+        await self.wait_for_inventory(with_fence_agents=True)
+        if not self.is_active:
+            return
         has_balancer = self.draft.config is None and self.model.source.supports("directors")
         built_in = [] if service else ["address", "disk", *(["balancer"] if has_balancer else [])]
 
@@ -494,6 +544,7 @@ class GroupWizard(ModalScreen[None]):
             resources.remove(self.resource)
             resources.insert(index, self.resource)
             self.note_edit()
+            self.place_cursors()
 
     async def action_remove(self) -> None:
         resources = self.draft.resources
@@ -585,7 +636,6 @@ class GroupWizard(ModalScreen[None]):
         if draft.template is not None and self.page == "basics":
             rows = [Row(t.name, (cell(_(t.title)), cell(self.describe(t), "muted"))) for t in self.templates.values()]
             self.template_table.show((Column("TEMPLATE", 23), Column("", 0)), rows)
-            self.template_table.select(draft.template.name)
         self.sidebar.display = resource is not None
         if resource is not None:
             rows = [
@@ -593,11 +643,21 @@ class GroupWizard(ModalScreen[None]):
                 for index, item in enumerate(draft.resources)
             ]
             self.resource_table.show((Column("START ORDER", 0),), rows)
-            self.resource_table.select(str(draft.resources.index(resource)))
         self.heading.show(self.render_heading(resource) if resource else [])
         self.messages.show(list(self.render_messages()) or [()])
         self.back_button.disabled = self.page == "basics"
         self.key_line.show(list(self.list_hints()))
+
+    def place_cursors(self) -> None:
+        """Select the current template and resource.
+
+        `paint` must not do this. Workers call it at any time, which would revert a cursor movement whose message has
+        not been handled yet.
+        """
+        if self.draft.template is not None:
+            self.template_table.select(self.draft.template.name)
+        if self.resource is not None:
+            self.resource_table.select(str(self.draft.resources.index(self.resource)))
 
     def describe(self, template: templates.GroupTemplate) -> str:
         is_disabled = "balancer" in template.parts and self.app.shown_demo is not None

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import itertools
 import re
-from collections.abc import Container, Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -24,7 +24,7 @@ from hbtui.wizard.resources import (
     load_resource,
     select_values,
 )
-from hbtui.wizard.templates import GroupTemplate, build_part
+from hbtui.wizard.templates import DEFAULT_URL, GroupTemplate, build_part
 
 CONSTRAINT_KEYS = ("starts-after", "runs-with", "never-with")
 
@@ -85,6 +85,11 @@ class GroupDraft:
         self.resources.insert(index, resource)
         return index
 
+    def is_duplicate(self, resource: WizardResource) -> bool:
+        """True if a new resource equals another. The nodes would skip it, which shifts the positions in the request."""
+        spec = resource.spec if resource.original is None else ""
+        return bool(spec) and any(other is not resource and other.spec == spec for other in self.resources)
+
     def update_resource(self, resource: WizardResource, values: Mapping[str, str]) -> None:
         """Store the values of a resource's fields, and adjust the defaults that depend on them.
 
@@ -102,6 +107,68 @@ class GroupDraft:
         for other in self.resources:
             if other.original is None and other.arguments.get("datadir") == f"{old.get('directory', '')}/mysql":
                 other.values["arg.datadir"] = f"{new.get('directory', '')}/mysql"
+
+    def prepare_check(self, resource: WizardResource | None) -> tuple[WizardResource | None, str]:
+        """Return the resource whose health check to edit, or None for the group's own, and the key of its field.
+
+        That is `resource` if it is a service or has a check, or else the last one of which this is true. If there is no
+        check yet and nothing has been entered, one for HTTP is proposed.
+        """
+        checked = [item for item in self.resources if item.values.get(f"{CHECK}kind")]
+        services = [item for item in self.resources if item.kind in ("service", "agent")]
+        if resource not in (*checked, *services):
+            resource = next(reversed(checked or services), None)
+        values, prefix = (resource.values, CHECK) if resource else (self.options, self.check_prefixes[0])
+        if not values.get(f"{prefix}kind") and not self.is_edited:
+            values |= build_check_values({"http": DEFAULT_URL}, prefix)
+        return resource, prefix + (values.get(f"{prefix}kind") or "kind")
+
+    # -- Changes by others ---------------------------------------------------------------------------------------------
+
+    def rebase(self, config: GroupConfigInfo) -> GroupDraft:
+        """Return a draft with the same edits, made to a newer configuration of the group.
+
+        Without this, the request would revert newer parameters, and its positions could refer to other resources. Edits
+        to a resource or check that no longer exists are dropped.
+        """
+        assert self.config is not None, "a new group has no configuration that could change"
+        draft = GroupDraft.from_config(self.group, config, has_checks=self.has_checks)
+        names = dict(zip(self.check_prefixes, [*self.config.checks, ""], strict=True))
+        prefixes = dict(zip([*config.checks, ""], draft.check_prefixes, strict=True))
+        for key, value in _compare(_read_options(self.config), self.options).items():
+            head, dot, setting = key.partition(".")
+            if not dot:
+                draft.options[key] = value
+            elif prefix := prefixes.get(names[head + dot]):
+                draft.options[prefix + setting] = value
+        draft.resources = self._rebase_resources(self.config, draft.resources) or draft.resources
+        draft.is_edited = self.is_edited
+        return draft
+
+    def _rebase_resources(self, old: GroupConfigInfo, current: Sequence[WizardResource]) -> list[WizardResource]:
+        by_name = {item.original.name: item for item in current if item.original}
+        by_spec = {item.spec: item for item in current}  # a second instance of its agent renames a resource
+        successors = {
+            member.name: by_name.get(member.name) or by_spec.get(spec)
+            for spec, member in zip(old.resources, old.members, strict=True)
+        }
+        names = [item.original.name for item in self.resources if item.original]
+        kept = list(dict.fromkeys(filter(None, map(successors.get, names))))
+        resources = [item for item in current if item in kept or item not in successors.values()]
+        if names != sorted(names, key=list(successors).index):
+            reordered = iter(kept)
+            resources = [next(reordered) if item in kept else item for item in resources]
+        position = 0
+        for item in self.resources:
+            if item.original is None:
+                resources.insert(position, item)
+                position += 1
+            elif (successor := successors[item.original.name]) is not None:
+                successor.values |= _compare(item.original.values, item.values)
+                if (item.kind, item.agent) != (item.original.kind, item.original.agent):
+                    successor.kind, successor.agent, successor.values = item.kind, item.agent, item.values
+                position = resources.index(successor) + 1
+        return resources
 
     # -- The request ---------------------------------------------------------------------------------------------------
 

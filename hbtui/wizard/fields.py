@@ -230,6 +230,11 @@ def _validate_monitor(value: str) -> str | None:
     return None if value == "never" else validate_duration(value)
 
 
+def find_edits(stored: Mapping[str, str], form_values: Mapping[str, str]) -> dict[str, str]:
+    """Return the values of a form that differ from the stored ones. That a form strips white space is not an edit."""
+    return {key: value for key, value in form_values.items() if value not in (old := stored.get(key, ""), old.strip())}
+
+
 def find_errors(fields: Sequence[FormField], values: Mapping[str, str]) -> dict[str, str]:
     """Return the errors that a form with these fields would report, by key, without creating that form."""
     complete = {field.key: values.get(field.key, "") for field in fields}

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from hbcore.api.client.public import ControlError
 from hbcore.api.requests.group import DeleteGroup
 from hbcore.api.requests.resource import RemoveResource
@@ -15,23 +17,24 @@ def add_group(app: BaseApp) -> None:
     app.push_screen(GroupWizard(app.model))
 
 
-def edit_group(app: BaseApp) -> None:
+def edit_group(app: BaseApp, *, at_check: bool = False) -> None:
     if (group := app.model.selected_group()) is not None:
-        job = _open_editor(app, group.name, app.model.selected_resource())
+        job = _open_editor(app, group.name, app.model.selected_resource(), at_check=at_check)
         app.run_worker(job, group="edit-group", exclusive=True)
 
 
-async def _open_editor(app: BaseApp, group: str, resource: str | None) -> None:
+async def _open_editor(app: BaseApp, group: str, resource: str | None, *, at_check: bool) -> None:
     from screens.group_wizard import GroupWizard  # slow to load
 
-    screen = app.screen
+    screen, store = app.screen, app.model.store
     try:
         config = await app.model.get_client(app.model.source.target).get_group_config(group)
     except ControlError as error:
         app.notify(str(error), severity="warning", markup=False)
         return
-    if app.screen in (screen, app.screen_stack[0]):  # the user has not opened a dialog in the meantime
-        app.push_screen(GroupWizard(app.model, group, config, resource))
+    # In the meantime, the user may have opened a dialog or another cluster.
+    if app.screen in (screen, app.screen_stack[0]) and app.model.store is store:
+        app.push_screen(GroupWizard(app.model, group, config, resource, at_check=at_check))
 
 
 def delete_group(app: BaseApp) -> None:
@@ -57,6 +60,9 @@ ACTIONS = (
              mutates=True, requires="add", footer=6, when=lambda app: app.view.ID == "overview"),
     UiAction("group.edit", "e", "Edit", edit_group, "Edit the group's resources, checks and policy", "groups",
              ("group", "resource"), mutates=True, requires="edit", footer=4),
+    UiAction("group.check", "h", "Health check", partial(edit_group, at_check=True),
+             "Add or edit an HTTP, TCP or command health check", "groups", ("group", "resource"), mutates=True,
+             requires="edit", footer=8, when=lambda app: app.model.live_source.has_option("check")),
     UiAction("group.delete", "delete", "Delete", delete_group, "Stop the group and delete it", "groups",
              ("group",), mutates=True, requires="delete", footer=9),
     UiAction("resource.remove", "delete", "Remove", remove_resource, "Stop the resource and remove it from its group",

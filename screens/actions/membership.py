@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from textual.screen import Screen
 
 from hbcore.api.requests.nodes import CancelNodeChange, RemoveNode
@@ -45,9 +47,11 @@ def remove_node(app: BaseApp) -> None:
         "old-address", "Old addresses", "from its name",
         help="With unicast heartbeats, the old node's addresses in ha.cf, if its name does not resolve to them.",
     )  # fmt: skip
-    app.push_screen(
-        FormDialog(title, [field], lambda values: RemoveNode(node=node.name, old_address=values[field.key].split()))
-    )
+
+    def build_request(values: Mapping[str, str]) -> RemoveNode:
+        return RemoveNode(node=node.name, old_address=values[field.key].replace(",", " ").split())
+
+    app.push_screen(FormDialog(title, [field], build_request))
 
 
 def find_backend_blocker(app: BaseApp) -> str | None:

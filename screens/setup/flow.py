@@ -246,6 +246,7 @@ class Flow(ModalScreen[None]):
         buttons["leave"].display = not (step.IS_FINAL and step.is_ready)
 
     def show_status(self, text: str = "", tone: Tone = "busy") -> None:
+        self._leave_armed = False  # this replaces the warning
         runs = ((f"{self.app.model.glyphs[tone]} {text}", tone),) if text else ()
         self.status.update(build_content(runs, self.app.current_theme.ansi))
 
@@ -258,7 +259,7 @@ class Flow(ModalScreen[None]):
         self._start_task(self.step.load)
 
     def _start_task(self, task: Callable[[], Awaitable[None]]) -> None:
-        self.is_busy, self._leave_armed = True, False
+        self.is_busy = True
         self.show_status()
         self.paint()
         self._run_task(task)
@@ -320,8 +321,8 @@ class Flow(ModalScreen[None]):
         """Close the flow. With `warn`, or while hosts are being changed, that takes a second attempt."""
         is_changing = self.step.IS_FINAL and self.is_busy
         if (warn or is_changing) and not self._leave_armed:
-            self._leave_armed = True
             self.show_status(format_message("tui-flow-leave" if is_changing else "tui-field-discard"), "warn")
+            self._leave_armed = True
         else:
             self.dismiss()
 

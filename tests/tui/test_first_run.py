@@ -8,10 +8,16 @@ import json
 from collections.abc import AsyncIterator
 from pathlib import Path
 
+import pytest
+from msgspec.structs import replace
+
 from hbcore.api.client.public import list_ssh_hosts, parse_target
+from hbcore.api.requests.nodes import CancelNodeChange, RemoveNode
+from hbcore.daemon.api.backend import ABILITIES
 from hbtui import settings
 from hbtui.app import HbApp
 from screens.actions import membership
+from screens.dialogs.form import FormDialog
 from screens.setup.connect import ConnectFlow
 from screens.setup.keepalived import ImportFlow
 from screens.welcome import WelcomeScreen
@@ -83,6 +89,10 @@ async def test_import_with_an_error_names_its_line_and_cannot_go_on(nowhere: Pat
         await tui.press("enter")
         assert flow.step is flow.translation
         assert f"{nowhere}/k.conf:3" in [line.text for line in flow.translation.report.lines]
+        flow.leave(warn=True)
+        flow.show_status("progress")
+        flow.leave(warn=True)
+        assert tui.app.screen is flow, "a warning that is no longer shown must be repeated"
 
 
 async def test_invalid_host_keeps_the_connection_and_a_running_node_cannot_be_removed() -> None:
@@ -94,3 +104,27 @@ async def test_invalid_host_keeps_the_connection_and_a_running_node_cannot_be_re
         offered = [action for action in tui.app.list_offered_actions() if action in membership.ACTIONS]
         blocked = {action.id: action.find_blocker(tui.app) is not None for action in offered}
         assert blocked == {"node.add": False, "node.remove": True, "node.replace": True, "node.cancel": False}
+
+
+async def test_unicast_removal_asks_for_addresses_and_other_backends_refuse(monkeypatch: pytest.MonkeyPatch) -> None:
+    status = healthy_status()
+    status = replace(status, links=[replace(link, media="ucast eth0 192.0.2.2") for link in status.links])
+    async with running_tui(NARROW, status) as tui:
+        app, actions = tui.app, {action.id: action for action in membership.ACTIONS}
+        await tui.select(f"node:{NODE2}")
+        actions["node.remove"].run(app)
+        await tui.until(lambda: isinstance(app.screen, FormDialog) and app.focused is not None)
+        assert isinstance(app.screen, FormDialog)
+        app.screen.form.set_values({"old-address": "192.0.2.2, 192.0.2.3"})
+        await tui.press("enter")
+        request = RemoveNode(node=NODE2, old_address=["192.0.2.2", "192.0.2.3"])
+        assert (await tui.wait_for_preview()).operation.command == request
+        app.close_dialogs()
+        app.perform(actions["node.cancel"])
+        assert (await tui.wait_for_preview()).operation.command == CancelNodeChange()
+
+        with monkeypatch.context() as patch:
+            patch.setattr(HbApp, "shown_demo", object())
+            assert actions["node.add"].find_blocker(app) and not actions["node.cancel"].find_blocker(app)
+        app.model.source.capabilities = replace(ABILITIES, engine="pacemaker")
+        assert all(action.find_blocker(app) for action in actions.values())

@@ -13,10 +13,13 @@ import pytest
 from hbcore.admin import inventory, offline_agents, serve
 from hbcore.admin.dispatch import AdminContext, preview_change
 from hbcore.admin.groups.file_editor import read_group_definition
-from hbcore.api.requests.group import EditGroup
-from hbcore.api.schema import ApiStruct, DraftParams, GroupConfigParams
+from hbcore.api.requests.group import EditGroup, GroupSettings
+from hbcore.api.schema import ApiStruct, DraftParams, GroupConfigParams, NodeInventory, ServiceInfo
 from hbcore.daemon.api.backend import ABILITIES
+from hbtui.views.glyphs import ASCII, Glyphs
 from hbtui.wizard.catalog import ResourceCatalog
+from hbtui.wizard.resources import parse_spec
+from screens import group_wizard
 from screens.dialogs.search import SearchEntry, rank_entries
 from screens.group_wizard import GroupWizard
 from tests.support.config.invalid_configs import BASE, write_config
@@ -44,7 +47,9 @@ groups:
 
 
 @contextlib.asynccontextmanager
-async def running_wizard(directory: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[TuiDriver]:
+async def running_wizard(
+    directory: Path, monkeypatch: pytest.MonkeyPatch, glyphs: Glyphs | None = None
+) -> AsyncIterator[TuiDriver]:
     context = AdminContext(config_dir=write_config(directory / "ha.d", {**BASE, **FILES}), local_only=True)
 
     async def answer(method: str, params: ApiStruct) -> Any:
@@ -54,7 +59,7 @@ async def running_wizard(directory: Path, monkeypatch: pytest.MonkeyPatch) -> As
             return read_group_definition(context, VIP)
         return [inventory.survey_node("node1", context.config_dir)]
 
-    async with running_tui(NARROW) as tui:
+    async with running_tui(NARROW, glyphs=glyphs) as tui:
         monkeypatch.setattr(tui.cluster, "handle_config_request", answer)
         monkeypatch.setattr(tui.cluster, "describe_agent", offline_agents.describe_agent)
         tui.app.model.source.capabilities = ABILITIES
@@ -90,6 +95,51 @@ async def test_visiting_every_page_changes_nothing_and_a_draft_survives_escape(
         assert list(files) == ["haresources"] and files["haresources"][-1].endswith("=**** httpd")
         await tui.click("^O Discard")
         await tui.until(lambda: wizard.draft.build_request() == EditGroup(group="web"))
+
+
+async def test_health_check_is_added_in_ascii_to_a_group_that_changes_meanwhile(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with running_wizard(tmp_path, monkeypatch, ASCII) as tui:
+        assert tui.app.model.status is not None
+        await tui.select(f"group:{tui.app.model.status.groups[0].name}")
+        wizard = await open_wizard(tui, "h")
+        await tui.until(lambda: wizard.focused_key == "check.tcp")
+        assert wizard.resource is not None and wizard.resource.spec == "httpd" and tui.text.isascii()
+        wizard.form.set_values({"check.kind": "http"})
+        (tmp_path / "ha.d/haresources").write_text(FILES["haresources"].replace(" httpd", " Filesystem httpd"))
+        await tui.press("ctrl+r")
+        await tui.until(lambda: wizard.page == "basics")
+        assert tui.app.screen is wizard and len(wizard.draft.resources) == 4 and tui.text.isascii()
+        await tui.click("Policy")
+        await tui.until(lambda: wizard.focused_key == "check0.kind")
+        await tui.press("space")
+        assert tui.text.isascii(), tui.text
+        await tui.press("escape", "ctrl+r")
+        settings = GroupSettings(resource_check=[("httpd", "http=http://127.0.0.1/")])
+        assert (await tui.wait_for_preview()).operation.command == EditGroup(group="web", settings=settings)
+
+
+async def test_late_inventory_neither_reverts_the_template_nor_loses_the_web_server(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    arrived = asyncio.Event()
+
+    async def answer(method: str, params: ApiStruct) -> list[NodeInventory]:
+        await arrived.wait()
+        return [NodeInventory(node="node1", services=[ServiceInfo(name="systemd:caddy")], disks=[])]
+
+    monkeypatch.setattr(group_wizard, "LOAD_TIMEOUT_S", 0.01)
+    async with running_wizard(tmp_path, monkeypatch) as tui:
+        monkeypatch.setattr(tui.cluster, "handle_config_request", answer)
+        wizard = await open_wizard(tui, "a")
+        wizard.template_table.action_move(1)
+        wizard.paint()  # as a worker does, before the table's message is handled
+        await tui.until(lambda: len(wizard.draft.resources) == 4)
+        await wizard.wait_for_inventory()
+        arrived.set()
+        await tui.until(lambda: wizard.draft.resources[3].spec == "systemd:caddy")
+        assert wizard.draft.is_duplicate(parse_spec("systemd:caddy"))
 
 
 @pytest.mark.system

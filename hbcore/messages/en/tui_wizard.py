@@ -9,6 +9,8 @@ MESSAGES: dict[str, str] = {
     "tui-wizard-last-resource": "A group needs at least one resource.",
     "tui-wizard-delete-instead": "This is the group's only resource. Select the group to delete it.",
     "tui-wizard-resumed": "Resumed your draft. Press Ctrl+O to discard it.",
+    "tui-wizard-rebased": "The group was changed in the meantime. Check your edits, or press Ctrl+O to discard them.",
+    "tui-wizard-duplicate": "The group already has this resource.",
     "tui-wizard-saved": "Draft kept. Press {key} to resume it.",
     "tui-wizard-validating": "Validating on all nodes...",
     "tui-wizard-name-used": "Another group is named {name}.",

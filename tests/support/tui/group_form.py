@@ -46,13 +46,7 @@ def open_editor(tmux: Tmux, group: str) -> None:
 
 def apply_review(tmux: Tmux, *, by_mouse: bool = False) -> None:
     """Confirm the review, and wait until the change is applied and the wizard has closed."""
-
-    def is_ready(screen: str) -> bool:
-        if "r Retry" in screen:  # the validation timed out on an overloaded machine
-            tmux.press("r")
-        return APPLY_BUTTON in screen
-
-    tmux.until(is_ready, APPLY_TIMEOUT_S)
+    tmux.shows(APPLY_BUTTON, seconds=APPLY_TIMEOUT_S)
     tmux.confirm(APPLY_TIMEOUT_S, by_mouse=by_mouse)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings, ResourceAddition
 from hbcore.api.schema import (
@@ -132,6 +133,36 @@ def test_resources_are_added_moved_and_replaced_with_their_settings() -> None:
         set=[("httpd", "nginx")],
         start_order=["httpd", "Filesystem"],
     )
+
+
+def test_rebased_draft_keeps_the_edits_of_both_sides() -> None:
+    draft = GroupDraft.from_config("10.0.0.5", CONFIG)
+    draft.resources[1].values["arg.fstype"] = "xfs"
+    draft.resources[2].values["policy.stop"] = "5"
+    draft.resources.insert(2, parse_spec("named"))
+    draft.options |= {"note": "mine", "check0.link": "eth2"}
+    newer = replace(
+        CONFIG,
+        resources=["10.0.0.5", "10.0.0.6", "Filesystem::/dev/sdb1::/data::ext4", "httpd"],
+        members=[CONFIG.members[0], ResourceConfigInfo(name="10.0.0.6"), *CONFIG.members[1:]],
+        checks={"other": {"tcp": "127.0.0.1:1"}, **CONFIG.checks},
+        failback="manual",
+    )
+    assert draft.rebase(newer).build_request() == EditGroup(
+        group="web",
+        settings=GroupSettings(note="mine", policy=["5:stop=5"], check=[("uplink", "link=eth2")]),
+        add=[ResourceAddition(resource="named", after="Filesystem")],
+        set=[("Filesystem", "Filesystem::/dev/sdb1::/data::xfs")],
+    )
+    draft.resources = draft.resources[3:0:-1]
+    assert draft.rebase(CONFIG).build_request() == draft.build_request()
+
+
+@pytest.mark.parametrize(("count", "field"), [(3, "check.tcp"), (2, "check0.link")])
+def test_health_check_of_an_address_is_that_of_the_service_or_the_group(count: int, field: str) -> None:
+    draft = GroupDraft.from_config("10.0.0.5", replace(CONFIG, resources=CONFIG.resources[:count]))
+    assert draft.prepare_check(draft.resources[0])[1] == field
+    assert draft.build_request().settings == GroupSettings()
 
 
 def build_catalog(**defaults: str | None) -> ResourceCatalog:
