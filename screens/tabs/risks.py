@@ -148,6 +148,11 @@ class RisksTab(TableDetailView):
         risk, status = self.selected_risk, self.model.status
         return [*([*risks.render_risk(risk), ()] if risk else []), *(risks.render_defaults(status) if status else [])]
 
+    def on_live_table_opened(self) -> None:
+        """Accept the risk, or edit the reason. The table receives Enter before the actions do."""
+        if (action := next((item for item in self.ACTIONS[:2] if item.is_offered(self.app)), None)) is not None:
+            self.app.perform(action)
+
     def clipboard_text(self) -> str:
         risk = self.selected_risk
         return "\n".join([risk.name, *describe_risk(risk), *describe_acceptance(risk)]) if risk else ""
