@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
 .PHONY: help venv lint quick test test-system test-all unit integration sim tui cluster repo stories soak chaos bench kernel61 \
-	debian13 golden translations docs pictures demo lock deb rpm installed clean
+	debian13 golden snapshots translations docs pictures demo lock deb rpm installed clean
 
 unexport PYTHONDONTWRITEBYTECODE # otherwise every daemon that a test starts compiles its modules again
 
@@ -53,6 +53,10 @@ stories: ## regenerate the expected output in tests/sim/stories; review it with 
 golden: ## regenerate tests/data/golden after a deliberate format change; review it with `git diff`
 	@scripts/setup test
 	@$(BIN)/python -m tests.tools.golden
+
+snapshots: ## regenerate the TUI's snapshots in tests/data/snapshots (ARGS=80x24 selects files); review them with `git diff`
+	@scripts/setup test
+	@$(BIN)/python -m tests.tools.snapshots $(ARGS)
 
 translations: ## update and compile the Chinese catalog, and list what is untranslated (ARGS=FILE imports "code TAB text" lines)
 	@scripts/setup test

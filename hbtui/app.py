@@ -9,10 +9,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import signal
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
 
-from textual.app import App, SystemCommand
 from textual.command import CommandPalette
 from textual.screen import Screen
 from textual.widgets import Input
@@ -21,7 +20,6 @@ from hbcore.api.client.public import ControlError, UnknownHostKey
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.schema import Action, Role
 from hbcore.messages import format_message
-from hbcore.messages.i18n import _
 from hbtui import keymap, settings, theme
 from hbtui.demo import Demo
 from hbtui.settings import TuiSettings
@@ -70,7 +68,7 @@ class HbApp(BaseApp):
     """The TUI application, which holds the model, the status feed and the dashboard."""
 
     CSS_PATH = "app.tcss"
-    COMMANDS = App.COMMANDS | {PaletteProvider}
+    COMMANDS = {PaletteProvider}  # the entries of several providers would come in a random order
     TITLE = "hbtui"
 
     def __init__(
@@ -138,11 +136,6 @@ class HbApp(BaseApp):
 
     def get_default_screen(self) -> Screen[Any]:
         return self.dashboard
-
-    def get_system_commands(self, screen: Screen[Any]) -> Iterable[SystemCommand]:
-        """Yield the built-in Textual commands that are useful in the command palette."""
-        yield SystemCommand(_("theme"), _("choose a color theme"), self.action_change_theme)
-        yield SystemCommand(_("screenshot"), _("save a screenshot (SVG)"), self.deliver_screenshot)
 
     def action_command_palette(self) -> None:
         """Open Textual's command palette, except over a dialog, which its commands would close with all input."""

@@ -82,13 +82,9 @@ class GroupWizard(ModalScreen[None]):
 
     DEFAULT_CSS = """
     GroupWizard {
-        #wizard {
-            max-width: 116; max-height: 32; padding: 0 1; background: $surface;
-            border: round $primary; border-title-color: $primary; border-title-style: bold;
-        }
+        #wizard { max-width: 116; max-height: 32; padding: 0 1; }
         #wizard-steps { border-bottom: solid $border-blurred; }
         #wizard-sidebar { width: 24; margin-right: 1; border-right: solid $border-blurred; }
-        &.-ascii #wizard { border: ascii $primary; }
         &.-ascii #wizard-steps { border-bottom: ascii $border-blurred; }
         &.-ascii #wizard-sidebar { border-right: ascii $border-blurred; }
         #wizard-templates { height: auto; margin-bottom: 1; }
@@ -191,7 +187,7 @@ class GroupWizard(ModalScreen[None]):
         self.heading, self.messages = Bar(id="wizard-heading"), Bar(id="wizard-messages")
         self.steps = [WizardButton("", f"show_step({index})", classes="-step") for index in range(4)]
         self.key_line = KeyLine(id="wizard-keys")
-        with Vertical(id="wizard") as self.frame:
+        with Vertical(id="wizard", classes="dialog") as self.frame:
             yield HorizontalGroup(*self.steps, id="wizard-steps")
             with Horizontal():
                 with Vertical(id="wizard-sidebar") as self.sidebar:

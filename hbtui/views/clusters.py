@@ -25,7 +25,7 @@ def build_row(name: str, source: StatusSource, is_current: bool, view: ViewConte
         )
     health_label, tone = header.describe_health(source, view.now)
     online = [node.state == "online" for node in status.nodes]
-    started = [group.state == "started" for group in status.groups if group.target_state == "started"]
+    started = [header.is_group_up(group) for group in status.groups if group.target_state == "started"]
     summary = describe_worst_problem(status) if fresh else header.describe_freshness(source, view.now)[0]
     return Row(
         f"cluster:{name}",

@@ -23,10 +23,10 @@ from hbcore.api.schema import (
 )
 from hbcore.messages import format_exclusivity, format_message
 from hbcore.messages.i18n import _
-from hbcore.messages.text_width import pad
+from hbcore.messages.text_width import display_width, pad
 from hbcore.messages.time_format import format_datetime, format_iso_datetime, format_time
 from hbtui.views import failover, formatting
-from hbtui.views.events import describe, event_key, select_related
+from hbtui.views.events import RECENT_S, describe, event_key, format_event_time, select_related
 from hbtui.views.glyphs import (
     CHECK_STYLES,
     CONNECTIVITY_STYLES,
@@ -53,8 +53,8 @@ MAX_OUTPUT_LINES = 6  # of each operation; the logs page has all
 
 
 def labeled_line(label: str, *runs: tuple[str, str]) -> Cell:
-    """Return a line that starts with the translated `label`, padded to `LABEL_WIDTH`."""
-    return ((pad(_(label), LABEL_WIDTH), "muted"), *runs)
+    """Return a line that starts with the translated `label` in lower case, padded to `LABEL_WIDTH`."""
+    return ((pad(_(label).lower(), LABEL_WIDTH), "muted"), *runs)
 
 
 def message_lines(label: str, messages: Sequence[Message], tone: str = "text") -> Lines:
@@ -111,7 +111,10 @@ def render_page(
     short_names = formatting.build_short_names([node.name for node in status.nodes])
     related: Lines = [
         (
-            (format_time(event.at) + " ", get_state_style(SEVERITY_STYLES, event.severity).tone),
+            (
+                format_event_time(event.at, is_old=status.at - event.at >= RECENT_S) + " ",
+                get_state_style(SEVERITY_STYLES, event.severity).tone,
+            ),
             *describe(event, short_names),
         )
         for event in islice(select_related(reversed(events), status, key), max_events)
@@ -179,7 +182,7 @@ def _render_node(status: ClusterStatus, node: NodeStatus, view: ViewContext) -> 
     if fencing := get_fencing_state(status, node):
         fencing_style = get_state_style(FENCING_STYLES, fencing)
         errors = [device.error for device in status.fence_devices if device.node == node.name and device.error]
-        lines.append(labeled_line("fencing", (" ".join([fencing_style.label, *errors]), fencing_style.tone)))
+        lines.append(labeled_line("Fencing", (" ".join([fencing_style.label, *errors]), fencing_style.tone)))
     if node.failures:
         lines.append(labeled_line("failures", (str(node.failures), "warn")))
     if node.name == status.coordinator:
@@ -238,10 +241,13 @@ def _render_group(status: ClusterStatus, group: GroupStatus, view: ViewContext) 
     lines.append(labeled_line("kind", (group.kind or format_exclusivity(group.exclusive), "text"), (reason, "muted")))
     lines.append(labeled_line("protection", (format_message(f"tui-protection-{group.protection.level}"), "text")))
     resources: Lines = []
+    name_width = max((display_width(resource.name) for resource in group.resources), default=0)
     for resource in group.resources:
         resource_style = get_state_style(GROUP_STYLES, resource.state)
         glyph = (view.glyphs[resource_style.glyph] + " ", resource_style.tone)
-        resources.append((glyph, (resource.name, "text"), (f"  {resource_style.label}", resource_style.tone)))
+        resources.append(
+            (glyph, (pad(resource.name, name_width), "text"), (f"  {resource_style.label}", resource_style.tone))
+        )
         resources += [(("  ", "text"), (reason.text, "warn")) for reason in resource.reasons]
     return (
         lines + _render_section("RESOURCES", resources) + _render_checks(status, status.list_group_checks(group), view)

@@ -25,8 +25,8 @@ class Glyphs(Struct, frozen=True):
     ok: str = "✔"
     bad: str = "✖"
     warn: str = "!"
-    busy: str = "⟳"
-    pause: str = "⏸"
+    busy: str = "↻"
+    pause: str = "❚"
     off: str = "⏻"
     unknown: str = "?"
     fence: str = "⚑"
@@ -128,6 +128,7 @@ LINK_STYLES = {
     "up": StateStyle("ok", "ok", "up"),
     "late": StateStyle("warn", "warn", "late"),
     "one-way": StateStyle("warn", "warn", "one-way"),
+    "partial": StateStyle("warn", "warn", "partial"),  # only as the summary of a link's paths
     "down": StateStyle("bad", "bad", "DOWN"),
 }
 PING_STYLES = {"up": StateStyle("ping", "ok", "up"), "down": StateStyle("bad", "bad", "DOWN")}

@@ -139,7 +139,7 @@ def render_top_line(
     return _justify(left_runs, right_runs, width)
 
 
-def _is_up(group: GroupStatus) -> bool:
+def is_group_up(group: GroupStatus) -> bool:
     """True if the group is started, or is in maintenance with all of its resources running."""
     return group.state == "started" or (
         group.state == "maintenance" and all(resource.state == "started" for resource in group.resources)
@@ -148,13 +148,13 @@ def _is_up(group: GroupStatus) -> bool:
 
 def _render_counts(status: ClusterStatus, *, fresh: bool) -> list[Cell]:
     """Return the parts of the top line for nodes, groups and quorum. Without `fresh` data, they show "?"."""
-    online, up = sum(node.state == "online" for node in status.nodes), sum(map(_is_up, status.groups))
+    online, up = sum(node.state == "online" for node in status.nodes), sum(map(is_group_up, status.groups))
     missing = any(
         group.target_state == "started" and group.state not in ("started", "maintenance") for group in status.groups
     )
     group_tone = "bad" if any(group.is_down for group in status.groups) else "warn" if missing else "text"
     quorum = status.quorum
-    quorum_tone = "bad" if not quorum.quorate else "text" if quorum.has_majority else "warn"
+    quorum_tone = "bad" if not quorum.quorate else "text" if quorum.votes >= quorum.expected else "warn"
     counts = (
         (_("nodes"), online, len(status.nodes), "text" if online == len(status.nodes) else "warn"),
         (_("groups"), up, len(status.groups), group_tone),
@@ -177,7 +177,7 @@ def render_history_line(status: ClusterStatus, live_health: str, wall_time: floa
     )
     return_hint = format_message("tui-history-keys", health=live_health)
     spare_width = width - text_width.display_width(text) - text_width.display_width(return_hint)
-    return ((text + (" " * spare_width + return_hint if spare_width > 1 else ""), "alarm"),)
+    return ((text + " " * spare_width + return_hint if spare_width > 1 else text_width.pad(text, width), "alarm"),)
 
 
 def render_tiny_line(source: StatusSource, now: float, alarms: Sequence[Alarm] = ()) -> Cell:

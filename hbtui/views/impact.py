@@ -10,6 +10,7 @@ from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
 from hbcore.messages.time_format import format_estimate
+from hbtui.views.glyphs import Glyphs
 from hbtui.views.rows import Cell
 from hbtui.views.wrap import wrap_runs
 
@@ -26,6 +27,9 @@ _EFFECT_STYLES = {
 
 class NameSource(Protocol):
     """The part of `hbtui.state.model.AppModel` that provides the names to display."""
+
+    @property
+    def glyphs(self) -> Glyphs: ...
 
     @property
     def status(self) -> ClusterStatus | None: ...
@@ -62,7 +66,7 @@ def render_effect(
     location = "" if effect.node in (None, effect.subject) else model.short_name(effect.node or "")
     if effect.to and effect.to != effect.node:
         destination = _(effect.to) if effect.kind == "mode" else model.short_name(effect.to)
-        location = f"{location} > {destination}".removeprefix(" > ")
+        location = f"{location} {model.glyphs.arrow} {destination}" if location else destination
     outage = (
         "" if effect.outage_ms is None else format_message("show-outage", time=format_estimate(effect.outage_ms / 1000))
     )

@@ -136,12 +136,15 @@ def _build_row(
     key: str, name: str, media: str, addresses: Sequence[str], paths: Sequence[Path], view: ViewContext
 ) -> Row:
     style = min(paths, key=lambda path: path.rank).style if paths else get_state_style({}, "unknown")
+    up_count = sum(path.status.state == "up" for path in paths)
+    if up_count and any(path.status.state == "down" for path in paths):  # it still connects some of the nodes
+        style = get_state_style(LINK_STYLES, "partial")
     rtt_ms = max((path.status.rtt_ms for path in paths if path.status.rtt_ms is not None), default=None)
     cells = (
         ((f"{view.glyphs[style.glyph]} ", style.tone), (name, "strong")),
         cell(media),
         cell(style.label, style.tone),
-        cell(f"{sum(path.status.state == 'up' for path in paths)}/{len(paths)}") if paths else EMPTY_CELL,
+        cell(f"{up_count}/{len(paths)}") if paths else EMPTY_CELL,
         cell(formatting.format_latency(rtt_ms)),
         cell(" ".join(addresses), "muted"),
     )

@@ -14,9 +14,11 @@ from rich.cells import cell_len, set_cell_size
 from hbcore.api.client.public import Contradiction, NodeView, find_partitions
 from hbcore.messages import format_message
 from hbcore.messages.i18n import first_sentence
+from hbcore.messages.text_width import pad
 from hbtui.data.node_views import AlarmEntry, DualRun
 from hbtui.views import formatting
 from hbtui.views.glyphs import Glyphs
+from hbtui.views.header import truncate
 from hbtui.views.rows import Cell
 
 TWO_LINE_MIN_HEIGHT = 24  # the banner has a second line only in terminals at least this high
@@ -47,22 +49,20 @@ def render_active(
     text = formatting.shorten_node_names(worst.alarm.text, short_names)
     max_width = width - cell_len(suffix) - 4
     text = text if cell_len(text) <= max_width else first_sentence(text)
-    text = text if cell_len(text) <= max_width else set_cell_size(text, max(0, max_width))
-    lines = [_render_line(text + suffix, tone, glyphs, width)]
+    lines = [_render_line(pad(truncate(text, max(2, max_width), glyphs), max_width) + suffix, tone, glyphs, width)]
     if height >= TWO_LINE_MIN_HEIGHT and tone == "alarm":
         acknowledged = (
             [format_message("tui-banner-acknowledged", by=worst.acknowledgment.by)]
             if worst.acknowledgment is not None
             else []
         )
-        lines.append(
-            _render_line(
-                " | ".join([*_describe_partitions(views, contradictions, short_names), *acknowledged]),
-                tone,
-                glyphs,
-                width,
+        for with_votes in (True, False):
+            text = " | ".join(
+                [*_describe_partitions(views, contradictions, short_names, with_votes=with_votes), *acknowledged]
             )
-        )
+            if cell_len(text) <= width - 4:
+                break
+        lines.append(_render_line(text, tone, glyphs, width))
     return lines
 
 
@@ -75,7 +75,11 @@ def render_resolved(dual_run: DualRun, short_names: Mapping[str, str], glyphs: G
 
 
 def _describe_partitions(
-    views: Sequence[NodeView], contradictions: Sequence[Contradiction], short_names: Mapping[str, str]
+    views: Sequence[NodeView],
+    contradictions: Sequence[Contradiction],
+    short_names: Mapping[str, str],
+    *,
+    with_votes: bool,
 ) -> Iterator[str]:
     partitions = find_partitions(views, contradictions)
     for partition in partitions if len(partitions) > 1 else []:
@@ -87,11 +91,12 @@ def _describe_partitions(
             "tui-banner-runs",
             nodes=", ".join(short_names.get(node, node) for node in partition.nodes),
             votes=format_message("tui-banner-votes", votes=partition.votes, expected=partition.expected_votes)
-            if partition.votes
+            if partition.votes and with_votes
             else "",
             groups=", ".join(names[:MAX_GROUP_NAMES]) + more or format_message("tui-banner-nothing"),
         )
 
 
 def _render_line(text: str, tone: str, glyphs: Glyphs, width: int) -> Cell:
-    return ((f" {glyphs.banner} ", "bad" if tone == "alarm" else tone), (set_cell_size(text, max(0, width - 4)), tone))
+    text = set_cell_size(truncate(text, max(2, width - 4), glyphs), max(0, width - 4))
+    return ((f" {glyphs.banner} ", "bad" if tone == "alarm" else tone), (text, tone))

@@ -86,12 +86,7 @@ class ConfirmDialog(ModalScreen[bool]):
     """
 
     DEFAULT_CSS = """
-    ConfirmDialog #confirm {
-        height: auto; max-height: 100%; padding: 0 1; background: $surface; scrollbar-size-vertical: 1;
-        border: round $primary; border-title-style: bold; border-subtitle-color: $text-muted;
-    }
-    ConfirmDialog.-grave #confirm { border: round $error; }
-    ConfirmDialog.-ascii #confirm { border: ascii $primary; scrollbar-size-vertical: 0; }
+    ConfirmDialog #confirm { height: auto; max-height: 100%; padding: 0 1; }
     ConfirmDialog #impact { margin-top: 1; }
     ConfirmDialog #controls { dock: bottom; height: auto; background: $surface; }
     ConfirmDialog #controls > Horizontal { height: 1; }
@@ -100,8 +95,6 @@ class ConfirmDialog(ModalScreen[bool]):
     ConfirmDialog Input:focus { background: $primary 25%; }
     ConfirmDialog #command { margin-top: 1; }
     ConfirmDialog #confirm-buttons { margin-top: 1; }
-    ConfirmDialog Button { min-width: 0; margin-right: 1; }
-    ConfirmDialog #cancel { background: $panel; }
     ConfirmDialog #confirm-keys { margin-left: 1; }
     """
     BINDINGS = [
@@ -198,7 +191,7 @@ class ConfirmDialog(ModalScreen[bool]):
     # -- Preview -------------------------------------------------------------------------------------------------------
 
     def compose(self) -> ComposeResult:
-        self.frame = VerticalScroll(id="confirm", can_focus=False)
+        self.frame = VerticalScroll(id="confirm", classes="dialog", can_focus=False)
         self.impact_bar, self.command_bar, self.note_bar = Bar(id="impact"), Bar(id="command"), Bar()
         self.name_input = Input(id="typed", max_length=255, select_on_focus=False, compact=True)
         self.reason_input = Input(
@@ -222,7 +215,9 @@ class ConfirmDialog(ModalScreen[bool]):
                 yield self.command_bar
                 yield self.name_row
                 yield self.note_bar
-                yield Horizontal(self.apply_button, self.cancel_button, self.key_line, id="confirm-buttons")
+                yield Horizontal(
+                    self.apply_button, self.cancel_button, self.key_line, id="confirm-buttons", classes="button-row"
+                )
 
     def on_mount(self) -> None:
         self.set_class(self.model.glyphs.ascii, "-ascii")

@@ -7,15 +7,14 @@ import hashlib
 from textual import getters
 from textual.app import ComposeResult
 from textual.binding import Binding
-from textual.containers import Vertical
+from textual.containers import HorizontalGroup, Vertical
 from textual.content import Content
 from textual.screen import ModalScreen
-from textual.widgets import TextArea
+from textual.widgets import Button, TextArea
 
 from hbcore.api.requests.config import EditFiles, FileName
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
-from hbtui.widgets.key_line import KeyHint, KeyLine
 from screens.base import BaseApp
 
 
@@ -27,10 +26,7 @@ class FileEditor(ModalScreen[bool]):
 
     DEFAULT_CSS = """
     FileEditor {
-        #editor-frame {
-            width: 96%; padding: 0 1; background: $surface; border: round $primary; border-title-style: bold;
-        }
-        &.-ascii #editor-frame { border: ascii $primary; }
+        #editor-frame { padding: 0 1; }
         TextArea { height: 1fr; scrollbar-size: 1 1; }
     }
     """
@@ -51,12 +47,12 @@ class FileEditor(ModalScreen[bool]):
         self._text_at_warning = self.editor.text  # leaving with any other text needs a second Esc
 
     def compose(self) -> ComposeResult:
-        with Vertical(id="editor-frame") as frame:
+        with Vertical(id="editor-frame", classes="dialog") as frame:
             frame.border_title = Content(format_message("tui-config-edit", name=self.file_name))
             yield self.editor
-            yield KeyLine(
-                KeyHint("^R", _("Review"), self.action_review), KeyHint("Esc", _("Cancel"), self.action_leave)
-            )
+            with HorizontalGroup(classes="button-row"):
+                yield Button(f"^R {_('Review')}", "primary", action="screen.review", compact=True)
+                yield Button(f"Esc {_('Cancel')}", action="screen.leave", compact=True)
 
     def on_mount(self) -> None:
         self.set_class(self.app.model.glyphs.ascii, "-ascii")

@@ -44,17 +44,10 @@ class FormDialog(ModalScreen[bool]):
     DEFAULT_CSS = """
     FormDialog {
         align: center middle;
-        #form-frame {
-            width: 96%; max-width: 88; max-height: 100%; padding: 1 1 0 1; background: $surface;
-            border: round $primary; border-title-color: $primary; border-title-style: bold;
-        }
-        &.-ascii #form-frame { border: ascii $primary; }
+        #form-frame { width: 98%; max-width: 88; max-height: 100%; padding: 1 1 0 1; }
         #form-intro { padding: 0 0 1 2; color: $foreground 75%; }
         #form-result { padding-left: 2; max-height: 6; }
         #form-buttons { padding: 1 0 0 2; }
-        #form-buttons Button { margin-right: 1; min-width: 0; }
-        #form-buttons Button.-style-default { background: $panel; }
-        #form-buttons Button.-style-default.-primary { background: $primary; }
     }
     """
     AUTO_FOCUS = ""
@@ -101,12 +94,12 @@ class FormDialog(ModalScreen[bool]):
         self._discard_armed = False
 
     def compose(self) -> ComposeResult:
-        with VerticalGroup(id="form-frame") as frame:
+        with VerticalGroup(id="form-frame", classes="dialog") as frame:
             frame.border_title = Content(self.title_text)
             yield self.intro
             yield self.form
             yield self.result
-            with HorizontalGroup(id="form-buttons"):
+            with HorizontalGroup(id="form-buttons", classes="button-row"):
                 yield Button(f"^R {_('Review')}", "primary", id="review", action="screen.review", compact=True)
                 if self.test is not None:
                     yield Button(f"^T {_('Test')}", id="test", action="screen.test", compact=True)

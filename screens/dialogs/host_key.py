@@ -27,13 +27,8 @@ class HostKeyDialog(ModalScreen[str]):
     """A dialog that shows a host key's fingerprint and is dismissed with "once", "save" or "abort"."""
 
     DEFAULT_CSS = """
-    HostKeyDialog #host-key {
-        width: 76; max-width: 100%; height: auto; max-height: 100%; padding: 1 2 0 2; background: $surface;
-        border: round $primary; border-title-style: bold; scrollbar-size-vertical: 1;
-    }
-    HostKeyDialog.-ascii #host-key { border: ascii $primary; }
+    HostKeyDialog #host-key { width: 98%; max-width: 88; height: auto; max-height: 100%; padding: 1 1 0 1; }
     HostKeyDialog Horizontal { height: 1; margin-top: 1; }
-    HostKeyDialog Button { min-width: 0; margin-right: 2; background: $panel; }
     """
     BINDINGS = [
         Binding("escape", "answer('abort')", show=False),
@@ -51,10 +46,10 @@ class HostKeyDialog(ModalScreen[str]):
         self.host_key = host_key
 
     def compose(self) -> ComposeResult:
-        with VerticalScroll(id="host-key", can_focus=False) as dialog:
+        with VerticalScroll(id="host-key", classes="dialog", can_focus=False) as dialog:
             dialog.border_title = Content(format_message("tui-host-title"))
             yield Bar(id="question")
-            with Horizontal():
+            with Horizontal(classes="button-row"):
                 yield SingleClickButton(f"w {_('Trust and save')}", id="save", compact=True)
                 yield SingleClickButton(f"o {_('Trust until I quit')}", id="once", compact=True)
                 yield SingleClickButton(f"Esc {_('Cancel')}", id="abort", compact=True)

@@ -27,13 +27,9 @@ class LoadingDialog(ModalScreen[None]):
 
     DEFAULT_CSS = """
     LoadingDialog {
-        #loading-frame {
-            width: 96%; max-width: 88; padding: 1 1 0 3; background: $surface;
-            border: round $primary; border-title-color: $primary; border-title-style: bold;
-        }
-        &.-ascii #loading-frame { border: ascii $primary; }
+        #loading-frame { width: 98%; max-width: 88; padding: 1 1 0 3; }
         #loading-text.-failed { color: $error; }
-        #cancel { margin-top: 1; min-width: 0; background: $panel; }
+        #loading-text { margin-bottom: 1; }
     }
     """
     AUTO_FOCUS = ""
@@ -48,7 +44,7 @@ class LoadingDialog(ModalScreen[None]):
         self.text = Static(format_message("tui-loading"), markup=False, id="loading-text")
 
     def compose(self) -> ComposeResult:
-        with VerticalGroup(id="loading-frame") as frame:
+        with VerticalGroup(id="loading-frame", classes="dialog button-row") as frame:
             frame.border_title = Content(self.title_text)
             yield self.text
             yield Button(f"Esc {_('Cancel')}", id="cancel", action="screen.dismiss", compact=True)

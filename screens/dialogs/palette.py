@@ -38,6 +38,8 @@ def iter_commands(app: BaseApp, query: str = "") -> Iterator[PaletteEntry]:
         name += f" {model.selection_name}".rstrip() if item.kinds else ""
         name += f"  ({key})" if (key := item.format_key(app)) else ""
         yield name, item.find_blocker(app) or _(item.help), partial(app.perform, item, model.selection)
+    yield _("theme"), _("choose a color theme"), app.action_change_theme
+    yield _("screenshot"), _("save a screenshot (SVG)"), app.deliver_screenshot
     if status is None:
         return
     if model.read_only_reason() is None:

@@ -37,23 +37,19 @@ class PickerTable(LiveTable):
 class PickerDialog(ModalScreen[str]):
     """A modal list, dismissed with the key of the chosen row, or with "" by Esc or a click outside it."""
 
-    DEFAULT_CSS = """
-    PickerDialog #picker {
-        width: 78; max-width: 100%; max-height: 100%; padding: 0 1; background: $surface;
-        border: round $primary; border-title-style: bold;
-    }
-    PickerDialog.-ascii #picker { border: ascii $primary; }
-    """
+    DEFAULT_CSS = "PickerDialog #picker { width: 40; max-width: 100%; max-height: 100%; padding: 0 1; }"
     BINDINGS = [Binding("escape,q", "leave", show=False)]
 
-    def __init__(self, title: str, columns: tuple[Column, ...], rows: list[Row], glyphs: Glyphs) -> None:
+    def __init__(
+        self, title: str, columns: tuple[Column, ...], rows: list[Row], glyphs: Glyphs, selected: str = ""
+    ) -> None:
         super().__init__()
         # Read by `TypeaheadApp.pop_screen`: keys typed after a choice are meant for the screen that it opens.
         self.keeps_typeahead = True
         self.columns = columns
-        self.rows = rows
+        self.rows, self.selected = rows, selected
         self.table = PickerTable("", glyphs, id="list")
-        self.frame = Vertical(id="picker")
+        self.frame = Vertical(id="picker", classes="dialog")
         self.frame.border_title = Content(title)
         self.set_class(glyphs.ascii, "-ascii")
 
@@ -68,6 +64,8 @@ class PickerDialog(ModalScreen[str]):
     def on_mount(self) -> None:
         self.table.set_header_visible(any(column.title for column in self.columns))
         self.table.show(self.columns, self.rows)
+        if self.selected:
+            self.call_after_refresh(self.table.select, self.selected)  # it can scroll only once it has a size
         self.frame.styles.height = len(self.rows) + self.table.header_height + FRAME_HEIGHT
 
     def on_live_table_opened(self, message: LiveTable.Opened) -> None:

@@ -61,16 +61,10 @@ class SearchDialog(ModalScreen[str]):
     DEFAULT_CSS = """
     SearchDialog {
         align: center middle;
-        #search-frame {
-            width: 96%; max-width: 110; height: 90%; max-height: 30; padding: 0 1; background: $surface;
-            border: round $primary; border-title-color: $primary; border-title-style: bold;
-        }
-        &.-ascii #search-frame { border: ascii $primary; }
+        #search-frame { width: 98%; max-width: 110; height: 90%; max-height: 30; padding: 0 1; }
         #search-query { margin: 1 0; padding: 0 1; background: $primary 25%; }
         #search-description { height: 3; padding-top: 1; color: $foreground 65%; }
         #search-count { width: 1fr; text-align: right; color: $foreground 55%; }
-        Button { margin-right: 1; min-width: 0; }
-        #cancel { background: $panel; }
     }
     """
     CSS = "SearchDialog #search-results { height: 1fr; border: none; background: $surface; }"
@@ -101,12 +95,12 @@ class SearchDialog(ModalScreen[str]):
     def compose(self) -> ComposeResult:
         self.table = LiveTable("", get_glyphs(self), id="search-results")
         self.table.can_focus = False
-        with Vertical(id="search-frame") as frame:
+        with Vertical(id="search-frame", classes="dialog") as frame:
             frame.border_title = Content(self.title_text)
             yield self.input
             yield self.table
             yield self.description
-            with HorizontalGroup():
+            with HorizontalGroup(classes="button-row"):
                 yield Button(f"Enter {_('Select')}", "primary", id="select", action="screen.select", compact=True)
                 yield Button(f"Esc {_('Cancel')}", id="cancel", action="screen.cancel", compact=True)
                 yield self.count

@@ -38,6 +38,7 @@ def _find_option_blocker(app: BaseApp) -> str | None:
 
 
 class AlarmsPage(InputView, TableDetailView):
+    DEFAULT_CSS = "AlarmsPage > #page { height: auto; max-height: 50%; }"  # only the first base passes its CSS on
     PLACEHOLDER_CODE, MAX_INPUT_LENGTH = "tui-ack-comment", 200
     ACTIONS = (
         UiAction("alarms.acknowledge", "a", "Acknowledge", lambda app: _get_page(app).ask_for_comment(everything=False),

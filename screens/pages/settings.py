@@ -60,20 +60,14 @@ def find_key_conflict(app: BaseApp, action: UiAction, key: str) -> str | None:
 class KeyCaptureDialog(ModalScreen[str]):
     """A dialog that is dismissed with the name of the next key pressed, or with "" for Esc."""
 
-    DEFAULT_CSS = """
-    KeyCaptureDialog > Vertical {
-        width: 60; max-width: 100%; height: auto; padding: 1 2; background: $surface;
-        border: round $primary; border-title-style: bold;
-    }
-    KeyCaptureDialog.-ascii > Vertical { border: ascii $primary; }
-    """
+    DEFAULT_CSS = "KeyCaptureDialog > Vertical { width: 60; max-width: 100%; height: auto; padding: 1 1 0 1; }"
 
     def __init__(self, label: str, glyphs: Glyphs) -> None:
         super().__init__(classes="-ascii" if glyphs.ascii else None)
         self.label = label
 
     def compose(self) -> ComposeResult:
-        with Vertical() as frame:
+        with Vertical(classes="dialog") as frame:
             frame.border_title = Content(format_message("tui-settings-press", label=self.label))
             yield KeyLine(KeyHint("Esc", _("Cancel"), partial(self.dismiss, "")))
 
@@ -142,7 +136,9 @@ class SettingsPage(TableView):
 
     def open_theme_picker(self) -> None:
         rows = [Row(name, (cell(name),)) for name in sorted(self.app.available_themes)]
-        picker = PickerDialog(format_message("tui-settings-theme"), (Column("", 0),), rows, self.model.glyphs)
+        picker = PickerDialog(
+            format_message("tui-settings-theme"), (Column("", 0),), rows, self.model.glyphs, self.app.theme
+        )
         self.app.push_screen(picker, lambda theme: self.save_setting(["theme"], [theme]) if theme else None)
 
     def rebind_key(self, action: UiAction, key: str) -> None:

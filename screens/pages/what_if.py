@@ -10,7 +10,7 @@ from hbcore.api.schema import Action, ActionPlan
 from hbcore.messages import format_message
 from hbtui.state.model import AppModel
 from hbtui.views import impact
-from hbtui.views.glyphs import NODE_STYLES, get_state_style
+from hbtui.views.glyphs import get_node_style
 from hbtui.views.rows import Cell, Column, Row, ViewContext, cell
 from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.live_table import LiveTable
@@ -71,7 +71,7 @@ class WhatIfPage(TableDetailView):
         status = self.model.status
         rows = []
         for node in status.nodes if status else ():
-            style = get_state_style(NODE_STYLES, node.state)
+            style = get_node_style(node)
             mark = view.glyphs.bad if node.name in self.failed_nodes else " "
             groups = (
                 " ".join(group.display_name for group in status.groups if node.name in group.nodes) if status else ""

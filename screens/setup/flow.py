@@ -170,10 +170,7 @@ class Flow(ModalScreen[None]):
         Report { padding: 0 1 0 2; }
         #flow-status { max-height: 7; min-height: 2; padding: 0 2; border-top: solid $border-blurred; }
         &.-ascii #flow-status { border-top: ascii $border-blurred; }
-        #flow-buttons { padding: 0 2; background: $panel; }
-        #flow-buttons Button { margin-right: 2; min-width: 8; padding: 0 1; }
-        #flow-buttons Button.-style-default { background: $surface; }
-        #flow-buttons Button.-style-default.-primary { background: $primary; }
+        #flow-buttons { padding: 0 2; }
     }
     """
     AUTO_FOCUS = ""
@@ -214,7 +211,7 @@ class Flow(ModalScreen[None]):
         yield self.title_bar
         yield Vertical(*self.steps, id="flow-body")
         yield self.status
-        yield HorizontalGroup(*self.buttons.values(), id="flow-buttons")
+        yield HorizontalGroup(*self.buttons.values(), id="flow-buttons", classes="button-row")
 
     def on_mount(self) -> None:
         self.set_class(self.app.model.glyphs.ascii, "-ascii")

@@ -98,7 +98,16 @@ class EventsTab(TableDetailView):
     def build_rows(self, view: ViewContext) -> list[Row]:
         model, status = self.model, self.model.status
         subject = model.overview_selection if self.related_only else ""
-        key = (model.events_version, model.node_names, view.width, model.filter_text, self.min_severity, subject)
+        now = status.at if status is not None else 0.0
+        key = (
+            model.events_version,
+            now // 3600,
+            model.node_names,
+            view.width,
+            model.filter_text,
+            self.min_severity,
+            subject,
+        )
         if key != self._rows_key:
             listed: Iterable[ClusterEvent] = reversed(model.events)
             if subject and status is not None:
@@ -109,7 +118,7 @@ class EventsTab(TableDetailView):
                 if SEVERITIES.index(event.severity) >= self.min_severity
                 and (view.row_filter is None or view.row_filter(events.build_fields(event)))
             ]
-            self._rows_key, self._rows = key, events.build_rows(self._events, model.node_names, view.width)
+            self._rows_key, self._rows = key, events.build_rows(self._events, model.node_names, now, view.width)
         return self._rows
 
     def filter_rows(self, rows: list[Row], view: ViewContext) -> list[Row]:

@@ -210,15 +210,15 @@ class OverviewTab(View):
         self.nodes.show(node_columns, node_rows)
         self.groups.show(group_columns, group_rows)
         self.groups.empty_text = self.describe_empty("tui-no-groups")
-        self._update_events(failover_lines)
+        self._update_events(failover_lines, status.at)
 
-    def _update_events(self, failover_lines: list[Cell]) -> None:
+    def _update_events(self, failover_lines: list[Cell], now: float) -> None:
         model = self.model
-        if (key := (model.events_version, model.node_names, failover_lines)) != self._events_key:
+        if (key := (model.events_version, now // 3600, model.node_names, failover_lines)) != self._events_key:
             self._events_key = key
             rows = [Row(f"failover:{index}", (line,), is_note=True) for index, line in enumerate(failover_lines)]
             hidden_code = failover.SUMMARY_EVENT if failover_lines else None  # the lines above have the same
             latest = [event for event in model.events[-LATEST_EVENTS:] if event.code != hidden_code]
-            rows += events.build_rows(reversed(latest), model.node_names)
+            rows += events.build_rows(reversed(latest), model.node_names, now)
             self.events.show(events.BRIEF_COLUMNS, rows)
             self.events.empty_text = format_message("tui-no-events")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import gc
 import multiprocessing
 from functools import partial
 from pathlib import Path
@@ -39,7 +38,6 @@ def main() -> None:
     options = parser.parse_args()
     selected = [i for i, tour in enumerate(TOURS) if any(word in tour.path.name for word in options.words or [""])]
     import_screens()
-    gc.disable()  # each process is short-lived
     with multiprocessing.get_context("fork").Pool(maxtasksperchild=1) as pool:
         pool.map(partial(write_tour, options), selected, chunksize=1)
 

@@ -75,8 +75,8 @@ async def test_standby_shows_the_impact_first_and_y_applies_that_plan() -> None:
     async with running_tui(NARROW) as tui:
         await tui.select(NODE1_ROW)
         await tui.press("s")
-        await tui.shows("Standby node1", "node1 > node2", "only node", "$ hbctl standby", "y Apply")
-        positions = [tui.text.index(text) for text in ("about 1 s", "node1 > node2", "only node", "$ hbctl")]
+        await tui.shows("Standby node1", "node1 → node2", "only node", "$ hbctl standby", "y Apply")
+        positions = [tui.text.index(text) for text in ("about 1 s", "node1 → node2", "only node", "$ hbctl")]
         assert positions == sorted(positions) and executed(tui) == []
         generation = tui.cluster.current_status.generation
         await tui.press("r", *"kernel", "enter")
@@ -107,7 +107,7 @@ async def test_command_left_running_reports_its_result_in_a_toast() -> None:
         proceed = hold_moves(tui.cluster)
         await tui.select(NODE1_ROW)
         await tui.press("s", "y")
-        await tui.shows("Running for", "⟳ move")
+        await tui.shows("Running for", "↻ move")
         await tui.press("escape")
         await tui.until(lambda: not has_dialog(tui))
         proceed.set()

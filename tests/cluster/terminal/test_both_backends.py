@@ -95,7 +95,7 @@ def test_standby_and_takeover_take_three_keys_or_only_the_mouse(engine: Engine) 
     with Tmux([c.socket("node1")], NARROW) as tmux:
         tmux.shows("s Standby", site)
         press_action_key(node, "s")
-        tmux.shows(f"Standby {node}", f"{node} > {other}")
+        tmux.shows(f"Standby {node}", f"{node} → {other}")
         tmux.confirm()
         wait_for_owner(other)
         tmux.click("u Undo")
@@ -125,7 +125,7 @@ def test_same_keys_move_stop_and_start_groups_on_each_backend(engine: Engine) ->
     node = "node2" if other == "node1" else "node1"
     with Tmux([c.socket("node1")], WIDE) as tmux:
         tmux.shows("httpd")
-        assert_switchover(c, tmux, node, (site, "m", f"Move {site} to {node}"), f"{other} > {node}")
+        assert_switchover(c, tmux, node, (site, "m", f"Move {site} to {node}"), f"{other} → {node}")
 
         # a plan is refused if the group's state changes after it was made
         until(lambda: groups(c)[site] == "started", 20)

@@ -27,7 +27,7 @@ def test_standby_reboot_and_online_cause_only_planned_move_outages(capsys: pytes
         tmux.shows("HEALTHY", "httpd")
         tmux.key_count, started_at = 0, time.monotonic()
 
-        assert "node1 > node2" in tmux.open_plan("node1", "s", "Standby node1")
+        assert "node1 → node2" in tmux.open_plan("node1", "s", "Standby node1")
         tmux.confirm()
         c.wait_served(by="node2")
         tmux.press_until("Enter", lambda screen: "Esc Back" in screen)

@@ -270,7 +270,7 @@ def test_every_row_has_a_unique_key_and_a_detail_page(status: ClusterStatus) -> 
     cluster, view = FakeCluster(status), ViewContext(UNICODE)
     for _ in range(3):
         cluster.emit_event("link", "again")
-    node_rows, event_rows = overview.build_node_table(status, view)[1], events.build_rows(cluster.log, [])
+    node_rows, event_rows = overview.build_node_table(status, view)[1], events.build_rows(cluster.log, [], status.at)
     rows = [*node_rows, *group_rows(status, expand_all=True), *event_rows]
     assert len({row.key for row in rows}) == len(rows)
     for row in rows:

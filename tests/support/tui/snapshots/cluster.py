@@ -14,6 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from hbcore.api import schema
+from hbcore.api.action_commands import add_commands
 from hbcore.api.requests import alert, config, constraint, fence
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.requests.registry import decode_request
@@ -45,7 +46,7 @@ FILES = {
     ).encode(),
     "hbcore.yaml": b"schema: 1\nprofile: vm\n",
 }
-DIFF = {"ha.cf": ["--- ha.cf", "+++ ha.cf", "@@ -4,2 +4,2 @@", " ping 192.168.100.254", "-deadtime 5", "+deadtime 3"]}
+DIFF = {"ha.cf": ["@@ -4,2 +4,2 @@", " ping 192.168.100.254", "-deadtime 5", "+deadtime 3"]}
 
 
 def build_message(code: str, **arguments: Any) -> Message:
@@ -63,7 +64,7 @@ def _build_group(state: State, node: str, address: str) -> GroupStatus:
     title, owner, agents = GROUPS[address]
     prefer, since, lost = [owner, *(name for name in NODES if name != owner)], STARTED_AT, _list_lost_peers(state, node)
     fields: dict[str, Any] = {"state": "started", "node": owner, "reasons": []}
-    if node == LOST_NODE[state] and address != DB:
+    if node == LOST_NODE[state] and address == FAILED_OVER[state]:
         fields = {"state": "stopped", "node": None, "reasons": [build_message("why-no-majority", node=node)]}
     elif address == FAILED_OVER[state]:
         fields |= {"node": "node2", "reasons": [build_message("why-peer-lost", peer=owner)]}
@@ -272,7 +273,7 @@ FENCE_DEVICES = [
 ]
 ANSWERS: dict[type[QueryRequest[Any]], object] = {
     config.ListVersions: config.ConfigHistory(path="/etc/ha.d", versions=VERSIONS, is_current=True),
-    config.DiffConfig: config.ConfigDiff(version=3, files=DIFF),
+    config.DiffConfig: config.ConfigDiff(version=3, files={"ha.cf": ["--- ha.cf", "+++ ha.cf", *DIFF["ha.cf"]]}),
     config.ShowConfig: config.ConfigFiles(version=3, files=FILES),
     config.ListSettings: [
         config.SettingInfo(key="profile", values=["vm"], effective="vm", choices=["fast", "standard", "vm"]),
@@ -376,6 +377,7 @@ class ShopNode(FakeCluster):
         plan = await super().plan_action(action)
         is_last = action.verb in ("standby", "if-off") and len(self.reachable) == 2
         other = next((name for name in self.reachable if name != action.node), "")
+        plan = add_commands(plan, action, plan.undo_actions, self.current_status.display_names)
         return replace(plan, warnings=[build_message("no-backup-left", node=other)] if is_last else [])
 
     def _destination(self, action: schema.Action, group: GroupStatus) -> str | None:
@@ -383,13 +385,11 @@ class ShopNode(FakeCluster):
         return super()._destination(action, replace(group, prefer=reachable))
 
     def plan_effects(self, action: schema.Action) -> list[schema.PlannedEffect]:
-        if action.verb == "fence" and action.node:
-            return [
-                schema.PlannedEffect(
-                    kind="mode", subject=action.node, message=build_message("declared-off", node=action.node)
-                )
-            ]
-        return super().plan_effects(action)
+        if action.verb != "fence" or action.node is None:
+            return super().plan_effects(action)
+        message = build_message("declared-off", node=action.node)
+        moves = super().plan_effects(replace(action, verb="if-off"))
+        return [schema.PlannedEffect(kind="mode", subject=action.node, message=message), *moves]
 
     async def execute_action(self, action: schema.Action, actor: schema.ActorInfo) -> schema.ActionResponse:
         return schema.ActionResponse(accepted=True, plan=await self.plan_action(action), command_id=1)

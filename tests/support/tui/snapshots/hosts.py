@@ -9,9 +9,9 @@ from typing import Any, TypeVar, cast
 from hbcore.admin.provision.checklist import SUBJECTS, CheckIssue, Checklist
 from hbcore.admin.provision.facade import CheckedPlan, ImportResult, ProvisionOutcome, ProvisionSession, SetupOptions
 from hbcore.admin.provision.plan import ProvisionPlan, ProvisionStep
+from hbcore.api.errors import make_message
 from hbcore.api.requests.config_files import InstallFiles
 from hbcore.messages import format_message
-from hbcore.api.errors import make_message
 
 T = TypeVar("T")
 
@@ -25,6 +25,16 @@ vrrp_instance web {{
     }}
 }}
 """
+
+
+def write_keepalived_files() -> None:
+    for node, priority in (("node1", 150), ("node2", 100)):
+        Path(f"{node}.conf").write_text(KEEPALIVED_CONF.format(priority=priority))
+
+
+def configure_this_host() -> None:
+    Path("ha.d").mkdir()
+    Path("ha.d/ha.cf").touch()
 
 
 def _build_plan(*nodes: str) -> CheckedPlan:
@@ -62,8 +72,6 @@ class FakeProvisionSession(ProvisionSession):
         return _build_plan("node1", "node2")
 
     async def import_hosts(self, targets: Sequence[str], path: str) -> ImportResult:
-        for node, priority in (("node1", 150), ("node2", 100)):
-            Path(f"{node}.conf").write_text(KEEPALIVED_CONF.format(priority=priority))
         return await self.import_files(["node1=node1.conf", "node2=node2.conf"])
 
     async def run(self, plan: ProvisionPlan, on_step: Callable[[int], object]) -> ProvisionOutcome:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import gc
 import importlib
 import os
 import pkgutil
@@ -34,7 +35,7 @@ from hbtui.views.glyphs import UNICODE
 from hbtui.widgets.live_table import LiveTable
 from tests.support.paths import ROOT
 from tests.support.tui.snapshots.cluster import NODES, NOW, ShopNode, State
-from tests.support.tui.snapshots.hosts import FakeProvisionSession
+from tests.support.tui.snapshots.hosts import FakeProvisionSession, write_keepalived_files
 from tests.support.tui.snapshots.text_format import format_snapshot
 from tests.support.tui.snapshots.virtual_time import VirtualTimeLoop
 
@@ -144,14 +145,14 @@ def _fix_environment(loop: asyncio.AbstractEventLoop, clock: FrozenClock, langua
     environment = {"TZ": "UTC", "HOME": "home", "HBCORE_CONFIG": "ha.d", "HBCORE_RUNTIME": "run", "TERM": "xterm"}
     with contextlib.ExitStack() as stack:
         stack.enter_context(contextlib.chdir(stack.enter_context(tempfile.TemporaryDirectory())))
+        Path("run").mkdir()
+        write_keepalived_files()
         stack.callback(time.tzset)
         stack.enter_context(mock.patch.dict(os.environ, environment, clear=True))
         time.tzset()
         stack.enter_context(i18n.use_language({"HBCORE_LANG": language}))
         stack.enter_context(mock.patch("screens.welcome.__version__", "1.0.0"))
         stack.enter_context(mock.patch("screens.setup.provision.ProvisionSession", FakeProvisionSession))
-        # Rendering the frames between the snapshots would only cost time.
-        stack.enter_context(mock.patch("textual._compositor.Compositor.render_update", lambda *_, **__: None))
         for name, module in list(sys.modules.items()):
             if name.startswith(("hbtui.", "screens.", "hbcore.api.client.")) and vars(module).get("time") is time:
                 stack.enter_context(mock.patch.object(module, "time", clock))
@@ -166,7 +167,6 @@ async def _run_tour(
 ) -> dict[str, str]:
     async with contextlib.AsyncExitStack() as stack:
         nodes = [ShopNode(tour.state, name) for name in tour.nodes] if tour.state else []
-        Path("run").mkdir()
         for node in nodes:
             node.server = ApiServer(node, Path("run", node.current_status.node))
             await node.server.start()
@@ -191,7 +191,12 @@ def record(
 ) -> dict[str, str]:
     """Run a tour, and return its snapshots by their heading."""
     clock, runner = FrozenClock(), asyncio.Runner(loop_factory=VirtualTimeLoop)
-    with _fix_environment(runner.get_loop(), clock, language), runner:
+    with _fix_environment(runner.get_loop(), clock, language), runner, contextlib.ExitStack() as stack:
+        if gc.isenabled():  # it would scan all widgets again and again
+            gc.disable()
+            stack.callback(gc.enable)
+        if format_screen is format_snapshot:  # it needs neither the frames in between nor what is behind a dialog
+            stack.enter_context(mock.patch("textual._compositor.Compositor.render_update", lambda *_, **__: None))
         return runner.run(_run_tour(tour, clock, theme, format_screen))
 
 

@@ -6,7 +6,6 @@ Tabs, the sections of the configuration, and the steps of the wizard and of the 
 from __future__ import annotations
 
 import asyncio
-from pathlib import Path
 from typing import Any
 from unittest import mock
 
@@ -19,6 +18,7 @@ from screens.setup.flow import Flow, FormStep
 from screens.tabs.configuration import ConfigurationTab
 from tests.support.tui.pilot import NARROW, WIDE
 from tests.support.tui.snapshots.cluster import CACHE, DB, LOST_NODE, NODES, WEB
+from tests.support.tui.snapshots.hosts import configure_this_host
 from tests.support.tui.snapshots.recorder import Recorder, Tour
 
 HOST_KEY = UnknownHostKey("node2", 22, "ssh-ed25519", "SHA256:uNiVztksCsDhcc0u9e8BujQXVUpKZIDTMczCvj3tD2s", "node2")
@@ -168,8 +168,7 @@ async def visit_first_run(tui: Recorder) -> None:
     for key, name in (("c", "connect"), ("n", "create cluster"), ("i", "import keepalived")):
         await tui.press(key)
         await visit_flow(tui, name)
-    Path("ha.d").mkdir()
-    Path("ha.d/ha.cf").touch()
+    configure_this_host()
     with mock.patch("os.geteuid", return_value=0):
         await tui.press("c", "escape")  # the welcome screen looks at the host again when it is uncovered
         await tui.capture("welcome to a stopped node")
