@@ -104,6 +104,7 @@ class GroupWizard(ModalScreen[None]):
     # Unlike DEFAULT_CSS, these rules override the app's rule for `Bar`.
     CSS = """
     #wizard-heading { margin: 0 0 1 2; text-overflow: ellipsis; }
+    GroupWizard.-ascii #wizard-heading { text-overflow: clip; }
     #wizard-messages { max-height: 4; text-wrap: wrap; }
     """
     AUTO_FOCUS = ""

@@ -90,7 +90,8 @@ def render_selected(selected: AlarmEntry | RecoveryOption | None, status: Cluste
     """Return the full text of an alarm with its acknowledgment, or the consequence and command of an option."""
     lines: Lines = []
     if isinstance(selected, RecoveryOption):
-        lines = [cell(selected.consequence), *([cell(f"$ {selected.command}", "calm")] if selected.command else [])]
+        lines = [cell(selected.title, "strong"), cell(selected.consequence)]  # the table may have cut the title
+        lines += [cell(f"$ {selected.command}", "calm")] if selected.command else []
     elif selected is not None:
         alarm = selected.alarm
         since = format_message("tui-alarm-since", at=format_time(alarm.since))

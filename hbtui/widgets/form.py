@@ -99,7 +99,7 @@ def get_glyphs(node: DOMNode) -> Glyphs:
     return getattr(getattr(node.app, "model", None), "glyphs", UNICODE)
 
 
-def _use_plain_scrollbar(widget: Widget) -> None:
+def use_plain_scrollbar(widget: Widget) -> None:
     if get_glyphs(widget).ascii:
         widget.vertical_scrollbar.renderer = PlainScrollBar  # type: ignore[misc]
 
@@ -156,7 +156,7 @@ class ChoiceInput(Select[str], inherit_bindings=False):
         for arrow in self.query(".arrow").results(Static):
             arrow.update(get_glyphs(self).expanded)
         for overlay in self.query(OptionList):
-            _use_plain_scrollbar(overlay)
+            use_plain_scrollbar(overlay)
 
     def action_cycle(self, step: int) -> None:
         self.value = self.choices[(self.choices.index(str(self.value)) + step) % len(self.choices)]
@@ -492,7 +492,7 @@ class Form(VerticalScroll, can_focus=False, inherit_bindings=False):
         yield from (*basic_rows, self._advanced_toggle, *advanced_rows, self.help_line)
 
     def on_mount(self) -> None:
-        _use_plain_scrollbar(self)
+        use_plain_scrollbar(self)
 
     def _build_rows(self, *, advanced: bool) -> list[FormRow]:
         """Create the missing rows of one section."""

@@ -14,6 +14,7 @@ from hbcore.messages.text_width import display_width, wrap_text
 from hbtui.views.glyphs import Tone
 from hbtui.views.rows import Cell
 from hbtui.widgets.bar import build_content
+from hbtui.widgets.form import use_plain_scrollbar
 
 MIN_TEXT_WIDTH = 20
 
@@ -57,6 +58,9 @@ class Report(VerticalScroll):
 
     def compose(self) -> ComposeResult:
         yield self._text
+
+    def on_mount(self) -> None:
+        use_plain_scrollbar(self)
 
     def show(self, lines: Iterable[Line]) -> None:
         self.lines = list(lines)
