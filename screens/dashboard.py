@@ -185,6 +185,7 @@ class Dashboard(Screen[None]):
             self._painted_stale = self.model.stale
             self.paint_header()
             self.demo_bar.paint()
+            self.set_class(not self.demo_bar.display, "-no-demo")
             self.view.paint()
             self.footer.paint()
 
@@ -192,7 +193,7 @@ class Dashboard(Screen[None]):
         model, (width, height) = self.model, self.size
         now, source, entries = model.clock(), model.source, model.list_alarms()
         self._header_state = self._get_header_state()
-        self._ring_for_new_alarms(entries)
+        self._announce_new_alarms(entries)
         alarms = [entry.alarm for entry in entries]
         tiny = 0 < width < TINY_WIDTH or 0 < height < TINY_HEIGHT
         self.set_class(tiny, "-tiny")
@@ -251,8 +252,11 @@ class Dashboard(Screen[None]):
             return (" ", "text"), starting if demo.exit_reason is None else (demo.exit_reason, "bad")
         return (" ", "text"), (format_message("tui-waiting", target=target), "muted")
 
-    def _ring_for_new_alarms(self, entries: Sequence[AlarmEntry]) -> None:
-        """Ring the bell for an alarm that appears while the user is watching. The app does so for split brain."""
+    def _announce_new_alarms(self, entries: Sequence[AlarmEntry]) -> None:
+        """Ring the bell for an alarm that appears while the user is watching, and remove toasts that may hide it.
+
+        The app rings for split brain.
+        """
         if self.model.history_point is not None:
             return
         current = {
@@ -262,4 +266,5 @@ class Dashboard(Screen[None]):
         }
         if self._known_alarms is not None and current - self._known_alarms:
             self.app.bell()
+            self.app.clear_notifications()
         self._known_alarms = current if self.model.status is not None else None

@@ -50,11 +50,11 @@ class Uptimes(Struct):
         """Save the start times for the next daemon."""
         # A group that is still being probed keeps the times of the daemon before this one.
         local = {group.name: self.local[group.name] for group in status.groups if group.name in self.local}
-        local |= {
-            group.name: LocalUptime(group.since, {resource.name: resource.since for resource in group.resources})
-            for group in status.groups
-            if (group.state, group.node) == ("started", status.node)
-        }
+        for group in status.groups:
+            running = {item.name: item.since for item in group.resources if item.state == "started"}
+            if group.node == status.node and group.state in ("started", "maintenance") and running:
+                is_complete = all(item.name in running or item.disabled for item in group.resources)
+                local[group.name] = LocalUptime(group.since if is_complete else None, running)
         remote = {group.name: self.remote[group.name] for group in status.groups if group.name in self.remote}
         handover_files.save(path, Uptimes(local, remote))
 

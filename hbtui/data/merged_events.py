@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from bisect import bisect_left
+from collections.abc import Sequence
 
 from msgspec import UNSET
 from msgspec.structs import replace
@@ -11,6 +12,7 @@ from hbcore.api.schema import ClusterEvent
 from hbcore.messages import format_message
 
 MERGE_WINDOW_S = 3.0  # nodes detect a failure at different times, and their clocks differ
+COMMAND_WINDOW_S = 10.0  # a peer receives the overrides of a command within this time
 MAX_LISTED_NODES = 3
 # These describe what the reporting node did. That two nodes both started a group must remain visible.
 OWN_ACTION_KINDS = ("start", "stop", "move")
@@ -24,14 +26,18 @@ def add_reporters(text: str, nodes: Sequence[str]) -> str:
     return format_message("tui-reported-by", text=text, nodes=names)
 
 
-def merge_events(events: Iterable[ClusterEvent]) -> list[ClusterEvent]:
+def merge_events(events: Sequence[ClusterEvent]) -> list[ClusterEvent]:
     """Replace equal reports from different nodes with the first one, whose text then names all of them.
 
-    `events` and the result are in chronological order.
+    A peer's receipt of overrides is omitted if the command that set them is listed. `events` and the result are in
+    chronological order.
     """
+    command_times = [event.at for event in events if event.code.startswith("asked-")]
     merged: list[tuple[ClusterEvent, list[str]]] = []
     latest: dict[tuple[str, str, str], tuple[ClusterEvent, list[str]]] = {}
     for event in events:
+        if event.code == "rules-changed" and _is_near(event.at, command_times):
+            continue
         key = event.code, event.subject, event.text
         first, nodes = latest.get(key, (event, []))
         if nodes and event.node not in nodes and event.at - first.at < MERGE_WINDOW_S and event.actor == first.actor:
@@ -40,7 +46,18 @@ def merge_events(events: Iterable[ClusterEvent]) -> list[ClusterEvent]:
             merged.append((event, [event.node]))
             if event.kind not in OWN_ACTION_KINDS:
                 latest[key] = merged[-1]
-    return [
-        replace(event, text=add_reporters(event.text, nodes), text_ref=UNSET) if len(nodes) > 1 else event
-        for event, nodes in merged
-    ]
+    return [_name_reporters(event, nodes) for event, nodes in merged]
+
+
+def _is_near(at: float, sorted_times: Sequence[float]) -> bool:
+    return bisect_left(sorted_times, at - COMMAND_WINDOW_S) < bisect_left(sorted_times, at + MERGE_WINDOW_S)
+
+
+def _name_reporters(event: ClusterEvent, nodes: Sequence[str]) -> ClusterEvent:
+    if len(nodes) > 1:
+        return replace(event, text=add_reporters(event.text, nodes), text_ref=UNSET)
+    if event.code == "peer-two-way" and event.subject:  # a node that has just booted logs that the others "joined"
+        return replace(
+            event, text=format_message("tui-in-contact", node=event.node, peer=event.subject), text_ref=UNSET
+        )
+    return event

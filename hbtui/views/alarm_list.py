@@ -95,9 +95,7 @@ def render_selected(selected: AlarmEntry | RecoveryOption | None, status: Cluste
     elif selected is not None:
         alarm = selected.alarm
         since = format_message("tui-alarm-since", at=format_time(alarm.since))
-        lines = [
-            ((alarm.text, "text"), (f"  {add_reporters(since, selected.nodes) if selected.nodes else since}", "muted"))
-        ]
+        lines = [cell(alarm.text), cell(add_reporters(since, selected.nodes) if selected.nodes else since, "muted")]
         if selected.acknowledgment is not None:
             lines.append(cell(f"{view.glyphs.ok} {format_acknowledgment(selected.acknowledgment)}", "calm"))
     short_names = formatting.build_short_names([node.name for node in status.nodes])
@@ -161,6 +159,9 @@ def render_matrix(
     widths = {node: max(7, cell_len(short_names.get(node, node))) for node in names}
     header = [(" " * (title_width + 2), "muted")]
     header += [(short_names.get(node, node).ljust(widths[node] + 2), "muted") for node in names]
+    has_sides, has_votes = len(partitions) > 1, status.quorum.mode != "two-node"
+    if has_sides or has_votes:
+        header.append((pad(format_message("tui-node-view-side" if has_sides else "tui-node-view-votes"), 7), "muted"))
     lines: Lines = [(*header, (format_message("tui-node-view-header"), "muted"))]
     conflicting_groups = {
         contradiction.group
@@ -184,20 +185,28 @@ def render_matrix(
                 )
             )
             continue
-        stale = _is_overdue(view, now)
+        age = formatting.format_age(now - view.received_at)
+        active_groups = {
+            group.name: group.display_name for group in view.status.groups if group.name in view.active_since
+        }
+        if _is_overdue(view, now):
+            runs.append((format_message("tui-node-view-stale", age=age), "warn"))
+            if active_groups:
+                text = format_message("tui-node-view-last-groups", groups=" ".join(active_groups.values()))
+                runs.append((f" ({text})", "muted" if conflicting_groups.isdisjoint(active_groups) else "bad"))
+            lines.append(tuple(runs))
+            continue
         for other in names:
             tone, label = (
                 ("muted", "self") if other == node else CONTACT_STYLES.get(view.contact.get(other, ""), ("muted", "-"))
             )
-            runs.append((pad(_(label), widths[other] + 2), "muted" if stale else tone))
+            runs.append((pad(_(label), widths[other] + 2), tone))
         quorum = view.status.quorum
-        partition_label = f"{letters.get(node, '-')} " if len(partitions) > 1 else ""
-        votes = f"{quorum.votes}/{quorum.expected}" if quorum.mode != "two-node" else ""
-        runs.append((f"{partition_label}{votes}".ljust(7), "muted" if stale or quorum.quorate else "bad"))
-        runs.append((formatting.format_age(now - view.received_at).ljust(7), "warn" if stale else "muted"))
-        active_groups = {
-            group.name: group.display_name for group in view.status.groups if group.name in view.active_since
-        }
+        partition_label = f"{letters.get(node, '-')} " if has_sides else ""
+        votes = f"{quorum.votes}/{quorum.expected}" if has_votes else ""
+        if has_sides or has_votes:
+            runs.append((f"{partition_label}{votes}".ljust(7), "muted" if quorum.quorate else "bad"))
+        runs.append((age.ljust(7), "muted"))
         group_runs = [
             (f"{display_name} ", "bad" if name in conflicting_groups else "text")
             for name, display_name in active_groups.items()

@@ -13,7 +13,7 @@ from hbtui.views.glyphs import Glyphs
 from hbtui.views.rows import Cell, ViewContext
 
 SUMMARY_EVENT = "failover-finished"  # the code of the events that `build_event` creates
-RECENT_S = 300.0  # the overview keeps a finished failover above the events for this long
+RECENT_S = 60.0  # a finished failover stays above the overview's events for this long, and then is one of them
 MAX_SUMMARY_LINES = 3  # what is left at 80x24 beside three nodes, eight groups and the latest events
 MAX_LISTED_GROUPS = 3
 _PROBLEM_TONES = {"lost": "bad", "failed": "bad", "fence-failed": "bad", "fencing": "warn", "fenced": "warn"}

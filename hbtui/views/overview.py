@@ -260,7 +260,7 @@ class GroupTable:
         resource_width = max(
             (4 + cell_len(get_resource_label(item)) for group in status.groups for item in group.resources), default=0
         )
-        name_width = min(MAX_NAME_WIDTH, max(group_width, min(resource_width, available - NOTE_WIDTH - 1 - gaps)))
+        name_width = min(MAX_NAME_WIDTH, max(group_width, min(resource_width, available - NOTE_WIDTH - 1)))
         if available - name_width < 7:  # no room for a note
             self._columns = (Column("GROUP", 0), *columns)
         else:

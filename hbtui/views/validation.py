@@ -9,6 +9,8 @@ from hbcore.messages import format_message
 from hbtui.views.glyphs import Tone
 
 FINDING_TONES: dict[str, Tone] = {"error": "bad", "warning": "warn", "note": "muted"}  # most severe first
+# These notes of `hbctl check` describe the configuration, and call for no decision about a change.
+_ROUTINE_NOTE_CODES = ("group-exclusivity", "profile-defaults")
 _ROUTINE_RESULT_CODES = ("review-written", "review-loaded", "pcmk-cib-updated", "fence-checked")
 
 
@@ -43,7 +45,7 @@ def list_messages(draft: DraftResult, display_names: Mapping[str, str]) -> list[
     for severity in FINDING_TONES:
         for node, findings in draft.findings.items():
             for finding in findings:
-                if finding.severity == severity:
+                if finding.severity == severity and finding.code not in _ROUTINE_NOTE_CODES:
                     nodes_by_message.setdefault((finding.text, FINDING_TONES[severity]), []).append(node)
     for (text, tone), nodes in nodes_by_message.items():
         messages.append((text if len(nodes) == len(draft.findings) else f"{', '.join(nodes)}: {text}", tone))

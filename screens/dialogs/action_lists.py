@@ -16,12 +16,15 @@ from hbcore.messages.i18n import _
 from hbcore.messages.text_width import display_width
 from hbtui.keymap import format_keys, resolve_keys
 from hbtui.views.rows import Column, Row, cell
+from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.key_line import KeyHint, KeyLine
+from hbtui.widgets.live_table import fit_columns
 from screens.base import BaseApp, HelpSection, UiAction
 from screens.dialogs.picker import PickerDialog
 
 MAX_LABEL_WIDTH = 20
 MAX_WIDTH = 100
+FRAME_WIDTH = 6  # the border, the padding, the cursor and the scrollbar
 
 
 def _build_heading(text: str) -> Row:
@@ -35,6 +38,18 @@ def _build_columns(rows: Iterable[Row]) -> tuple[Column, ...]:
     return Column("", max(1, keys)), Column("", min(labels, MAX_LABEL_WIDTH)), Column("", 0)
 
 
+def _wrap_descriptions(rows: Iterable[Row], columns: tuple[Column, ...], width: int) -> list[Row]:
+    """Continue each description that exceeds its column on unselectable rows."""
+    (*others, available), gap = fit_columns(columns, width)
+    indent = " " * (sum(others) + gap * len(others)), "text"
+    wrapped = []
+    for row in rows:
+        first, *rest = wrap_runs(row.cells[-1], width if row.is_note else available) or [()]
+        wrapped.append(Row(row.key, (*row.cells[:-1], first), row.is_note))
+        wrapped += [Row(f"{row.key}/{index}", ((indent, *line),), is_note=True) for index, line in enumerate(rest)]
+    return wrapped
+
+
 class ActionList(PickerDialog):
     """A list whose row keys are action IDs."""
 
@@ -42,7 +57,7 @@ class ActionList(PickerDialog):
 
     def __init__(self, app: BaseApp, title: str, rows: list[Row]) -> None:
         super().__init__(title, _build_columns(rows), rows, app.model.glyphs)
-        self.frame.styles.width = min(MAX_WIDTH, app.size.width - 2)
+        self.frame.styles.width = self.frame_width = min(MAX_WIDTH, app.size.width - 2)
         self.frame.styles.max_height = app.size.height - 2  # the verdict stays visible
         self.row_key = app.view.selection
         app.clear_notifications()  # they would cover entries
@@ -132,6 +147,10 @@ class HelpDialog(ActionList):
             and (action.section != "demo" or app.shown_demo is not None)
         }
         super().__init__(app, _("Help"), self.build_rows(app, ""))
+        self.rows = self.wrap_rows(self.rows)
+
+    def wrap_rows(self, rows: list[Row]) -> list[Row]:
+        return _wrap_descriptions(rows, self.columns, self.frame_width - FRAME_WIDTH)
 
     def compose(self) -> ComposeResult:
         with self.frame:
@@ -182,7 +201,7 @@ class HelpDialog(ActionList):
         if "?" in event.value:  # the key that opened the help also closes it
             self.action_leave()
             return
-        self.table.show(self.columns, self.build_rows(self.app, event.value))
+        self.table.show(self.columns, self.wrap_rows(self.build_rows(self.app, event.value)))
         self.table.action_move(-len(self.table.rows))
         self.table.scroll_home(animate=False)
 

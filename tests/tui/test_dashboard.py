@@ -136,10 +136,13 @@ async def test_bell_rings_once_for_a_new_alarm_but_not_for_maintenance() -> None
         tui.app.repaint()
         await tui.pilot.pause()
         assert not bells and "as an alarm" not in tui.text and "8/8" in tui.lines[0]
+        tui.app.notify("an earlier toast", timeout=600)
+        await tui.until(lambda: bool(tui.app._notifications))
         tui.cluster.update_status(alarms=[maintenance, *lose_first_node(shop_status()).alarms])
         await tui.shows("node1 is unreachable")
         tui.app.repaint()
         assert len(bells) == 1 and "web" in tui.lines[3]
+        assert not tui.app._notifications, "a toast could hide the events that explain the alarm"
 
 
 @pytest.mark.system

@@ -24,7 +24,9 @@ def format_quorum(status: ClusterStatus) -> str:
     """Return "quorum yes", "quorum NO", or what makes the node quorate without a majority."""
     quorum = status.quorum
     if quorum.quorate and not quorum.has_majority:
-        return format_message("show-quorum-forced" if quorum.forced else "show-quorum-presumed")
+        if quorum.forced:
+            return format_message("show-quorum-forced")
+        return format_message("show-quorum-alone" if quorum.votes == 1 else "show-quorum-presumed")
     return format_message("show-quorum-yes" if quorum.quorate else "show-quorum-no")
 
 

@@ -199,9 +199,9 @@ def _build_node(state: EngineState, name: str, inputs: StatusInputs, now_ns: int
     if peer is None:
         unverified = list(_unverified_checks(state, inputs))
     else:
-        unverified = (
-            [make_message("unverified-peer", node=name)] if AlarmFlag.UNVERIFIED in _peer_flags(peer, now_ns) else []
-        )
+        # The flag does not say which check is pending, but the configuration may leave only one.
+        code = "unverified-peer" if _has_optional_checks(state, inputs) else "unverified-disk"
+        unverified = [make_message(code, node=name)] if AlarmFlag.UNVERIFIED in _peer_flags(peer, now_ns) else []
     return {
         "name": name,
         "state": node_state,
@@ -233,6 +233,13 @@ def _unverified_checks(state: EngineState, inputs: StatusInputs) -> Iterator[Mes
             server.state == "unknown" for service in director.services for server in service.servers
         ):
             yield make_message("unverified-director", node=state.node_name, file=file)
+
+
+def _has_optional_checks(state: EngineState, inputs: StatusInputs) -> bool:
+    """True if `_unverified_checks` can wait for anything besides the state disk."""
+    return bool(state.config.fencing or inputs.directors) or any(
+        group.checks or any(resource.check for resource in group.resources) for group in state.config.groups
+    )
 
 
 def _list_checks_without_result(state: EngineState, group: Group) -> list[str]:
@@ -323,10 +330,13 @@ def _build_group(
         is_probing = report is not None and report.state is GroupRunState.UNKNOWN
         since = None if is_probing else _track_remote_since(inputs.uptimes, group.name, seen)
     resources = [_build_resource(state, group, m, holder, since, now_ns) for m in group.lifecycle.resources]
-    if (run_state, holder) == ("started", state.node_name) and (uptime := inputs.uptimes.local.get(group.name)):
-        since = uptime.since or since
+    if uptime := inputs.uptimes.local.get(group.name):
+        if (run_state, holder) == ("started", state.node_name):
+            since = uptime.since or since
+        # A resource keeps its uptime while another one of the group is down.
         for member, resource in zip(group.lifecycle.resources, resources, strict=True):
-            resource["since"] = uptime.resources.get(member.resource.name, resource["since"])
+            if (resource["state"], resource["node"]) == ("started", state.node_name):
+                resource["since"] = uptime.resources.get(member.resource.name, resource["since"])
     resources += map(_build_disabled_resource, definition.disabled)
     fields: dict[str, object] = {
         "name": group.name,

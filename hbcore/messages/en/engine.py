@@ -294,10 +294,10 @@ MESSAGES: dict[str, str] = {
     "maintenance-ended": "maintenance of {group} has ended",
     "maintenance-running": "{group} is in maintenance on {node}: no recovery and no failover until `hbctl maintenance"
     " off`",
-    "maintenance-partly-running": "{group} is in maintenance, and only some of its resources are running. It is not "
+    "maintenance-partly-running": "{group} is only partly running. It is in maintenance, and is not "
     "recovered until `hbctl maintenance off`",
-    "maintenance-not-running": "{group} is in maintenance and is not known to be running. It is not started until "
-    "`hbctl maintenance off`",
+    "maintenance-not-running": "{group} is not known to be running. It is in maintenance, and is not started "
+    "until `hbctl maintenance off`",
     "maintenance-owner-lost": "{group} is in maintenance, and its node {node} is unreachable; no other node takes "
     "over. Start hbcored on {node}. If the machine is off, run `hbctl fence confirm {node}` and `hbctl maintenance "
     "off`",
@@ -389,9 +389,9 @@ MESSAGES: dict[str, str] = {
     "gap-suspended": "neither node can reach ping target {ping_target}, so in a network partition they cannot tell "
     "which one is isolated: check {ping_target}",
     # -- Alarms --------------------------------------------------------------------------------------------------------
-    "alarm-lost-node": "{node} is unreachable (no heartbeat). No failover is possible until it is back. Check its "
+    "alarm-lost-node": "{node} is unreachable (no heartbeat). No redundancy until it is back. Check its "
     "power and network, and run `systemctl status hbcored` on {node}",
-    "alarm-node-not-seen": "{node} has not been seen since startup. No failover is possible until it joins. Run "
+    "alarm-node-not-seen": "{node} has not been seen since startup. No redundancy until it joins. Run "
     "`systemctl start hbcored` on it; if hbcored is already running, check the network between the nodes",
     "alarm-one-way": "{node} sends heartbeats but does not receive them: check the network and its firewall (`hbctl "
     "system firewall` prints the required rules)",

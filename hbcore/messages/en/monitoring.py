@@ -23,15 +23,15 @@ For Nagios and Icinga: hbctl health""",
     "health-group-down": "Group {group} is {state} and serves no clients.",
     "health-group-owner-lost": "Group {group} is not known to be running: its node {node} is unreachable.",
     "health-fence-device": "Fence device {device} is {state}.",
-    "failover-no-standby": "Group {group} cannot fail over: no other node ({nodes}) is ready to run it.",
-    "failover-no-votes": "Group {group} cannot fail over: without {node} there would be no quorum (votes left: "
+    "failover-no-standby": "Group {group} has no redundancy: no other node ({nodes}) is ready to take it over.",
+    "failover-no-votes": "Group {group} has no redundancy: without {node} there would be no quorum (votes left: "
     "{votes}, needed: {needed}).",
     "failover-unmanaged": "Group {group} cannot fail over: it is unmanaged.",
-    "unverified-disk": "{node} has not checked yet that it can save its state to disk.",
+    "unverified-disk": "Waiting for {node} to check its disk after a start or reload.",
     "unverified-fencing": "The fence devices have not been checked recently from {node}.",
     "unverified-check": "A health check of {group} has no result on {node}: {checks}.",
     "unverified-director": "The real servers in {file} have not been checked recently from {node}.",
-    "unverified-peer": "{node} has not recently checked its disk, fence devices or real servers.",
+    "unverified-peer": "Waiting for {node} to finish its checks. For details, run `hbctl health` there.",
     # Alarms of groups and load balancers
     "alarm-duplicate": "{group} is active on several nodes (split brain): {nodes}. Check its data once it runs on one "
     "node again",

@@ -154,6 +154,7 @@ MESSAGES: dict[str, str] = {
     "show-quorum-yes": "quorum yes",
     "show-quorum-no": "quorum NO",
     "show-quorum-forced": "quorum forced",
+    "show-quorum-alone": "running alone",
     "show-quorum-presumed": "quorum without majority",
     "show-fencing-on": "on",
     "show-fencing-off": "off",

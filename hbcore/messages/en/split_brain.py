@@ -23,7 +23,11 @@ MESSAGES: dict[str, str] = {
     "tui-already-acknowledged": "The alarm is already acknowledged.",
     "tui-option-no-command": "This option has no command. Follow the description below the table.",
     "tui-node-view-title": "{node} sees",
-    "tui-node-view-header": "SIDE   AGE    GROUPS",
+    "tui-node-view-header": "AGE    GROUPS",
+    "tui-node-view-side": "SIDE",
+    "tui-node-view-votes": "VOTES",
+    "tui-node-view-stale": "no data for {age}",
+    "tui-node-view-last-groups": "last seen running: {groups}",
     "tui-node-view-no-data": "no data: {reason}",
     "tui-node-view-hint": "Cannot determine whether {node} is up. Check its console, or connect over another network: "
     "`hbtui root@{node}`.",

@@ -85,6 +85,7 @@ MESSAGES: dict[str, str] = {
     "tui-step-resource-starting": "starting {resource} on {node}",
     "tui-step-resource-started": "{resource} started on {node}",
     "tui-step-running": "running on {node}",
+    "tui-in-contact": "{node} is in contact with {peer}",
     "tui-reported-by": "{text} (reported by {nodes})",
     # Unknown SSH hosts
     "tui-host-standby": "hbtui also connects to {node}, so that it can continue if the current node fails.",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Any
+from unittest import mock
 
 import pytest
 from msgspec.structs import replace
@@ -10,8 +11,9 @@ from msgspec.structs import replace
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
 from hbcore.daemon.api.status import StatusInputs, build_status, compute_alarm_flags
-from hbcore.daemon.uptime import RemoteState
+from hbcore.daemon.uptime import LocalUptime, RemoteState
 from hbcore.engine.groups.log_buffer import abbreviate_names
+from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.membership.peer import PeerLink
 from hbcore.model.heartbeat import GroupRunState, OwnershipState
 from tests.support.daemon.incidents import IncidentCollector
@@ -50,6 +52,16 @@ def test_remote_group_since_is_the_time_of_its_last_state_change() -> None:
     assert group.state == "started" and group.since and group.since > 1000.0, "the state changed just now"
     node.run(200, node.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
     assert build_status(node.engine, inputs, node.now).groups[0].since == group.since != previous.since
+
+
+def test_resource_keeps_its_uptime_while_another_one_is_down() -> None:
+    node, inputs = owner_node(), StatusInputs()
+    first, *__, last = node.engine.state.groups["web"].lifecycle.resources
+    inputs.uptimes.local["web"] = LocalUptime(1000.0, {first.resource.name: 1000.0, last.resource.name: 1001.0})
+    last.state = ResourcePhase.STOPPED
+    with mock.patch("hbcore.daemon.api.status._group_run_state", return_value="failed"):
+        (group,) = build_status(node.engine, inputs, node.now).groups
+    assert group.resources[0].since == 1000.0 and group.resources[-1].since != 1001.0
 
 
 def test_link_alarm_precedes_node_loss_only_if_all_links_lost_carrier() -> None:

@@ -95,6 +95,18 @@ def test_equal_reports_are_merged_unless_each_node_acted() -> None:
     assert others == [*starts, report(60.0, "node3")]
 
 
+def test_receipt_of_overrides_is_listed_only_without_its_command() -> None:
+    command = ClusterEvent(id=1, at=1.0, node="node1", code="asked-standby", text="")
+    near, far = (ClusterEvent(id=2, at=at, node="node2", code="rules-changed", text="") for at in (1.1, 60.0))
+    assert merge_events([command, near, far]) == [command, far]
+
+
+def test_contact_that_one_node_reports_names_both_nodes() -> None:
+    joined = ClusterEvent(id=1, at=1.0, node="node1", code="peer-two-way", text="node2 joined", subject="node2")
+    (merged,) = merge_events([joined])
+    assert "node1" in merged.text and "node2" in merged.text
+
+
 def test_ssh_routes_use_only_valid_names_and_addresses() -> None:
     node = NodeStatus(name="node2.example.org", state="online", addresses=["10.0.0.2", "-oProxyCommand=x", "a@b"])
     routes = list_ssh_routes(node, ConnectionTarget(host="node1", user="admin", port=2222), "node1.example.org")
