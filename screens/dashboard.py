@@ -30,6 +30,7 @@ from screens.demo_bar import DemoBar
 from screens.filter_bar import FilterBar
 from screens.footer import Footer
 
+MIN_TOAST_S = 3.0
 TINY_WIDTH, TINY_HEIGHT = 40, 10  # a smaller terminal shows only a summary
 
 
@@ -266,5 +267,13 @@ class Dashboard(Screen[None]):
         }
         if self._known_alarms is not None and current - self._known_alarms:
             self.app.bell()
-            self.app.clear_notifications()
+            self._remove_toasts()
         self._known_alarms = current if self.model.status is not None else None
+
+    def _remove_toasts(self) -> None:
+        """Remove the toasts once the newest could be read. It may report the very command that caused the alarm."""
+        newest = max((toast.raised_at for toast in self.app._notifications), default=0.0)
+        if 0 < (remaining_s := newest + MIN_TOAST_S - time.time()) <= MIN_TOAST_S:
+            self.set_timer(remaining_s, self._remove_toasts)
+        else:
+            self.app.clear_notifications()

@@ -142,7 +142,7 @@ async def test_bell_rings_once_for_a_new_alarm_but_not_for_maintenance() -> None
         await tui.shows("node1 is unreachable")
         tui.app.repaint()
         assert len(bells) == 1 and "web" in tui.lines[3]
-        assert not tui.app._notifications, "a toast could hide the events that explain the alarm"
+        await tui.until(lambda: not tui.app._notifications)  # it could hide the events that explain the alarm
 
 
 @pytest.mark.system
