@@ -32,6 +32,8 @@ CLAIM_TIMEOUT_HEARTBEATS = 3  # rule 8: longer than the round trip of a heartbea
 DURABLE_CLAIM_TIMEOUT_NS = 30 * SECOND  # the same for votes that must first be written to disk
 PREFERENCE_DELAY_HEARTBEATS = 3  # head start that a node gives to higher-ranked nodes
 HOLD_OFF_DEADTIMES = 2  # a node that gave up a group does not claim it again for this long
+# While a new group waits for these, the nodes are still loading, inspecting or probing its definition.
+ROLLOUT_BLOCKERS = (Blocker.HOST_NOT_INSPECTED, Blocker.CONFIG_DIFFERS, Blocker.UNPROBED)
 
 
 def observe(state: EngineState, group: Group, now_ns: int) -> None:
@@ -324,8 +326,12 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
         group.decision = "no-majority"
         return
     blocker = state.find_local_blocker(group, now_ns)
-    # A preferred node's head start begins with the check result, or with the operator's start.
-    if not election.unclaimed_since_ns or blocker in (Blocker.CHECK_PENDING, Blocker.STOPPED):
+    # A preferred node's head start begins with the check result, the operator's start, or the end of the rollout.
+    if (
+        not election.unclaimed_since_ns
+        or blocker in (Blocker.CHECK_PENDING, Blocker.STOPPED)
+        or (blocker in ROLLOUT_BLOCKERS and _is_new(state, group))
+    ):
         election.unclaimed_since_ns = now_ns
     if (
         blocker
@@ -348,21 +354,27 @@ def _claim_delay_ns(state: EngineState, group: Group, now_ns: int) -> int:
 
     A claim of an exclusive group is announced only once it is on disk. A node that would only hand the group over waits
     long enough for that write, or it would win every election against a preferred node with a slower disk.
+
+    A new group has no clients yet, and may never fail back, so its head start is the grace period.
     """
     ahead = state.nodes_ahead(group, now_ns)
     if all(state.find_blocker(node, group, now_ns) and not _awaits_start(state, node, group, now_ns) for node in ahead):
         return 0
     if group.exclusive and choose_placement(state, group, now_ns).node != state.node_name:
         return DURABLE_CLAIM_TIMEOUT_NS
-    return PREFERENCE_DELAY_HEARTBEATS * state.lease.keepalive_ns
+    return state.lease.grace_ns if _is_new(state, group) else PREFERENCE_DELAY_HEARTBEATS * state.lease.keepalive_ns
+
+
+def _is_new(state: EngineState, group: Group) -> bool:
+    """True if no node is known to have owned the group, and it is stopped here."""
+    return state.next_epoch(group) == 1 and group.lifecycle.stopped
 
 
 def _awaits_start(state: EngineState, node: str, group: Group, now_ns: int) -> bool:
-    """True if the peer `node` may be unready only because `hbctl group start` has not reached it yet."""
+    """True if the peer `node` may be unready only because the group is new, or `hbctl group start` is on its way."""
     return (
-        state.peers[node].report.overrides_digest != state.overrides.digest()
-        and state.find_blocker(node, group, now_ns) == Blocker.PEER_NOT_READY
-    )
+        state.peers[node].report.overrides_digest != state.overrides.digest() or _is_new(state, group)
+    ) and state.find_blocker(node, group, now_ns) == Blocker.PEER_NOT_READY
 
 
 def _cast_vote(state: EngineState, group: Group, node: str, now_ns: int) -> None:

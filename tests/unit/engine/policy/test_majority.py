@@ -462,6 +462,35 @@ def test_added_group_waits_until_every_live_server_has_probed_it() -> None:
     assert (nodes_running(sim), nodes_running(sim, PROXY)) == (["node3"], ["node3"])
 
 
+def add_database(sim: MajoritySim, preferred: str, order: tuple[int, ...]) -> None:
+    """Boot the nodes without groups, then load the database group on one after the other."""
+    config = database_config()
+    prefer = tuple(sorted(config.groups[0].prefer, key=lambda node: node != preferred))
+    for machine in sim.world.machines:
+        machine.config = replace(config, groups=())
+        machine.boot()
+    for number in order:
+        run_exclusively(sim, 2)
+        assert sim.node(number).hot_restart(replace(config, groups=(replace(config.groups[0], prefer=prefer),))) == ""
+
+
+@pytest.mark.parametrize("order", [(1, 2, 3), (3, 1, 2), (2, 3, 1)])
+def test_added_group_starts_on_its_preferred_node_whichever_node_loads_it_last(order: tuple[int, ...]) -> None:
+    sim = cold_start(database_config())
+    sim.node(2).disk_latency_ns = 600 * MS  # its claim is announced later than the usual head start
+    add_database(sim, "node2", order)
+    run_exclusively(sim, 4)
+    assert nodes_running(sim) == ["node2"]
+
+
+def test_added_group_starts_elsewhere_if_its_preferred_node_does_not_become_ready() -> None:
+    sim = cold_start(database_config())
+    sim.node(2).disk_full = True
+    add_database(sim, "node2", (1, 2, 3))
+    run_exclusively(sim, 7)
+    assert nodes_running(sim) == ["node1"]
+
+
 def test_node_lost_while_probing_is_fenced_with_the_owner() -> None:
     sim = MajoritySim(with_fence_devices(database_config(5)))
     sim.node(5).agents[DB] = AgentBehavior(hanging=STATUS)
