@@ -176,7 +176,7 @@ class AlertDispatcher:
         An operator's fencing of a node is remembered, and so is a notification that a peer has already sent.
 
         Returns:
-            An alarm to report if the event is a takeover by this node, otherwise None.
+            An alarm to report if the event is an unplanned takeover by this node, otherwise None.
         """
         if event.code in MANUAL_FENCE_CODES:
             self._state.manually_fenced |= {
@@ -184,7 +184,8 @@ class AlertDispatcher:
             }
         elif event.code == TAKEN_OVER:
             alarm = Alarm(code=TAKEN_OVER, text=event.coded, since=event.at, subject=event.subject, severity="critical")
-            return alarm if event.node == status.node else None
+            is_planned = get_argument(event.coded, "peer") in self._state.manually_fenced  # it may have rebooted by now
+            return alarm if event.node == status.node and not is_planned else None
         elif event.node != status.node:
             resolved = event.code == RESOLUTION_SENT
             text = get_argument(event.coded, "cause") or event.text

@@ -154,9 +154,10 @@ def update_incidents(
             to_notify.append(incident)
         elif _should_notify(incident, status, now):
             notified_by = min(status.node, incident.notified_by or status.node)
-            incident = replace(
-                incident, notified_by=notified_by, notified_level=incident.level, alarms=alarms or incident.alarms
-            )
+            # A takeover is no longer among the current alarms, but explains them if the lost node is back already.
+            is_explained = _has_takeover(incident) and all(alarm.code == GROUP_PENDING for alarm in alarms)
+            alarms = incident.alarms if is_explained or not alarms else alarms
+            incident = replace(incident, notified_by=notified_by, notified_level=incident.level, alarms=alarms)
             to_notify.append(incident)
         updated[subject] = incident
     return updated, to_notify

@@ -18,6 +18,7 @@ from hbcore.alerts.dispatcher import AlertDispatcher, AlertState
 from hbcore.alerts.incidents import NODE_STAGGER_S, RESOLVE_DELAY_S, TAKEN_OVER
 from hbcore.api.schema import Acknowledgment, Alarm, ClusterEvent, ClusterStatus, Message
 from hbcore.config.parsers import hbcore_yaml
+from hbcore.messages.coded_text import coded, ref_of
 from hbcore.model.config import AlertTarget, Severity, SourceLocation
 from hbcore.model.effects import LogEvent
 from tests.support.daemon.incidents import IncidentCollector
@@ -168,6 +169,33 @@ def test_planned_maintenance_suppresses_notifications() -> None:
     assert not collector.observe(current, 3600, new_alarms=[alarm(TAKEN_OVER, "web")])
     collector.planned = []
     assert collector.observe(current, 5), "the node should be back in service"
+
+
+def test_takeover_remains_the_cause_while_the_group_is_starting() -> None:
+    starting = status(BOTH_UP | {"node3": "two-way"}, group="starting")  # the lost node is back already
+    ((_, notification),) = IncidentCollector().observe(starting, 10, new_alarms=[alarm(TAKEN_OVER, "web")])
+    assert notification.alarms[0].code == TAKEN_OVER
+
+
+@pytest.mark.parametrize(("fenced", "is_incident"), [("node1", False), ("node3", True)])
+def test_takeover_from_a_manually_fenced_node_is_no_incident(tmp_path: Path, fenced: str, is_incident: bool) -> None:
+    current = status(BOTH_UP | {"node3": "two-way"})  # the node was lost only between two polls
+    alert_dispatcher = AlertDispatcher(
+        (AlertTarget("http://127.0.0.1:9/hook"),),
+        tmp_path / "alerts.json",
+        get_status=lambda: current,
+        get_generation=lambda: 1,
+        is_standby=lambda _: False,
+        log_event=lambda _: None,
+    )
+    ref = ref_of(coded(TAKEN_OVER, group="web", node="node2", peer="node1"))
+    assert ref is not None
+    for code, subject in (("asked-fence", fenced), (TAKEN_OVER, "web")):
+        event = ClusterEvent(id=1, at=1001.0, node="node2", code=code, text=code, subject=subject, text_ref=ref)
+        alert_dispatcher.record_event(event)
+    alert_dispatcher._process_status(current)
+    state = msgspec.json.decode((tmp_path / "alerts.json").read_bytes(), type=AlertState)
+    assert bool(state.incidents) is is_incident
 
 
 def test_transient_alarms_are_not_notified() -> None:
