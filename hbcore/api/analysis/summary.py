@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 
 from hbcore.api.schema import (
     CheckState,
@@ -59,9 +60,10 @@ def list_links(status: ClusterStatus, node: NodeStatus) -> list[LinkStatus]:
 
 
 def count_links(status: ClusterStatus, node: NodeStatus) -> tuple[int, int]:
-    """Return the number of links to a node as (up, all). A link of the responding node is up if it reaches any peer."""
-    links = list_links(status, node)
-    return len({link.name for link in links if link.state == "up"}), len({link.name for link in links})
+    """Return the number of links to a node as (up, all). For the responding node, count those to its best peer."""
+    links = list_links(status, node)  # a unicast link has another name for each peer
+    up, total = Counter(link.peer for link in links if link.state == "up"), Counter(link.peer for link in links)
+    return max(up.values(), default=0), max(total.values(), default=0)
 
 
 def list_fence_devices(status: ClusterStatus, node: NodeStatus) -> list[FenceDeviceStatus]:

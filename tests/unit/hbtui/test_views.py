@@ -10,6 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from rich.cells import cell_len
 
+from hbcore.api.analysis.summary import count_links
 from hbcore.api.schema import CheckStatus, ClusterStatus, GroupStatus, PlannedEffect
 from hbtui.data import filter
 from hbtui.data.latency_history import BUCKET_S, LOST_SAMPLE, MAX_BUCKETS, SampleSeries
@@ -303,6 +304,14 @@ def test_top_line_has_the_verdict_first_and_the_age_of_stale_data_at_every_width
     assert "4.2 s" in stale and "3/3" not in stale and "yes" not in stale
     if width >= 80:
         assert all(part in fresh for part in ("nodes 3/3", "groups 8/8", "quorum yes", "VIEWER", "via node2"))
+
+
+def test_unicast_link_counts_once_on_every_node() -> None:
+    status = shop_status()
+    per_peer = {link.peer: msgspec.structs.replace(link, name=f"eth1/{link.peer}") for link in status.links}
+    assert len(per_peer) > 1
+    status = msgspec.structs.replace(status, links=list(per_peer.values()))
+    assert {count_links(status, node) for node in status.nodes} == {(1, 1)}
 
 
 def render_alarm_line(status: ClusterStatus, entries: list[AlarmEntry], width: int = 80, age_s: float = 0.0) -> str:
