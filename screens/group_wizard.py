@@ -109,18 +109,18 @@ class GroupWizard(ModalScreen[None]):
     """
     AUTO_FOCUS = ""
     BINDINGS = [
-        Binding("escape", "leave", show=False),
+        Binding("escape", "back_or_leave", show=False),
         Binding("pageup", "back", show=False, priority=True),
-        Binding("pagedown", "next", show=False, priority=True),
+        Binding("ctrl+n,pagedown", "next", show=False, priority=True),
         Binding("ctrl+r", "review", show=False),
         Binding("slash", "search", show=False, priority=True),
-        Binding("ctrl+n", "add", show=False),
+        Binding("ctrl+g", "add", show=False),
         Binding("shift+up", "move(-1)", show=False),
         Binding("shift+down", "move(1)", show=False),
         Binding("K", "move(-1)", show=False),
         Binding("J", "move(1)", show=False),
         Binding("delete", "remove", show=False),
-        Binding("ctrl+t", "disks", show=False),
+        Binding("ctrl+l", "disks", show=False),
         Binding("ctrl+o", "discard", show=False),
     ]
 
@@ -161,6 +161,7 @@ class GroupWizard(ModalScreen[None]):
         if at_check:
             checked, self._first_field = self.draft.prepare_check(self.resource)
             self.page = checked or "policy"
+        self._first_index = self.pages.index(self.page)
         self.form = WizardForm(())
         self.is_validating = False
         self._fields: dict[Page, list[FormField]] = {}  # cached, because every keystroke updates all pages' marks
@@ -203,9 +204,11 @@ class GroupWizard(ModalScreen[None]):
                     yield self.heading
             yield self.messages
             with HorizontalGroup(id="wizard-buttons"):
-                self.back_button = WizardButton(f"PgUp {_('Back')}", "back")
+                yield WizardButton(f"^N {_('Next')}", "next", classes="-current")
+                self.back_button = WizardButton(f"Esc {_('Back')}", "back")
+                self.close_button = WizardButton(_("Close"), "leave")
                 yield self.back_button
-                yield WizardButton(f"Enter {_('Next')}", "next", classes="-current")
+                yield self.close_button
                 yield self.key_line
 
     async def on_mount(self) -> None:
@@ -401,6 +404,17 @@ class GroupWizard(ModalScreen[None]):
     async def action_back(self) -> None:
         if index := self.pages.index(self.page):
             await self.show_page(self.pages[index - 1])
+
+    @property
+    def can_go_back(self) -> bool:
+        """True after the page at which the wizard was opened. From that page, Esc returns to the dashboard."""
+        return self.page in self.pages[self._first_index + 1 :]
+
+    async def action_back_or_leave(self) -> None:
+        if self.can_go_back:
+            await self.action_back()
+        else:
+            self.action_leave()
 
     async def action_show_step(self, step: int) -> None:
         first_pages: list[Page] = ["basics", self.resource or self.draft.resources[0], "policy"]
@@ -642,7 +656,8 @@ class GroupWizard(ModalScreen[None]):
             self.resource_table.show((Column("START ORDER", 0),), rows)
         self.heading.show(self.render_heading(resource) if resource else [])
         self.messages.show(list(self.render_messages()) or [()])
-        self.back_button.disabled = self.page == "basics"
+        self.back_button.display = self.can_go_back
+        self.close_button.label = _("Close") if self.can_go_back else f"Esc {_('Close')}"
         self.key_line.show(list(self.list_hints()))
 
     def place_cursors(self) -> None:
@@ -717,15 +732,14 @@ class GroupWizard(ModalScreen[None]):
         if self.check_action("discard", ()):
             yield KeyHint("^O", _("Discard"), run("discard"), essential=True)
         if self.check_action("disks", ()):
-            yield KeyHint("^T", _("Disks"), run("disks"))
+            yield KeyHint("^L", _("Disks"), run("disks"))
         if self.focused_key == SERVICE_KEY and self.slash_searches:
             yield KeyHint("/", _("Search"), run("search"))
         elif self.page != "policy":
-            yield KeyHint("/" if self.slash_searches else "^N", _("Add"), run("add"))
+            yield KeyHint("^G", _("Add"), run("add"))
         if self.resource_table.has_focus:
             yield KeyHint("K/J", _("Reorder"), run("move(1)"))
             yield KeyHint("Del", _("Remove"), run("remove"))
         else:
             yield KeyHint("Tab", _("Field"), self.focus_next)
         yield KeyHint("^R", _("Review"), run("review"))
-        yield KeyHint("Esc", _("Close"), self.action_leave, essential=True)

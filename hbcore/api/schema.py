@@ -1519,6 +1519,20 @@ class DraftParams(RequestParams, frozen=True, kw_only=True):
     """
 
 
+class SettingChange(ApiStruct, frozen=True, kw_only=True):
+    """A top-level setting whose effective value changes, whether or not the request names it.
+
+    Attributes:
+        key: The name of the setting, as in `hbctl config set`.
+        old: Its value before the change, for display; "" if it has none.
+        new: Its value after the change, likewise.
+    """
+
+    key: str
+    old: str
+    new: str
+
+
 class DraftResult(ApiStruct, frozen=True, kw_only=True):
     """A preview of what a configuration change would do.
 
@@ -1533,6 +1547,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
         refusal: Why the change cannot be made; otherwise null.
         effects: The stops, moves and starts that the change would cause.
         steps: What the change would do besides editing `files`, such as enabling a unit or storing a secret.
+        settings: The top-level settings whose effective value would change.
         display_names: The display name of each group, by its ID.
         details: Values specific to the request, which `hbctl --json` prints at the top level.
     """
@@ -1547,6 +1562,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
     refusal: Message | None = None
     effects: list[PlannedEffect] = []
     steps: list[Message] = []
+    settings: list[SettingChange] = []
     display_names: dict[str, str] = {}
     details: dict[str, Any] = {}
 

@@ -97,10 +97,11 @@ def _print_outcome(invocation: Invocation, preview: DraftResult, result: ApplyRe
 
 
 def format_preview(preview: DraftResult) -> Iterator[str]:
-    """Yield the lines that show a change: its effects first, then its steps, its diff and any warnings."""
+    """Yield the lines that show a change: its effects first, then its steps, settings, diff and any warnings."""
     names = preview.display_names
     yield from render.format_effects(preview.effects, render.Colorizer(sys.stdout), names)
     yield from (step.text for step in preview.steps)
+    yield from (f"{item.key} {item.old or '-'} -> {item.new or '-'}" for item in preview.settings)
     for name, lines in preview.files.items():
         yield from (name, *lines)
     yield from format_findings(preview, ("warning", "note"))

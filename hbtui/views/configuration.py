@@ -31,8 +31,10 @@ def build_version_rows(history: ConfigHistory) -> list[Row]:
     for version in history.versions:
         is_current = history.is_current and version is history.versions[0]
         number: Cell = ((str(version.number), "strong"), (f" {_('current')}" if is_current else "", "ok"))
-        change = version.command.removeprefix("hbctl ") or format_message("tui-config-by-hand")
-        cells = (number, cell(format_datetime(version.at), "muted"), cell(version.by or "-"), cell(change))
+        origin = format_message("tui-config-initial" if version.number == 1 else "tui-config-by-hand")
+        change = version.command.removeprefix("hbctl ") or origin
+        time = format_datetime(version.at) if version.command else "-"  # such files are recorded by the next change
+        cells = (number, cell(time, "muted"), cell(version.by or "-"), cell(change))
         rows.append(Row(f"version:{version.number}", cells))
     return rows
 

@@ -30,6 +30,11 @@ def format_title(action: Action, model: impact.NameSource) -> str:
     return format_message(f"tui-title-{verb}", node=node, group=group, subject=subject)
 
 
+def format_undo_title(command: str) -> str:
+    """Return the title for undoing the change that an hbctl command line made."""
+    return format_message("tui-undo-command", command=command.removeprefix("hbctl "))
+
+
 def _render_row(label: str, text: str, tone: str, width: int) -> list[Cell]:
     return wrap_runs(((pad(label, LABEL_WIDTH), "muted"), (text, tone)), width)
 
@@ -108,6 +113,16 @@ def list_warnings(preview: ActionPlan | DraftResult, model: impact.NameSource) -
     if isinstance(preview, DraftResult):
         return validation.list_messages(preview, {**model.display_names, **preview.display_names})
     return [(warning.text, "warn") for warning in preview.warnings]
+
+
+def render_settings(draft: DraftResult, arrow: str, width: int) -> list[Cell]:
+    """Return a line for each setting whose effective value changes."""
+    texts = [f"{item.key} {item.old or _('none')} {arrow} {item.new or _('none')}" for item in draft.settings]
+    return [
+        line
+        for index, text in enumerate(texts)
+        for line in _render_row("" if index else _("Settings"), text, "strong", width)
+    ]
 
 
 def render_changed_files(draft: DraftResult, width: int) -> list[Cell]:

@@ -48,6 +48,7 @@ class FormField:
         key: The field's key in `Form.values`.
         label: The text to the left of the input.
         hint: The placeholder of an empty input, or the text beside a toggle.
+        example: A sample value, which is the placeholder instead of `hint` and is marked as an example.
         kind: The type of input. The value of a toggle is `ON` or "".
         default: The initial value. A choice without one starts at its first option.
         choices: The options of a choice, as values or (value, translated label) pairs.
@@ -64,6 +65,7 @@ class FormField:
     label: str
     hint: str = ""
     _: KW_ONLY
+    example: str = ""
     kind: FieldKind = "text"
     default: str = ""
     choices: Sequence[str | tuple[str, str]] = ()
@@ -83,6 +85,10 @@ class FormField:
     @property
     def initial_value(self) -> str:
         return self.default or next(iter(self.options), "")
+
+    @property
+    def placeholder(self) -> str:
+        return format_message("tui-field-example", example=self.example) if self.example else self.localize(self.hint)
 
     def localize(self, text: str) -> str:
         return _(text) if text and self.translate else text
@@ -110,7 +116,7 @@ class TextInput(Input):
     def __init__(self, field: FormField, value: str) -> None:
         super().__init__(
             value,
-            placeholder=field.localize(field.hint),
+            placeholder=field.placeholder,
             suggester=SuggestFromList(field.suggestions) if field.suggestions else None,
             max_length=MAX_INPUT_LENGTH,
             compact=True,
@@ -153,6 +159,7 @@ class ChoiceInput(Select[str], inherit_bindings=False):
         super().__init__(options, value=value, allow_blank=False, compact=True)
 
     def on_mount(self) -> None:
+        self.set_class(get_glyphs(self).ascii, "-ascii")
         for arrow in self.query(".arrow").results(Static):
             arrow.update(get_glyphs(self).expanded)
         for overlay in self.query(OptionList):
@@ -343,6 +350,8 @@ class Form(VerticalScroll, can_focus=False, inherit_bindings=False):
         ChoiceInput.-textual-compact:focus > SelectCurrent { background: $primary 25%; background-tint: transparent; }
         ChoiceInput > SelectOverlay > .option-list--option { padding: 0 1; }
         ChoiceInput > SelectOverlay { background: $panel; scrollbar-size-vertical: 1; }
+        ChoiceInput.-textual-compact > SelectOverlay { border: round $primary !important; }
+        ChoiceInput.-textual-compact.-ascii > SelectOverlay { border: ascii $primary !important; }
         Toggle { width: 1fr; height: 1; padding: 0 1; }
         Toggle:focus { background: $primary 25%; }
         AdvancedToggle { padding: 0; color: $primary; }

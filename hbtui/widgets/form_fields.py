@@ -19,7 +19,7 @@ from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.widgets.form import FormField, Validator
 
-_DURATION = re.compile(r"(\d+\.?\d*|\.\d+)(us|usec|ms|msec|s|sec|m|min|h|hr|d)?", re.IGNORECASE)
+_DURATION = re.compile(r"(\d+\.?\d*|\.\d+) *(us|usec|ms|msec|s|sec|m|min|h|hr|d)?", re.IGNORECASE)
 _INTEGER = re.compile(r"-?[0-9]{1,18}")
 _BOOLEAN_SPELLINGS = (("true", "false"), ("yes", "no"), ("on", "off"), ("1", "0"))
 
@@ -43,7 +43,7 @@ def validate_ip_prefix(value: str) -> str | None:
 
 
 def validate_duration(value: str) -> str | None:
-    """Accept a number of seconds, or a number with a unit, such as 500ms or 2m."""
+    """Accept a number of seconds, or a number with a unit, such as 500ms, 4 s or 2m."""
     return None if _DURATION.fullmatch(value) else format_message("tui-field-duration")
 
 

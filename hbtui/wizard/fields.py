@@ -65,7 +65,7 @@ def build_policy_fields(
         fields += [
             FormField("failback", "Failback", kind="choice", choices=(("", default), *modes),
                       help="Whether the group returns to its preferred node by itself, which restarts it."),
-            FormField("failback-delay", "Failback delay", hint="5m", required=True, validate=validate_duration,
+            FormField("failback-delay", "Failback delay", example="5m", required=True, validate=validate_duration,
                       visible_if=lambda values: values["failback"] == "after",
                       help="How long the preferred node must have been stable."),
         ]  # fmt: skip
@@ -112,10 +112,10 @@ def _build_check_fields(kind_field: FormField, prefix: str) -> list[FormField]:
     targets = (
         FormField("http", "URL", default=DEFAULT_URL, validate=validate_url,
                   help="Must answer with a success status. Use 127.0.0.1, not the virtual IP."),
-        FormField("tcp", "Port", hint="127.0.0.1:80", help="[HOST:]PORT that must accept a connection."),
-        FormField("exec", "Command", hint="killall -0 haproxy", help="Must exit with 0. It is run without a shell."),
+        FormField("tcp", "Port", example="127.0.0.1:80", help="[HOST:]PORT that must accept a connection."),
+        FormField("exec", "Command", example="killall -0 haproxy", help="Must exit with 0. It is run without a shell."),
         FormField("systemd", "Unit", help="A systemd unit that must be active, such as haproxy."),
-        FormField("link", "Interface", hint="eth1", help="The interface that must have a carrier."),
+        FormField("link", "Interface", example="eth1", help="The interface that must have a carrier."),
     )  # fmt: skip
     threshold = build_range_validator(1, 1000)
     tuning = (
@@ -154,12 +154,12 @@ def _build_argument_fields(resource: WizardResource, catalog: ResourceCatalog) -
     match resource.kind:
         case "address":
             return [
-                FormField(ADDRESS_KEY, "Address", hint="192.168.100.101", required=True, validate=_validate_address,
+                FormField(ADDRESS_KEY, "Address", example="192.168.100.101", required=True, validate=_validate_address,
                           help="An unused address for clients, as ADDRESS[/PREFIX[/INTERFACE]].")
             ]  # fmt: skip
         case "disk":
             return [
-                FormField("arg.device", "Device", hint="/dev/sdb1", required=True,
+                FormField("arg.device", "Device", example="/dev/sdb1", required=True,
                           suggestions=[disk.path for disk in catalog.list_disks()],
                           help="A shared disk, or an NFS export (SERVER:/PATH)."),
                 FormField("arg.directory", "Mount point", required=True, help="The directory to mount it on."),
@@ -168,7 +168,7 @@ def _build_argument_fields(resource: WizardResource, catalog: ResourceCatalog) -
             ]  # fmt: skip
         case "balancer":
             return [
-                FormField(SERVERS_KEY, "Real servers", hint="10.0.0.11, 10.0.0.12", required=True,
+                FormField(SERVERS_KEY, "Real servers", example="10.0.0.11, 10.0.0.12", required=True,
                           help="As ADDRESS or ADDRESS:PORT. The default port is 80."),
                 FormField("arg.file", "File", required=True, help="The load balancer's configuration file."),
             ]  # fmt: skip

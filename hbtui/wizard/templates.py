@@ -63,7 +63,8 @@ TEMPLATES = (
         "Virtual IP for a proxy that runs on all nodes",
         ("address",),
         "checks",
-        {"check0.kind": "tcp", "check0.tcp": "127.0.0.1:80"},
+        # A check of a port would fail for a proxy that listens only on the virtual IP, or on another port.
+        {"check0.kind": "exec", "check0.exec": "pgrep -x 'haproxy|nginx'"},
     ),
     GroupTemplate("vip", "Virtual IP", "Only an address", ("address",)),
     GroupTemplate("lb", "Load balancer", "Virtual IP, real servers (LVS)", ("address", "balancer"), "directors"),

@@ -75,8 +75,7 @@ def go_back(app: BaseApp) -> None:
 def undo(app: BaseApp) -> None:
     """Confirm the next step that reverts the most recent undoable command."""
     if (entry := app.model.log.last_undoable) is not None:
-        step = entry.undo_steps[0]
-        app.confirm(step, "" if isinstance(step, Action) else format_message("tui-undo-config"), undoes=entry)
+        app.confirm(entry.undo_steps[0], undoes=entry)
 
 
 ACTIONS = (

@@ -22,12 +22,15 @@ _TIMERS = ("keepalive", "warntime", "deadtime", "initdead", "deadping", "grace",
 
 def build_setting_form(setting: SettingInfo) -> FormDialog:
     def validate(value: str) -> str | None:
+        if setting.key in _TIMERS:
+            return validate_duration(value)
         if "#" in value or (len(value.split()) > 1 and setting.key != "ping"):
             return format_message("tui-setting-one-word")
-        return validate_duration(value) if setting.key in _TIMERS else None
+        return None
 
     def build_request(values: Mapping[str, str]) -> SetSetting:
-        return SetSetting(key=setting.key, values=values["value"].split(), unset=not values["value"])
+        value = values["value"].replace(" ", "") if setting.key in _TIMERS else values["value"]
+        return SetSetting(key=setting.key, values=value.split(), unset=not value)
 
     field = FormField(
         "value",
@@ -58,11 +61,13 @@ def build_recipient_form(model: AppModel, name: str = "") -> FormDialog:
         return bool(results) and not any(item.error for item in results), "\n".join(map(describe_delivery, results))
 
     fields = [
-        FormField("name", "Name", "ops", required=True, validate=validate_name, visible_if=lambda values: not name),
+        FormField(
+            "name", "Name", example="ops", required=True, validate=validate_name, visible_if=lambda values: not name
+        ),
         FormField(
             "url",
             "URL",
-            "https://example.com/hook",
+            example="https://example.com/hook",
             kind="secret",
             required=True,
             help="A webhook, or an Apprise URL such as mailto://, slack:// or tgram://. It is kept in a private file.",

@@ -135,6 +135,10 @@ class ConfirmDialog(ModalScreen[bool]):
         command = self.operation.command
         if isinstance(command, Action):
             return self._title or preview_view.format_title(command, self.model)
+        if (undoes := self.operation.undoes) is not None:
+            if self.sent_at is None and self.operation.undoes_later_change:
+                return format_message("tui-undo-config")
+            return preview_view.format_undo_title(undoes.command)
         return self._title or f"hbctl {command.COMMAND}"
 
     @property
@@ -221,6 +225,8 @@ class ConfirmDialog(ModalScreen[bool]):
 
     def on_mount(self) -> None:
         self.set_class(self.model.glyphs.ascii, "-ascii")
+        is_over_dialog = any(screen.is_modal and screen is not self for screen in self.app.screen_stack)
+        self.set_class(is_over_dialog, "-opaque")  # otherwise two sets of borders and buttons would be visible
         self.frame.border_subtitle = Content(self.model.status.cluster if self.model.status else "")
         if self._confirm_name or self.operation.undoes or isinstance(self.operation.command, Action):
             self.app.discard_typeahead()
@@ -335,11 +341,14 @@ class ConfirmDialog(ModalScreen[bool]):
         if self.sent_at is not None:
             warnings = [(text, "bad") for text in self.failure.details] if self.failure else []
         warning_lines = preview_view.render_warnings(warnings, model, width)
-        max_steps = (
-            None if self.shows_details else max(4, self.app.size.height - RESERVED_LINES - len(warning_lines) + 2)
+        settings = (
+            preview_view.render_settings(preview, model.glyphs.arrow, width) if isinstance(preview, DraftResult) else []
         )
+        room = self.app.size.height - RESERVED_LINES - len(warning_lines) - len(settings) + 2
+        max_steps = None if self.shows_details else max(4, room)
         lines = [
             *preview_view.render_downtime(preview, width),
+            *settings,
             *preview_view.render_steps(preview, model, width, max_steps, self.get_progress_mark),
             *warning_lines,
             *(preview_view.render_changed_files(preview, width) if isinstance(preview, DraftResult) else ()),

@@ -17,7 +17,7 @@ def build_server_dialog(service: LvsService) -> FormDialog:
     same = format_message("tui-lvs-same")
     methods = [(method, format_message(f"tui-lvs-{method}")) for method in ("gate", "masq", "ipip")]
     fields = (
-        FormField("server", "Server", "192.168.100.13", required=True, validate=validate_word,
+        FormField("server", "Server", example="192.168.100.13", required=True, validate=validate_word,
                   help="Its address or name, with the port if that differs from the service's."),
         FormField("weight", "Weight", same, validate=build_range_validator(1, 65535),
                   help="Its relative share of the connections."),

@@ -22,7 +22,8 @@ class ConnectFlow(Flow):
         self.clusters, self.submits_at_once = clusters, bool(saved)
         self.targets: Sequence[str] = ()
         hosts = FormField(
-            "hosts", "Nodes", hint="root@node1 root@node2", required=True, suggestions=[*clusters, *list_ssh_hosts()],
+            "hosts", "Nodes", example="root@node1 root@node2", required=True,
+            suggestions=[*clusters, *list_ssh_hosts()],
             help="One or more [USER@]HOST[:PORT], or the name of a saved cluster.",
         )  # fmt: skip
         fields, intro = [hosts, SUDO_FIELD, REMEMBER_FIELD], format_message("tui-connect-intro")

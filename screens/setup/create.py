@@ -1,4 +1,4 @@
-"""Create a cluster, as `hbctl cluster setup` does, followed by `fence add` and `alert add`."""
+"""Create a cluster, as `hbctl cluster setup` does, followed by `resource check`, `fence add` and `alert add`."""
 
 from __future__ import annotations
 
@@ -7,17 +7,21 @@ from collections.abc import Iterator, Sequence
 from ipaddress import ip_address, ip_network
 
 from msgspec.structs import replace
+from textual import on
 
 from hbcore.admin.provision.facade import CheckedPlan, SetupOptions, select_local_daemon
 from hbcore.api.client.public import SUDO_PREFIX, ControlError, list_ssh_hosts
 from hbcore.api.requests.alert import AddAlertRecipient
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.fence import AddFenceDevice
+from hbcore.api.requests.health_check import CheckSettings, SetResourceCheck
 from hbcore.api.schema import Message
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
-from hbtui.widgets.form import FormField
-from hbtui.widgets.form_fields import validate_ip_address, validate_ip_prefix
+from hbtui.widgets.form import Form, FormField
+from hbtui.widgets.form_fields import validate_ip_address, validate_ip_prefix, validate_url
+from hbtui.wizard.catalog import WEB_SERVERS
+from hbtui.wizard.templates import DEFAULT_URL
 from screens.setup.flow import (
     REMEMBER_FIELD,
     SUDO_FIELD,
@@ -50,12 +54,12 @@ def validate_parameters(text: str) -> str | None:
 
 def build_node_fields() -> list[FormField]:
     return [
-        FormField("nodes", "Nodes", hint="root@node1 root@node2", required=True, validate=validate_servers,
+        FormField("nodes", "Nodes", example="root@node1 root@node2", required=True, validate=validate_servers,
                   suggestions=list_ssh_hosts(),
                   help="Two or more [USER@]HOST[:PORT]. The service prefers the first."),
         SUDO_FIELD,
         REMEMBER_FIELD,
-        FormField("witnesses", "Witness", hint="root@node3", advanced=True, validate=validate_hosts,
+        FormField("witnesses", "Witness", example="root@node3", advanced=True, validate=validate_hosts,
                   help="A further host that only votes. It gives two nodes a majority."),
         FormField("interfaces", "Heartbeat interfaces", "automatic", advanced=True,
                   help="The first node's interfaces for heartbeats, separated by spaces."),
@@ -67,6 +71,16 @@ def build_node_fields() -> list[FormField]:
         FormField("overwrite", "Overwrite", "replace another configuration (--overwrite)", kind="toggle",
                   advanced=True, help="The old files are kept as backups. hbcored must be stopped."),
     ]  # fmt: skip
+
+
+def find_web_server(services: Sequence[str]) -> str | None:
+    return next((name for name in services if name.removeprefix("systemd:") in WEB_SERVERS), None)
+
+
+def choose_example_address(networks: Sequence[str]) -> str:
+    """Return a host address in the first of the networks. It may be in use."""
+    network = ip_network(networks[0] if networks else "192.0.2.0/24")
+    return str(network[min(100, network.num_addresses - 2)])
 
 
 def build_service_fields(networks: Sequence[str], services: Sequence[str]) -> list[FormField]:
@@ -81,10 +95,18 @@ def build_service_fields(networks: Sequence[str], services: Sequence[str]) -> li
 
     installed = [name for name in COMMON_SERVICES if name in services or f"systemd:{name}" in services]
     return [
-        FormField("address", "Virtual IP", ", ".join(networks), validate=validate_address,
+        FormField("address", "Virtual IP", example=choose_example_address(networks), validate=validate_address,
                   help="An unused address for clients to connect to. It moves with the service."),
         FormField("services", "Services", "none", suggestions=installed,
                   help="The systemd units to run where the virtual IP is, separated by spaces."),
+        FormField("check", "Health check", kind="choice", choices=[("", _("none")), ("http", "HTTP"), ("tcp", "TCP")],
+                  visible_if=lambda v: bool(v["services"]), help="Notices a service that runs but no longer answers."),
+        FormField("http", "URL", default=DEFAULT_URL, required=True, validate=validate_url,
+                  visible_if=lambda v: bool(v["services"]) and v["check"] == "http",
+                  help="Must answer with a success status. Use 127.0.0.1, not the virtual IP."),
+        FormField("tcp", "Port", example="127.0.0.1:80", required=True,
+                  visible_if=lambda v: bool(v["services"]) and v["check"] == "tcp",
+                  help="[HOST:]PORT that must accept a connection."),
         FormField("name", "Group name", "automatic", visible_if=lambda v: bool(v["address"] or v["services"])),
         FormField("test", "Test failover", "move it to every node and back", kind="toggle",
                   visible_if=lambda v: bool(v["address"] or v["services"]),
@@ -100,7 +122,7 @@ def build_protection_fields(nodes: Sequence[str]) -> Iterator[FormField]:
     for node in nodes:
         label, example = format_message("tui-create-device", node=node), "ip=192.0.2.11 username=admin"
         yield FormField(
-            f"params:{node}", label, example, required=True, validate=validate_parameters, translate=False,
+            f"params:{node}", label, example=example, required=True, validate=validate_parameters, translate=False,
             visible_if=lambda values: bool(values["agent"]), help=format_message("tui-create-parameters"),
         )  # fmt: skip
         yield FormField(f"password:{node}", "Password", kind="secret", visible_if=lambda values: bool(values["agent"]))
@@ -129,8 +151,17 @@ class CreateClusterFlow(ProvisionFlow):
         )
         self.progress = RunStep(self, self.create, _("Start"), _("Open dashboard"))
         self.servers: Sequence[str] = ()  # the names of the nodes that are not witnesses
+        self._proposed_check = ""
         checks = CheckStep(self, self.check_hosts, _("Checks"))
         self.steps = [self.hosts, checks, self.service, self.protection, self.review, self.progress]
+
+    @on(Form.Changed)
+    def propose_check(self, event: Form.Changed) -> None:
+        """Select the HTTP check for a web server, unless the user has made another choice."""
+        values = self.service.form.values
+        if event.key == "services" and values["services"] and values["check"] == self._proposed_check:
+            self._proposed_check = "http" if find_web_server(values["services"].split()) else ""
+            self.service.form.set_values({"check": self._proposed_check})
 
     def build_host_options(self) -> SetupOptions:
         values = self.hosts.form.values
@@ -167,6 +198,13 @@ class CreateClusterFlow(ProvisionFlow):
 
     def build_extras(self) -> Iterator[tuple[str, ChangeRequest]]:
         """Yield the changes that need the running cluster, each with its description."""
+        values = self.service.form.values
+        if kind := values["check"]:
+            services = values["services"].split()
+            service = find_web_server(services) or services[-1]
+            check = CheckSettings(http=values["http"] or None, tcp=values["tcp"] or None)
+            text = format_message("tui-create-add-check", service=service, target=values[kind])
+            yield text, SetResourceCheck(resource=service, check=check)
         values = self.protection.form.values
         for node in self.servers if values["agent"] else ():
             params = dict(word.split("=", 1) for word in shlex.split(values[f"params:{node}"]))

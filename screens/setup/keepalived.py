@@ -47,13 +47,13 @@ def build_source_fields() -> list[FormField]:
     modes = [("ssh", _("the nodes, over SSH")), ("files", _("files on this machine"))]
     return [
         FormField("mode", "Read from", kind="choice", choices=modes),
-        FormField("nodes", "Nodes", hint="root@lb1 root@lb2", required=True, validate=validate_servers,
+        FormField("nodes", "Nodes", example="root@lb1 root@lb2", required=True, validate=validate_servers,
                   suggestions=list_ssh_hosts(), visible_if=lambda values: values["mode"] == "ssh",
                   help="Every host that runs keepalived, as [USER@]HOST[:PORT]. They need hbtui."),
         FormField("path", "File", default=DEFAULT_PATH, required=True,
                   validate=lambda path: None if path.startswith("/") else format_message("tui-import-path"),
                   visible_if=lambda values: values["mode"] == "ssh"),
-        FormField("files", "Files", hint="lb1=./lb1.conf lb2=./lb2.conf", required=True, validate=validate_files,
+        FormField("files", "Files", example="lb1=./lb1.conf lb2=./lb2.conf", required=True, validate=validate_files,
                   visible_if=lambda values: values["mode"] == "files",
                   help="NODE=FILE for each node. With one file, add the other node's name: it gets a lower priority."),
         SUDO_FIELD,

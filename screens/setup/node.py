@@ -26,7 +26,7 @@ def validate_links(text: str) -> str | None:
 
 def build_fields(*, is_replacement: bool) -> Iterator[FormField]:
     yield FormField(
-        "host", "New node", hint="root@node3", required=True, validate=validate_host, suggestions=list_ssh_hosts(),
+        "host", "New node", example="root@node3", required=True, validate=validate_host, suggestions=list_ssh_hosts(),
         help="The [USER@]HOST[:PORT] at which SSH reaches it.",
     )  # fmt: skip
     yield SUDO_FIELD

@@ -7,6 +7,7 @@ changes.
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Callable, Sequence
 from typing import Literal, cast
 
@@ -28,13 +29,15 @@ from hbcore.api.requests.config import (
     SetSetting,
     SettingInfo,
     ShowConfig,
+    UndoChange,
+    VersionSummary,
 )
 from hbcore.api.requests.constraint import ConstraintInfo, ConstraintKind, ListConstraints, RemoveConstraint
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.state.model import AppModel
 from hbtui.views import configuration
-from hbtui.views.preview import render_diff
+from hbtui.views.preview import format_undo_title, render_diff
 from hbtui.views.rows import Cell, Column, Row, ViewContext, cell
 from screens.base import BaseApp, UiAction
 from screens.view_types import TableDetailView
@@ -50,6 +53,7 @@ COLUMNS: dict[Section, tuple[Column, ...]] = {
 }
 PACEMAKER_SECTIONS: tuple[Section, ...] = ("constraints",)
 RELOAD_INTERVAL_S = 60.0  # the status does not show manual edits of the files
+DIFF_RETRY_S = 5.0
 DIFF_DELAY_S = 0.15  # avoids a query for each version that the cursor passes
 
 
@@ -60,6 +64,7 @@ class LoadedConfig(Struct):
         target: The connection.
         loaded: For each loaded section, the `ConfigurationTab.revision` at that time, and the monotonic seconds.
         diffs: The diff of each version, by row key.
+        diff_retries: For each diff that is an error message, the monotonic seconds at which to query it again.
         tests: The results of the last test alert by recipient; None while it is being sent.
     """
 
@@ -71,6 +76,7 @@ class LoadedConfig(Struct):
     constraints: list[ConstraintInfo] = []
     files: ConfigFiles | None = None
     diffs: dict[str, list[Cell]] = field(default_factory=dict)
+    diff_retries: dict[str, float] = field(default_factory=dict)
     tests: dict[str, Sequence[AlertRecipient] | None] = field(default_factory=dict)
 
 
@@ -98,7 +104,11 @@ class ConfigurationTab(TableDetailView):
     ACTIONS = (
         UiAction("config.rollback", "b", "Roll back", lambda app: _get_tab(app).roll_back(),
                  "Restore this version of the configuration on all nodes", "configuration", ("version",),
-                 mutates=True, footer=1, blocker=lambda app: _get_tab(app).find_rollback_blocker()),
+                 mutates=True, footer=1, when=lambda app: _get_tab(app).selected_current_version is None),
+        UiAction("config.undo", "b", "Undo this change", lambda app: _get_tab(app).undo_change(),
+                 "Restore the configuration from before the current version", "configuration", ("version",),
+                 mutates=True, footer=1, when=lambda app: _get_tab(app).selected_current_version is not None,
+                 blocker=lambda app: _get_tab(app).find_undo_blocker()),
         UiAction("setting.edit", "e", "Edit", lambda app: _get_tab(app).edit_setting(),
                  "Change timing, failback or another setting on all nodes", "configuration", ("setting",),
                  mutates=True, footer=1),
@@ -204,7 +214,9 @@ class ConfigurationTab(TableDetailView):
             diff = await self.model.get_client(data.target).query(DiffConfig(version=int(number) if number else None))
         except ControlError as error:
             data.diffs[key] = [cell(str(error), "warn")]
+            data.diff_retries[key] = self.model.clock() + DIFF_RETRY_S
         else:
+            data.diff_retries.pop(key, None)
             data.diffs[key] = render_diff({name: lines[2:] for name, lines in diff.files.items()})[1:]
         self.paint()
 
@@ -261,7 +273,8 @@ class ConfigurationTab(TableDetailView):
 
     def _build_version_detail(self) -> list[Cell]:
         key, history = self.selection, self.data.history
-        if key not in self.data.diffs and not any(w.name == key and not w.is_finished for w in self.workers):
+        is_due = key not in self.data.diffs or self.model.clock() >= self.data.diff_retries.get(key, math.inf)
+        if is_due and not any(w.name == key and not w.is_finished for w in self.workers):
             self.load_diff(key).name = key
         lines: list[Cell] = []
         for version in history.versions if history else ():
@@ -278,10 +291,21 @@ class ConfigurationTab(TableDetailView):
 
     # -- Actions -------------------------------------------------------------------------------------------------------
 
-    def find_rollback_blocker(self) -> str | None:
+    @property
+    def selected_current_version(self) -> VersionSummary | None:
+        """The selected version, if it is the current one."""
         history = self.data.history
-        is_current = history and history.is_current and self.selected_name == str(history.versions[0].number)
-        return format_message("tui-config-is-current") if is_current else None
+        if history and history.is_current and self.selected_name == str(history.versions[0].number):
+            return history.versions[0]
+        return None
+
+    def find_undo_blocker(self) -> str | None:
+        version = self.selected_current_version
+        return None if version and version.command else format_message("tui-config-no-undo")
+
+    def undo_change(self) -> None:
+        if (version := self.selected_current_version) is not None:
+            self.app.confirm(UndoChange(), format_undo_title(version.command), target=self.data.target)
 
     def roll_back(self) -> None:
         title = format_message("tui-config-rollback", version=self.selected_name)

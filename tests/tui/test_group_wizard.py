@@ -89,6 +89,10 @@ async def test_visiting_every_page_changes_nothing_and_a_draft_survives_escape(
         await tui.click("httpd")
         await tui.until(lambda: wizard.page is wizard.draft.resources[1])
         await tui.press("J", "escape")
+        assert wizard.page is wizard.draft.resources[1] and tui.app.screen is wizard
+        await tui.press("ctrl+n")
+        assert wizard.page is wizard.draft.resources[2]
+        await tui.press(*["escape"] * 4)
         wizard = await open_wizard(tui, "e")
         context = AdminContext(config_dir=tmp_path / "ha.d", local_only=True)
         files = (await asyncio.to_thread(preview_change, wizard.draft.build_request(), context)).files

@@ -9,12 +9,14 @@ from hbcore.admin.change.changeset import Changeset
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.schema import ApplyResult, DraftResult, HaCfChange, Message
+from hbcore.api.schema import ApplyResult, DraftResult, HaCfChange, Message, SettingChange
 from hbcore.config.edit.settings_edit import SettingsEditor
 from hbcore.config.load import parse_draft
+from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.parsers.ha_cf_directives import TIMERS
 from hbcore.config.syntax.values import format_time
 from hbcore.host.storage.config_versions import FileContents, compute_shared_digest
+from hbcore.model.config import Severity
 
 
 def plan_file_change(
@@ -85,8 +87,21 @@ def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:
         effects=list(draft.effects),
         display_names=running_names | parse_draft(draft.after).display_names if draft.rollout else {},
         steps=[*restarts, *(make_message("review-reload", node=node) for node in stale_nodes)],
+        settings=list_setting_changes(draft.before, draft.after),
         base=compute_shared_digest(draft.edited or draft.before) + "".join(ha_cf_bases),
     )
+
+
+def list_setting_changes(before: FileContents, after: FileContents) -> list[SettingChange]:
+    """Return the top-level settings whose effective value differs; none if either hbcore.yaml is invalid."""
+    effective = []
+    for files in (before, after):
+        editor = SettingsEditor(decode_file(files), decode_file(files, "hbcore.yaml"))
+        if editor.yaml and any(problem.severity is Severity.ERROR for problem in hbcore_yaml.parse(editor.yaml)[1]):
+            return []
+        effective.append(editor.get_effective_values(parse_draft(files)))
+    old, new = effective
+    return [SettingChange(key=key, old=old[key], new=new[key]) for key in old if old[key] != new[key]]
 
 
 def _apply_in_two_steps(

@@ -41,7 +41,6 @@ from hbcore.api.schema import ConfigFinding, HaCfChange
 from hbcore.config.edit import ha_cf_edit, settings_edit
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.syntax.lines import find_closest
-from hbcore.config.syntax.values import format_time
 from hbcore.host.storage.config_versions import (
     SHARED_FILES,
     VERSIONED_FILES,
@@ -50,7 +49,7 @@ from hbcore.host.storage.config_versions import (
     compute_shared_digest,
 )
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import GuardMode, Severity, is_shared_secret
+from hbcore.model.config import Severity, is_shared_secret
 from hbcore.model.timing import PROFILES
 from hbcore.redact import MASK, mask_config_line
 
@@ -175,17 +174,10 @@ def plan_rollback(request: RollBack, context: AdminContext) -> ChangePlan:
 def list_settings(request: ListSettings, context: AdminContext) -> list[SettingInfo]:
     files, config = _read_files(context), context.load_draft()[0]
     editor = settings_edit.SettingsEditor(decode_file(files), decode_file(files, "hbcore.yaml"))
-    effective = {key: format_time(getattr(config.timing, f"{key}_ns")) for key in hbcore_yaml.TIMING_KEYS}
-    effective["auto_failback"] = "on" if config.auto_failback else "off"
-    defaults = {"profile": "standard", "guard": GuardMode.AUTO.value}
+    effective = editor.get_effective_values(config)
     choices = {"profile": list(PROFILES), "guard": list(hbcore_yaml.GUARD_CHOICES), "auto_failback": ["on", "off"]}
     return [
-        SettingInfo(
-            key=key,
-            values=(values := editor.get_values(key)),
-            effective=effective.get(key) or " ".join(values) or defaults.get(key, ""),
-            choices=choices.get(key, []),
-        )
+        SettingInfo(key=key, values=editor.get_values(key), effective=effective[key], choices=choices.get(key, []))
         for key in settings_edit.KEYS
     ]
 

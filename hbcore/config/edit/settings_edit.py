@@ -11,7 +11,14 @@ from hbcore.config.edit import ha_cf_edit, yaml_edit
 from hbcore.config.parsers import ha_cf, hbcore_yaml
 from hbcore.config.parsers.ha_cf_directives import TIMERS
 from hbcore.config.parsers.hbcore_yaml import TIMING_KEYS
-from hbcore.config.syntax.values import format_config_time, parse_long_time_ns, parse_time_ns
+from hbcore.config.syntax.values import (
+    format_config_time,
+    format_time,
+    join_time_unit,
+    parse_long_time_ns,
+    parse_time_ns,
+)
+from hbcore.model.config import ClusterConfig, GuardMode
 from hbcore.model.timing import PROFILES
 
 KEYS = (
@@ -50,6 +57,17 @@ class SettingsEditor(Struct):
             return [str(value)]
         directives = ha_cf_edit.list_directives(self.ha_cf, ["ping", "ping6"] if key == "ping" else [key])
         return [word for directive in directives for word in directive.split()[1:]]
+
+    def get_effective_values(self, config: ClusterConfig) -> dict[str, str]:
+        """Return the value in effect for each of `KEYS`, or "". `config` must be parsed from the same files."""
+        values = {key: " ".join(self.get_values(key)) for key in KEYS}
+        has_timers = any(values[key] for key in _PROFILE_TIMERS)
+        return values | {
+            **{key: format_time(getattr(config.timing, f"{key}_ns")) for key in TIMING_KEYS},
+            "profile": values["profile"] or ("" if has_timers else "standard"),
+            "auto_failback": "on" if config.auto_failback else "off",
+            "guard": values["guard"] or GuardMode.AUTO.value,
+        }
 
     def set_values(self, key: str, values: Sequence[str]) -> None:
         """Set one of `KEYS`, or restore its default if `values` is empty. The values are not validated."""
@@ -100,6 +118,7 @@ class SettingsEditor(Struct):
 
 def _normalize_time(word: str) -> str:
     """Convert a duration such as "1.5s" or "2m" to the units that the files accept. Leave any other text unchanged."""
+    word = join_time_unit(word)
     if re.fullmatch(r"[0-9.]+s", word):
         return word.removesuffix("s")
     if not isinstance(parse_time_ns(word), int) and isinstance(ns := parse_long_time_ns(word), int):

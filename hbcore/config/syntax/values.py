@@ -101,12 +101,18 @@ def parse_time_ns(word: str) -> int | ParseFailure:
     return ns
 
 
+def join_time_unit(text: str) -> str:
+    """Remove the space between a number and its unit, as in "4 s"."""
+    return re.sub(r"(?<=[0-9.]) +(?=[A-Za-z]+$)", "", text)
+
+
 def parse_long_time_ns(word: str) -> int | ParseFailure:
-    """Like `parse_time_ns`, but also accept units from seconds to days, as in "5m"."""
+    """Like `parse_time_ns`, but also accept units from seconds to days, as in "5m", and the output of `format_time`."""
+    word = join_time_unit(word)
     match = _TIME.fullmatch(word.lower())
     if match is None or match.group(2) not in _CRM_UNITS_S:
         return parse_time_ns(word)
-    ns = round(float(match.group(1)) * _CRM_UNITS_S[match.group(2)]) * SECOND
+    ns = round(float(match.group(1)) * _CRM_UNITS_S[match.group(2)] * 1000) * MS
     return ns if ns <= MAX_TIME_NS else make_failure("time-too-long", value=word)
 
 

@@ -48,6 +48,7 @@ MESSAGES: dict[str, str] = {
     "tui-create-verify": "wait until the nodes have joined and the groups run",
     "tui-create-verify-test": "wait until the group runs, then test a failover",
     "tui-create-add-fence": "add and test {agent} for {node}",
+    "tui-create-add-check": "Add a health check of {service}: {target}",
     "tui-create-add-alert": "add the alert recipient",
     "tui-create-not-added": "Could not {step}: {error}. Try again from the dashboard.",
     "tui-create-ready": "The cluster is running on {nodes}.",

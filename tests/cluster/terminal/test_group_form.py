@@ -87,7 +87,7 @@ def test_checked_web_site_takes_at_most_eight_keys_and_one_undo(tmp_path: Path) 
 @pytest.mark.slow
 def test_web_site_is_added_by_mouse_then_extended_by_search_and_deleted(tmp_path: Path) -> None:
     with running_empty_cluster(tmp_path, WIDE) as (c, tmux):
-        for text in ("a Add", "Web site", "Enter Next"):
+        for text in ("a Add", "Web site", "^N Next"):
             tmux.click(text)
         tmux.shows("> Address")
         tmux.press(VIP)

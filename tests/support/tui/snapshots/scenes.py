@@ -118,7 +118,7 @@ async def visit_wizard(tui: Recorder) -> None:
         await tui.capture(f"wizard {wizard.pages.index(page) + 1} {page if isinstance(page, str) else page.kind}")
         await tui.press("pagedown")
     await tui.capture("wizard review")
-    await tui.press("escape", "pageup", "ctrl+n")
+    await tui.press("escape", "escape", "ctrl+g")
     await tui.capture("wizard search")
     await tui.capture_dialog("wizard agent", "p", "g", "enter")
     await tui.select(f"group:{WEB}")

@@ -75,7 +75,8 @@ def test_templates_produce_one_request_with_their_checks() -> None:
         settings=GroupSettings(name="web2", resource_check=[("2", "http=http://127.0.0.1/")]),
     )
     assert proxy.build_request() == AddGroup(
-        resources=["10.0.0.5"], settings=GroupSettings(name="proxy", check=[("proxy-tcp", "tcp=127.0.0.1:80")])
+        resources=["10.0.0.5"],
+        settings=GroupSettings(name="proxy", check=[("proxy-exec", "exec=pgrep -x 'haproxy|nginx'")]),
     )
     assert balancer.build_request() == AddGroup(
         resources=["10.0.0.5", "ldirectord::ldirectord.cf"],
