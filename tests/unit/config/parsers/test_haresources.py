@@ -311,7 +311,7 @@ def test_peer_link_address_is_rejected_as_a_vip() -> None:
         ("schema: 1\ngroups:\n  10.0.0.1:\n    takeover: later\n", 4, "yaml-choice"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    takeover: after tea\n", 4, "time-bad"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    failback: after tea\n", 4, "time-bad"),
-        ("schema: 1\ngroups:\n  10.0.0.1:\n    takeover: after 5 parsecs\n", 4, "time-bad"),
+        ("schema: 1\ngroups:\n  10.0.0.1:\n    takeover: after 5 parsecs\n", 4, "time-unit-unknown"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    exlcusive: true\n", 4, "yaml-key-unknown"),
         ("schema: 1\ngroups:\n  10.0.0.2: {exclusive: true}\n", 3, "yaml-group-near"),
         ("schema: 1\ngroups:\n\t10.0.0.1: {exclusive: true}\n", 3, "yaml-syntax"),
