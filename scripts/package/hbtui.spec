@@ -8,7 +8,7 @@ AutoReqProv: no
 Requires: ((python3 >= @FIRST@ with python3 < @AFTER@) or python3.11 or python3.12 or python3.13 or python3.14)
 Requires: glibc >= @LIBC@, systemd, findutils
 Requires(pre): shadow-utils
-Recommends: nftables, iproute, logrotate
+Recommends: nftables, iproute, logrotate, procps-ng
 %global __os_install_post %{nil}
 %global debug_package %{nil}
 %global _build_id_links none
