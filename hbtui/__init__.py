@@ -5,9 +5,9 @@ The TUI is a client of the daemon's API, locally or over SSH. `__main__` parses 
 
 Data flows one way. `state.feed` writes the nodes' status updates into `state.model.AppModel`, the functions in `views`
 turn the model into rows and styled text, and the screens (in the top-level `screens` package) display these with
-`widgets`. In the other direction, `keymap` binds keys to the app's actions. An action that changes the cluster opens a
-plan, and the model sends the command once the user has confirmed it.
+`widgets`. In the other direction, `app` routes keys to actions (`screens.base.UiAction`). An action that changes the
+cluster opens a preview, and the model sends the request once the user has confirmed it.
 
-`wizard` holds the data of the group form, `terminal` the terminal handling that Textual lacks, `settings` and `theme`
-the user's preferences, and `demo` the client of the demo lab, whose hints come from `demo_tour`.
+`wizard` holds the data of the group wizard, `terminal` the terminal handling that Textual lacks, `settings`, `keymap`
+and `theme` the user's preferences, and `demo` the client of the demo lab, whose hints come from `demo_tour`.
 """

@@ -368,7 +368,7 @@ class HbApp(BaseApp):
 
     def switch_cluster(self, targets: Sequence[str]) -> None:
         """Connect to another cluster in the background, canceling any switch that is still in progress."""
-        self.run_worker(self.connect_to_cluster(targets), group="turn", exclusive=True, exit_on_error=False)
+        self.run_worker(self.connect_to_cluster(targets), group="switch-cluster", exclusive=True, exit_on_error=False)
 
     def reconnect_now(self, *, refused_too: bool = False) -> None:
         self.feed.reconnect_now(refused_too=refused_too)

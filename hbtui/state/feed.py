@@ -326,7 +326,7 @@ class StatusFeed:
 
 
 def _keep_addresses(node: NodeStatus, previous: NodeStatus) -> NodeStatus:
-    """Return the node with its previous addresses. A node reports none for itself, or for a peer it has not heard."""
+    """Return the node with its previous addresses. A node reports none for itself, or before a peer's heartbeat."""
     return replace(node, addresses=previous.addresses)
 
 

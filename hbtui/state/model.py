@@ -1,7 +1,8 @@
-"""The state that all screens share, and the only path by which they change the cluster.
+"""The state that all screens share, and the path by which they change the cluster.
 
-Every request that changes the cluster goes through `AppModel.act` or `AppModel.apply`. Both reject it if the user has
-the read-only viewer role, whichever key, command or dialog made it, and the daemon checks the role again.
+Every command and configuration change goes through `AppModel.act` or `AppModel.apply`. Both reject it if the user has
+the read-only viewer role, whichever key, command or dialog made it, and the daemon checks the role again. The flows in
+`screens.setup` are the exception: they change hosts through connections of their own.
 """
 
 from __future__ import annotations
@@ -27,7 +28,6 @@ from hbcore.api.schema import (
     Action,
     ActionPlan,
     ActionResponse,
-    Alarm,
     ApplyResult,
     ClusterEvent,
     ClusterStatus,
@@ -191,7 +191,6 @@ class AppModel(Struct):
             now=now,
             lag=max(0.0, self.source.age(now)),
             width=width,
-            latencies=self.store.latencies.for_node(self.source.node) if self.history_point is None else {},
             row_filter=filter.parse(self.filter_text),
         )
 
@@ -226,14 +225,6 @@ class AppModel(Struct):
     def list_alarms(self) -> list[AlarmEntry]:
         """Return all alarms, most severe first."""
         return self.node_views.list_alarms(self.store, self.source, self.clock())
-
-    def split_brain_alarms(self) -> list[Alarm]:
-        """Return the alarms that only a comparison of the nodes' statuses reveals."""
-        return (
-            [entry.alarm for entry in self.list_alarms() if entry.from_comparison]
-            if self.node_views.contradictions
-            else []
-        )
 
     def is_responding(self, node: str) -> bool:
         """True if the TUI has a fresh status from the node itself, even if its peers consider it lost."""

@@ -1,4 +1,4 @@
-"""Detect whether a shell can take over the terminal while the TUI is suspended, and hand it to sudo."""
+"""Detect whether a shell can take over the terminal while the TUI is suspended, and define the restart with sudo."""
 
 from __future__ import annotations
 

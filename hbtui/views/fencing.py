@@ -145,7 +145,7 @@ def _render_method(method: str) -> Cell:
 
 
 def _format_address(device: FenceDeviceInfo) -> str:
-    """Return the parameters that tell a device from others."""
+    """Return the parameters that distinguish a device from others."""
     return " ".join(
         device.params[name] for name in ("ip", "ipaddr", "plug", "port", "devices") if name in device.params
     )

@@ -6,9 +6,9 @@ find what changed by comparing them.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 
-from msgspec import Struct, field
+from msgspec import Struct
 
 from hbcore.api.schema import (
     ClusterStatus,
@@ -17,7 +17,6 @@ from hbcore.api.schema import (
     Message,
 )
 from hbtui.data.filter import RowFilter
-from hbtui.data.latency_history import SampleSeries
 from hbtui.views import formatting
 from hbtui.views.glyphs import (
     Glyphs,
@@ -64,7 +63,6 @@ class ViewContext(Struct, frozen=True):
         now: The current time, in monotonic seconds.
         lag: The age of the status, in seconds.
         width: The available width, in cells.
-        latencies: Recent round-trip times, by row key.
         row_filter: The active row filter, if any.
     """
 
@@ -72,7 +70,6 @@ class ViewContext(Struct, frozen=True):
     now: float = 0.0
     lag: float = 0.0
     width: int = 76
-    latencies: Mapping[str, SampleSeries] = field(default_factory=dict)
     row_filter: RowFilter | None = None
 
 

@@ -48,7 +48,7 @@ class LineView(ScrollView, can_focus=True):
         super().__init__(id=id)
         self.glyphs = glyphs
         self.stale = False
-        self.lines_painted = 0  # read by tests and the benchmark
+        self.lines_painted = 0  # read by tests
         self._tone_styles: dict[tuple[str, bool], RichStyle] = {}
         self._title = ""
         self.set_title(title)

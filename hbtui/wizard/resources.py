@@ -28,7 +28,7 @@ DISK_ARGUMENTS = ("device", "directory", "fstype", "options")
 
 @dataclass
 class Problems:
-    """What the nodes object to, by field key. The key "" holds what concerns no single field."""
+    """The nodes' validation errors and warnings, by field key. The key "" holds what concerns no single field."""
 
     errors: dict[str, str] = field(default_factory=dict)
     warnings: dict[str, str] = field(default_factory=dict)

@@ -14,7 +14,7 @@ NODE = ("node",)
 
 def confirm_on_node(verb: str, app: BaseApp) -> None:
     if (node := app.model.selected_node()) is not None:
-        # A node that is still heard cannot be confirmed off; a fence device must power it off.
+        # A node that still sends heartbeats cannot be confirmed off; a fence device must power it off.
         unreachable = node.contact not in ("two-way", "one-way", "self")
         app.confirm(Action(verb=verb, node=node.name, confirm_off=verb == "fence" and unreachable))
 

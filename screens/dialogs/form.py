@@ -90,7 +90,6 @@ class FormDialog(ModalScreen[bool]):
         self.intro.display = bool(intro)
         self.result = Static(markup=False, id="form-result")
         self.result.display = False
-        self.result_tone: Tone = ""
         self._discard_armed = False
 
     def compose(self) -> ComposeResult:
@@ -123,7 +122,7 @@ class FormDialog(ModalScreen[bool]):
     def show_result(self, text: str, tone: Tone = "") -> None:
         glyphs = self.app.model.glyphs
         prefix = f"{glyphs[tone]} " if tone else ""
-        self.result_tone, self.result.display = tone, bool(text)
+        self.result.display = bool(text)
         self.result.update(build_content(((prefix + text, tone),), self.app.current_theme.ansi))
         self.call_after_refresh(self.fit_form)
 
@@ -167,7 +166,7 @@ class FormDialog(ModalScreen[bool]):
 
     @work(exclusive=True, group="check")
     async def show_findings(self, request: ChangeRequest) -> None:
-        """Show what the nodes object to, beside the fields that it concerns."""
+        """Show the nodes' validation errors and warnings beside the fields that they concern."""
         model = self.app.model
         try:
             draft = await model.draft(model.source.target, request)

@@ -31,7 +31,7 @@ class ConnectFlow(Flow):
         self.steps = [self.entry]
 
     async def try_targets(self, values: dict[str, str]) -> None:
-        """Raise FieldError unless some target answers, or at least has hbtui: the welcome screen then offers more."""
+        """Raise FieldError unless some target answers, or lacks only its daemon, which the welcome screen handles."""
         saved = self.clusters.get(values["hosts"])
         self.targets = list_targets(" ".join(saved or [values["hosts"]]), values["sudo"])
         if saved and not values["sudo"]:

@@ -78,8 +78,8 @@ class Step(Vertical):
 
     Attributes:
         label: Its name in the list of steps.
-        next_label: The label of the button that leads on.
-        is_ready: That button is enabled.
+        next_label: The label of the button that advances to the next step.
+        is_ready: Whether that button is enabled.
         is_skipped: Returns whether the step does not apply to what has been entered.
     """
 
@@ -101,7 +101,7 @@ class Step(Vertical):
         """Fill the page when it is shown. A `ControlError` appears in the status line."""
 
     async def submit(self) -> bool:
-        """Return whether the flow may go on. It may raise `ControlError` or `FieldError`."""
+        """Return whether the flow may advance. It may raise `ControlError` or `FieldError`."""
         return True
 
 
@@ -284,7 +284,7 @@ class Flow(ModalScreen[None]):
         return next((index for index in indexes if not self.steps[index].is_skipped()), None)
 
     def action_next(self, key: str = "") -> None:
-        """Go on. A step that is confirmed with y does not accept Enter, which may be left over from the forms."""
+        """Advance. A step that is confirmed with y does not accept Enter, which may be left over from the forms."""
         if self.is_busy or not self.step.is_ready or (key and (key == "y") != (self.step.NEXT_KEY == "y")):
             return
 

@@ -180,7 +180,7 @@ class FencingTab(TableDetailView):
 
         if (entry := self.selected_entry) is None or (device := entry.info) is None:
             return
-        # Name only what tells it from its siblings: `params` also has defaults that the file does not spell out.
+        # Name only what distinguishes it from the node's other devices: `params` also has defaults that the file omits.
         siblings = [other.info for other in self.list_other_devices(entry) if other.info and other.agent == entry.agent]
         params = {
             name: value.encode()
