@@ -37,7 +37,7 @@ from hbcore.host.storage.config_versions import (
     generate_version_id,
 )
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import Resource, Voters
+from hbcore.model.config import Address, Resource, Voters
 
 
 class Changeset(Struct, frozen=True):
@@ -140,6 +140,18 @@ class Changeset(Struct, frozen=True):
             and group not in restarted
             and not set(_compute_signature(before)) <= set(_compute_signature(after[group]))
         ]
+
+    @property
+    def new_addresses(self) -> list[Address]:
+        """The virtual IPs that the change introduces to a running cluster.
+
+        A node may still have one that was disabled or removed by hand, so the daemon's resources count as well.
+        """
+        if self.rollout is None:
+            return []
+        known = {resource.name for group in self.rollout.groups.values() for resource in group.resources}
+        known |= {address.ip for group in parse_draft(self.before).groups for address in group.addresses}
+        return [item for group in parse_draft(self.after).groups for item in group.addresses if item.ip not in known]
 
     @property
     def down_nodes(self) -> list[str]:

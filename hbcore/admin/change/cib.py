@@ -25,6 +25,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.admin.check import preflight
+from hbcore.admin.check.addresses import find_used_addresses
 from hbcore.admin.diff import format_diff
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
 from hbcore.agents import metadata
@@ -36,7 +37,7 @@ from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import Problem, Resource
+from hbcore.model.config import Address, Problem, Resource
 from hbcore.pacemaker import fence_agents, history, planner, snapshot, tools
 from hbcore.pacemaker.backend import PacemakerBackend
 from hbcore.pacemaker.cib import groups, primitives
@@ -75,6 +76,7 @@ class CibChange(Struct, frozen=True):
         findings: The errors and warnings for the new configuration.
         to_stop: The groups and resources to stop first, each with the running resources that it covers.
         node: The node on which the change was validated.
+        new_addresses: The virtual IPs that the change introduces.
     """
 
     group: str
@@ -85,6 +87,7 @@ class CibChange(Struct, frozen=True):
     findings: Sequence[ConfigFinding]
     to_stop: Mapping[str, Sequence[str]]
     node: str
+    new_addresses: Sequence[Address] = ()
 
 
 def plan_cib_change(context: AdminContext, edit: CibEdit) -> ChangePlan:
@@ -99,7 +102,7 @@ def plan_cib_change(context: AdminContext, edit: CibEdit) -> ChangePlan:
     preview = DraftResult(
         command=context.command,
         files=dict(change.diffs),
-        findings={change.node: list(change.findings)},
+        findings={change.node: [*change.findings, *find_used_addresses(change.new_addresses, change.group)]},
         stops=list(change.to_stop),
         base=change.digest,
         effects=list(change.effects),
@@ -190,7 +193,15 @@ async def _build_change(edit: CibEdit) -> CibChange:
     ]
     digest = hashlib.sha256(msgspec.json.encode(diffs)).hexdigest()
     redacted = _mask_diffs(diffs, before, after)
-    return CibChange(group, patch, redacted, digest, effects, findings, to_stop, status.node)
+    old_addresses = _collect_addresses(before)
+    new_addresses = [address for ip, address in _collect_addresses(after).items() if ip not in old_addresses]
+    return CibChange(group, patch, redacted, digest, effects, findings, to_stop, status.node, new_addresses)
+
+
+def _collect_addresses(cib: Element) -> dict[str, Address]:
+    """Return the virtual IPs of all resources, by IP address."""
+    specs = map(primitives.from_element, cib.iterfind("configuration/resources//primitive"))
+    return {ip: Address(ip, device=spec.parameters.get("nic")) for spec in specs if (ip := primitives.get_ip(spec))}
 
 
 # -- Agents ------------------------------------------------------------------------------------------------------------

@@ -9,7 +9,7 @@ from hbcore.admin.change.changeset import Changeset
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.schema import ApplyResult, DraftResult, HaCfChange, Message, SettingChange
+from hbcore.api.schema import ApplyResult, ConfigFinding, DraftResult, HaCfChange, Message, SettingChange
 from hbcore.config.edit.settings_edit import SettingsEditor
 from hbcore.config.load import parse_draft
 from hbcore.config.parsers import hbcore_yaml
@@ -48,8 +48,9 @@ def plan_file_change(
     draft = prepare(after, ha_cf).add_forecast()
     preview = build_preview(draft, context)
     timing = draft.transition.find_intermediate_timing() if draft.transition else None
+    warnings = _check_new_addresses(draft)
     if timing is None:
-        return ChangePlan(preview, lambda on_progress: _apply(draft, context, on_progress))
+        return ChangePlan(preview, lambda on_progress: _apply(draft, context, on_progress)).add_findings(warnings)
     editor = SettingsEditor(decode_file(after), decode_file(after, "hbcore.yaml"))
     editor.force_timing(timing.keepalive_ns, timing.deadtime_ns)
     edits = [*(ha_cf.edits if ha_cf else ()), build_sync_edit(editor.ha_cf, TIMERS)]
@@ -60,7 +61,16 @@ def plan_file_change(
         reason = next(finding.coded for finding in findings if finding.severity == "error")
         raise ControlError("change-timing-no-path", reason=reason, **timers)
     preview = msgspec.structs.replace(preview, steps=[*preview.steps, make_message("review-timing-steps", **timers)])
-    return ChangePlan(preview, lambda on_progress: _apply_in_two_steps(first_step, after, context, on_progress))
+    plan = ChangePlan(preview, lambda on_progress: _apply_in_two_steps(first_step, after, context, on_progress))
+    return plan.add_findings(warnings)
+
+
+def _check_new_addresses(draft: Changeset) -> list[ConfigFinding]:
+    if draft.has_errors or not (addresses := draft.new_addresses):
+        return []
+    from hbcore.admin.check.addresses import find_used_addresses  # slow to load
+
+    return find_used_addresses(addresses, "haresources")
 
 
 def apply_settings(files: FileContents, editor: SettingsEditor) -> FileContents:

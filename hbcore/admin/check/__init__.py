@@ -1,6 +1,7 @@
 """Check a configuration against this host, for `hbctl check`, at daemon startup, and before a change is applied.
 
 `preflight.run_preflight` loads the configuration, runs its own checks and those in `commands`, `fence_agents`, `lvs`,
-`mounts` and `unicast`, and returns a list of `Problem` objects. Two checks are called separately, as they involve other
-processes: `ocf_validate` runs the agents' validate-all action, and `removed_groups` queries the running daemon.
+`mounts` and `unicast`, and returns a list of `Problem` objects. Some checks are called separately, as they involve
+other processes or hosts: `ocf_validate` runs the agents' validate-all action, `removed_groups` queries the running
+daemon, and `ping` and `addresses` send probes.
 """

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import os
 import select
@@ -16,6 +15,7 @@ import msgspec
 from hbcore import __version__
 from hbcore.admin import local_daemon, service
 from hbcore.admin.change.staging import stage_files
+from hbcore.admin.check.addresses import probe_addresses
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback, answer_query, plan_change
 from hbcore.admin.doctor.collect import collect_facts, is_enabled_at_boot, is_unit_running
@@ -36,9 +36,6 @@ from hbcore.api.requests.provision import (
     SurveyHost,
 )
 from hbcore.api.schema import Action, ApplyResult, ClusterStatus, DraftResult
-from hbcore.host.neighbor.arp_frames import UNMARKED
-from hbcore.host.neighbor.probe import ProbeResult
-from hbcore.host.neighbor.service import NeighborService
 from hbcore.host.net import procfs_net
 from hbcore.host.procfs import ROOT
 from hbcore.messages.coded_text import coded, join_sentences
@@ -117,19 +114,10 @@ def probe_address(request: ProbeAddress, context: AdminContext) -> list[str]:
         ip = str(ip_address(request.ip))
     except ValueError as error:
         raise ControlError("draft-invalid", reason=error) from None
-
-    async def probe() -> ProbeResult:
-        with contextlib.closing(NeighborService(_find_no_addresses, lambda observations: None, UNMARKED)) as neighbors:
-            return await neighbors.probe(request.device, [ip], gap_ms=ADDRESS_PROBE_GAP_MS)
-
-    result = asyncio.run(probe())
+    (result,) = probe_addresses({request.device: [ip]}, ADDRESS_PROBE_GAP_MS)
     if result.error:
         raise ControlError("setup-probe-failed", error=result.error)
     return [reply.mac.hex(":") for reply in result.replies[ip]]
-
-
-async def _find_no_addresses(addresses: object) -> set[str]:
-    return set()
 
 
 @answer_query.register

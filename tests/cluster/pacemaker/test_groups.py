@@ -26,6 +26,7 @@ from tests.support.cluster.pacemaker import (
     website_owner,
 )
 from tests.support.cluster.queries import until
+from tests.support.cluster.remote_admin import CLIENT
 
 pytestmark = REQUIREMENTS
 
@@ -252,3 +253,11 @@ def test_backend_service_keeps_history_and_gives_viewers_read_only_access(c: Clu
     result = c.run("node1", *AS_VIEWER, PROBE_SOURCE, "/run/hbcore/hbcore.sock")
     hello, answer = map(json.loads, result.out.splitlines())
     assert (hello["role"], answer["error"]["data"]) == ("viewer", "role-too-low"), result
+
+
+@pytest.mark.slow
+def test_dry_run_warns_of_an_address_that_another_host_uses(c: Cluster) -> None:
+    result = c.hbctl("node1", "--json", "group", "add", CLIENT, "--name", "other", "--dry-run")
+    assert result.code == 0, result
+    (findings,) = json.loads(result.out)["findings"].values()
+    assert [item["values"] for item in findings if item["code"] == "setup-address-in-use"] == [[CLIENT]]
