@@ -278,7 +278,8 @@ class FormRow(VerticalGroup):
             self.form.check_field(self.field)
 
     def on_descendant_focus(self) -> None:
-        self.form.help_line.show(self.field)
+        if self.has_focus_within:  # after two quick moves of the focus, the first row's event may arrive last
+            self.form.help_line.show(self.field)
         self.show_cursor()
 
     def on_descendant_blur(self) -> None:
