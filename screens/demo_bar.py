@@ -92,8 +92,7 @@ class DemoBar(Vertical):
             return () if model.status is None else ((demo.exit_reason, "bad"),)  # otherwise it is below the tabs
         if model.status is None:
             return ((format_message("tui-demo-about"), "muted"),)
-        is_hbcore = model.source.capabilities is None or model.source.capabilities.engine != "pacemaker"
-        state = TourState(demo, model.status, tab, model.history_point is not None, is_hbcore)
+        state = TourState(demo, model.status, tab, model.history_point is not None, not model.is_pacemaker)
         actions = {
             action.id: action
             for action in self.app.all_actions

@@ -1,4 +1,4 @@
-"""Format durations, ages, latencies, sizes and node names for display.
+"""Format durations, ages, latencies, sizes and node names for display, and parse what the user types.
 
 The formatting functions never raise for a finite number.
 """
@@ -65,3 +65,8 @@ def parse_duration_ms(text: str) -> float | None:
     if match is None or (match[2] or "s") not in _UNITS_MS:
         return None
     return float(match[1]) * _UNITS_MS[match[2] or "s"]
+
+
+def split_names(text: str) -> list[str]:
+    """Split a list of names or addresses that are separated by commas or spaces."""
+    return text.replace(",", " ").split()

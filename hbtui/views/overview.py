@@ -124,7 +124,7 @@ def _build_node_fields(node: NodeStatus) -> dict[str, str]:
 # -- Groups and resources ----------------------------------------------------------------------------------------------
 
 
-def has_failed(group: GroupStatus) -> bool:
+def is_failed_or_blocked(group: GroupStatus) -> bool:
     """True if the group or one of its resources is failed or blocked."""
     return not {"failed", "blocked"}.isdisjoint([group.state, *(item.state for item in group.resources)])
 
@@ -145,7 +145,7 @@ def select_expanded(
     remaining = spare_lines - sum(len(group.resources) for group in groups if group.name in expanded)
     for group in groups:
         fits = spare_lines < 0 or len(group.resources) <= remaining
-        if fits and group.name not in choices and group.name not in expanded and has_failed(group):
+        if fits and group.name not in choices and group.name not in expanded and is_failed_or_blocked(group):
             expanded.add(group.name)
             remaining -= len(group.resources)
     return expanded

@@ -14,6 +14,7 @@ from typing import Any
 
 from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings, ResourceAddition
 from hbcore.api.schema import GroupConfigInfo
+from hbtui.views.formatting import split_names
 from hbtui.wizard.resources import (
     CHECK,
     POLICY,
@@ -234,10 +235,6 @@ class GroupDraft:
         names.append(_choose_name(f"{group}-{kind}", names))
         for name, prefix in zip(names, self.check_prefixes, strict=True):
             yield from ((name, text) for text in _list_check_changes(old_options, self.options, prefix))
-
-
-def split_names(text: str) -> list[str]:
-    return text.replace(",", " ").split()
 
 
 def _choose_name(base: str, used: Container[str]) -> str:

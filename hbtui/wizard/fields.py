@@ -9,10 +9,11 @@ from dataclasses import replace
 from hbcore.api.client.public import is_secret_name, split_parameters
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
+from hbtui.views.formatting import split_names
 from hbtui.widgets.form import FieldKind, FormField, Validator
 from hbtui.widgets.form_fields import build_parameter_fields, build_range_validator, validate_duration, validate_url
 from hbtui.wizard.catalog import ResourceCatalog
-from hbtui.wizard.draft import GroupDraft, split_names
+from hbtui.wizard.draft import GroupDraft
 from hbtui.wizard.resources import ADDRESS_KEY, ARGUMENT, CHECK, SERVERS_KEY, SERVICE_KEY, WizardResource, is_address
 from hbtui.wizard.templates import DEFAULT_URL
 

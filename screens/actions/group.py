@@ -51,7 +51,8 @@ def is_in_maintenance(group: GroupStatus) -> bool:
     return group.maintenance in ("pending", "on") or is_unmanaged(group)
 
 
-def has_failed(group: GroupStatus) -> bool:
+def needs_cleanup(group: GroupStatus) -> bool:
+    """True if the group is failed or blocked, or a resource has a failure on record."""
     return group.state in ("failed", "blocked") or any(resource.failcount for resource in group.resources)
 
 
@@ -116,7 +117,7 @@ ACTIONS = (
              mutates=True, requires="group-clear", footer=1, blocker=find_failback_blocker),
     UiAction("group.cleanup", "c", "Cleanup", partial(confirm_on_group, "cleanup"),
              "Clear the failures of the group or resource", "groups", GROUP,
-             mutates=True, requires="cleanup", footer=1, suggested=when(has_failed)),
+             mutates=True, requires="cleanup", footer=1, suggested=when(needs_cleanup)),
     UiAction("ui.output", "l", "Logs", open_output, "Script output from all nodes", "groups", GROUP,
              requires="output", footer=5),
     UiAction("group.standby", "s", "Standby its node", partial(confirm_on_node, "standby"),

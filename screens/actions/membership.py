@@ -55,8 +55,7 @@ def remove_node(app: BaseApp) -> None:
 
 
 def find_backend_blocker(app: BaseApp) -> str | None:
-    capabilities = app.model.source.capabilities
-    return format_message("tui-node-pacemaker") if capabilities and capabilities.engine == "pacemaker" else None
+    return format_message("tui-node-pacemaker") if app.model.is_pacemaker else None
 
 
 def find_add_blocker(app: BaseApp) -> str | None:

@@ -18,6 +18,7 @@ from hbcore.api.requests.health_check import CheckSettings, SetResourceCheck
 from hbcore.api.schema import Message
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
+from hbtui.views.formatting import split_names
 from hbtui.widgets.form import Form, FormField
 from hbtui.widgets.form_fields import validate_ip_address, validate_ip_prefix, validate_url
 from hbtui.wizard.catalog import WEB_SERVERS
@@ -29,7 +30,6 @@ from screens.setup.flow import (
     build_host_values,
     list_targets,
     remember_cluster,
-    split_hosts,
     validate_hosts,
 )
 from screens.setup.provision import CheckStep, ProvisionFlow, ReviewStep, RunStep
@@ -41,7 +41,7 @@ COMMON_FENCE_AGENTS = ("fence_ipmilan", "fence_redfish", "fence_vmware_rest", "f
 
 
 def validate_servers(text: str) -> str | None:
-    return validate_hosts(text) or (format_message("tui-setup-two-nodes") if len(split_hosts(text)) < 2 else None)
+    return validate_hosts(text) or (format_message("tui-setup-two-nodes") if len(split_names(text)) < 2 else None)
 
 
 def validate_parameters(text: str) -> str | None:
@@ -168,7 +168,7 @@ class CreateClusterFlow(ProvisionFlow):
         return SetupOptions(
             servers=tuple(list_targets(values["nodes"], values["sudo"])),
             witnesses=tuple(list_targets(values["witnesses"], values["sudo"])),
-            interfaces=tuple(split_hosts(values["interfaces"])),
+            interfaces=tuple(split_names(values["interfaces"])),
             ping=values["ping"],
             profile=values["profile"],
             overwrite=bool(values["overwrite"]),

@@ -21,6 +21,7 @@ from hbcore.messages.i18n import _
 from hbcore.messages.text_width import display_width
 from hbtui import settings
 from hbtui.terminal.typeahead import discard_typeahead
+from hbtui.views.formatting import split_names
 from hbtui.views.glyphs import Tone
 from hbtui.widgets.bar import Bar, build_content
 from hbtui.widgets.form import Form, FormField
@@ -38,23 +39,19 @@ REMEMBER_FIELD = FormField(
 )  # fmt: skip
 
 
-def split_hosts(text: str) -> list[str]:
-    return text.replace(",", " ").split()
-
-
 def validate_hosts(text: str) -> str | None:
     """Accept SSH targets, separated by spaces or commas."""
     try:
-        for host in split_hosts(text):
+        for host in split_names(text):
             parse_host(host)
     except ControlError as error:
         return error.text
-    return None if split_hosts(text) else _("required")
+    return None if split_names(text) else _("required")
 
 
 def list_targets(text: str, sudo: str) -> list[str]:
     """Return the targets for the values of a hosts field and of `SUDO_FIELD`."""
-    return [SUDO_PREFIX + host.removeprefix(SUDO_PREFIX) if sudo else host for host in split_hosts(text)]
+    return [SUDO_PREFIX + host.removeprefix(SUDO_PREFIX) if sudo else host for host in split_names(text)]
 
 
 def build_host_values(key: str, targets: Sequence[str]) -> dict[str, str]:

@@ -10,14 +10,15 @@ from hbcore.api.client.public import ControlError, list_ssh_hosts, parse_host, p
 from hbcore.api.requests.nodes import AddNode, ReplaceNode
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
+from hbtui.views.formatting import split_names
 from hbtui.widgets.form import FormField
-from screens.setup.flow import SUDO_FIELD, FormStep, list_targets, split_hosts, validate_hosts
+from screens.setup.flow import SUDO_FIELD, FormStep, list_targets, validate_hosts
 from screens.setup.provision import CheckStep, ProvisionFlow, ReviewStep, RunStep
 from screens.setup.report import Line
 
 
 def validate_host(text: str) -> str | None:
-    return format_message("tui-node-one-host") if len(split_hosts(text)) > 1 else validate_hosts(text)
+    return format_message("tui-node-one-host") if len(split_names(text)) > 1 else validate_hosts(text)
 
 
 def validate_links(text: str) -> str | None:
@@ -77,7 +78,7 @@ class NewNodeFlow(ProvisionFlow):
     def build_target(self) -> str:
         """Return the new node's SSH target. As with hbctl, its user is by default that of the cluster's connection."""
         values, user = self.entry.form.values, parse_target(self.cluster).user
-        host = split_hosts(values["host"])[0]
+        host = split_names(values["host"])[0]
         return list_targets(f"{user}@{host}" if user and "@" not in host else host, values["sudo"])[0]
 
     def build_request(self, name: str = "") -> AddNode | ReplaceNode:
@@ -85,7 +86,7 @@ class NewNodeFlow(ProvisionFlow):
         words = values["ucast"].split()
         ucast = list(zip(words[::2], words[1::2], strict=True))
         if self.old:
-            return ReplaceNode(old=self.old, new=name, ucast=ucast, old_address=split_hosts(values["old-address"]))
+            return ReplaceNode(old=self.old, new=name, ucast=ucast, old_address=split_names(values["old-address"]))
         return AddNode(node=name, ucast=ucast, witness=bool(values["witness"]))
 
     def format_command(self) -> str:

@@ -149,8 +149,7 @@ class ConfigurationTab(TableDetailView):
 
     @property
     def sections(self) -> Sequence[Section]:
-        capabilities = self.model.source.capabilities
-        return PACEMAKER_SECTIONS if capabilities is not None and capabilities.engine == "pacemaker" else list(COLUMNS)
+        return PACEMAKER_SECTIONS if self.model.is_pacemaker else list(COLUMNS)
 
     def compose(self) -> ComposeResult:
         labels = (_("History"), _("Settings"), _("Alerts"), _("Constraints"), _("Files"))

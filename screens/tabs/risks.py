@@ -54,8 +54,7 @@ def _is_in_state(app: BaseApp, state: str) -> bool:
 
 
 def _find_backend_blocker(app: BaseApp) -> str | None:
-    capabilities = app.model.source.capabilities
-    return format_message("risk-pacemaker") if capabilities and capabilities.engine == "pacemaker" else None
+    return format_message("risk-pacemaker") if app.model.is_pacemaker else None
 
 
 def _find_revoke_blocker(app: BaseApp) -> str | None:
