@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import sys
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -15,7 +16,7 @@ from msgspec import Struct
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import until, wait_events_shared
+from tests.support.cluster.queries import has_address, until, wait_events_shared, web_pids
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
 from tests.support.tui import group_form
 from tests.support.tui.group_form import SECOND_VIP
@@ -30,6 +31,8 @@ PACEMAKER = pytest.param(
         pytest.mark.skipif(os.geteuid() != 0, reason="Pacemaker's processes change their user, which takes root"),
     ],
 )
+HTTPD = "/etc/ha.d/resource.d/httpd"
+MONITOR_INTERVAL_S = 10  # of httpd, on both backends
 
 
 class Engine(Struct):
@@ -116,6 +119,35 @@ def test_standby_and_takeover_take_three_keys_or_only_the_mouse(engine: Engine) 
         tmux.click("s Standby")
         tmux.confirm(by_mouse=True)
         wait_for_owner(other)
+
+
+def test_service_is_upgraded_in_place_during_maintenance(engine: Engine) -> None:
+    c, site = engine.c, engine.site
+    node = owner(c, site)
+    other = "node2" if node == "node1" else "node1"
+    with Tmux([c.socket(other)], NARROW) as tmux:
+        tmux.select(site)
+        tmux.press_until("M", has_dialog)
+        tmux.confirm()
+        assert c.run(node, HTTPD, "stop").code == 0
+        time.sleep(MONITOR_INTERVAL_S + 1)
+        assert not web_pids(c, node) and not web_pids(c, other)
+        assert has_address(c, node) and not has_address(c, other)
+
+        assert c.run(node, "sh", "-c", f"{HTTPD} start </dev/null >/dev/null 2>&1").code == 0
+        upgraded = until(lambda: web_pids(c, node))
+        tmux.shows("M End maintenance")
+        tmux.press_until("M", has_dialog)
+        tmux.confirm()
+        tmux.hides("M End maintenance")
+        until(lambda: (groups(c)[site], owner(c, site)) == ("started", node), 20)
+        c.wait_served(by=node)
+        assert (web_pids(c, node), web_pids(c, other)) == (upgraded, [])
+
+        tmux.press_until("R", has_dialog)  # the cluster manages the new process
+        tmux.confirm()
+        until(lambda: web_pids(c, node) not in ([], upgraded))
+        c.wait_served(by=node)
 
 
 @pytest.mark.slow

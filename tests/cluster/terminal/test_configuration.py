@@ -1,27 +1,34 @@
-"""Day-two jobs in the configuration tab, in a real terminal, judged by the files and services on both nodes."""
+"""Day-two jobs in a real terminal, judged by the files and services on both nodes."""
 
 from __future__ import annotations
 
+import json
 import sys
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
 
 import pytest
 
+from hbcore.config.load import load_config
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import VIP, Cluster
-from tests.support.cluster.queries import HOST, until, wait_events_shared, web_pids
+from tests.support.cluster.queries import HOST, has_address, until, wait_events_shared, web_pids
 from tests.support.cluster.remote_admin import CLIENT
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
 from tests.support.paths import ROOT
 from tests.support.processes.alert_receiver import read_alerts
-from tests.support.tui.tmux import NARROW, Tmux, has_dialog
+from tests.support.tui import group_form
+from tests.support.tui.group_form import THIRD_VIP
+from tests.support.tui.tmux import APPLY_BUTTON, NARROW, Tmux, has_dialog
 
 pytestmark = pytest.mark.system
 
 SECOND_VIP = "192.168.100.101"
 TOKEN = "tok3nofthehook"
+SECOND = 1_000_000_000
 
 
 @pytest.fixture(scope="module")
@@ -47,6 +54,19 @@ def tui(c: Cluster) -> Iterator[Tmux]:
 
 def read_on_all_nodes(c: Cluster, name: str) -> list[str]:
     return [(c.directory(node, "config") / name).read_text() for node in HOST]
+
+
+def get_group(c: Cluster, title: str, node: str = "node1") -> dict[str, Any]:
+    return dict(next(group for group in c.status(node)["groups"] if group["title"] == title))
+
+
+def wait_for_group(c: Cluster, title: str, **expected: str) -> None:
+    until(lambda: all(expected.items() <= get_group(c, title, node).items() for node in HOST), 60)
+
+
+def undo_last_change(tui: Tmux) -> None:
+    tui.press_until("u", lambda screen: "$ hbctl" in screen or "Validating" in screen)
+    group_form.apply_review(tui)
 
 
 def open_section(tui: Tmux, label: str, column: str) -> None:
@@ -132,3 +152,90 @@ def test_resource_is_disabled_and_enabled(c: Cluster, tui: Tmux) -> None:
     tui.press_until("d", has_dialog)
     tui.confirm()
     c.wait_served(by="node1")
+
+
+@pytest.mark.slow
+def test_one_resource_is_restarted(c: Cluster, tui: Tmux) -> None:
+    before, started = web_pids(c), time.monotonic()
+    tui.select("web")
+    tui.press("Right")
+    tui.select("httpd")
+    tui.press_until("R", has_dialog)
+    tui.confirm()
+    c.wait_served(by="node1")
+    assert web_pids(c) not in ([], before)
+    assert all(part["lost"] <= 0 for part in c.report(started)["undisturbed"]), "the address must stay up"
+
+
+@pytest.mark.slow
+def test_http_check_is_added_to_a_running_group(c: Cluster, tui: Tmux) -> None:
+    before = web_pids(c)
+    tui.select("web")
+    tui.press("h")
+    tui.shows("> URL", "Must answer")  # the help is that of the focused field
+    tui.press("C-r")
+    group_form.apply_review(tui)
+    assert all("http://127.0.0.1/" in text for text in read_on_all_nodes(c, "hbcore.yaml"))
+    until(lambda: [check["state"] for check in c.status("node1")["checks"]].count("passing") == 1, 60)
+    assert web_pids(c) == before
+    undo_last_change(tui)
+
+
+@pytest.mark.slow
+def test_preferred_node_and_monitor_interval_are_changed_in_the_wizard(c: Cluster, tui: Tmux) -> None:
+    group_form.open_editor(tui, "web")
+    tui.shows("> Name")
+    tui.press("Tab", "Right", "PageDown", "PageDown")
+    tui.click("Monitor every")
+    tui.shows("> Monitor every")
+    tui.press("7s", "C-r")
+    group_form.apply_review(tui)
+    assert all(text.startswith(f"{HOST['node2']} {VIP}") for text in read_on_all_nodes(c, "haresources"))
+    configs = [load_config(c.directory(node, "config")).draft for node in HOST]
+    assert all(config and config.groups[0].resources[-1].policy.monitor_ns == 7 * SECOND for config in configs)
+    c.wait_served(by="node2", timeout=60)
+    undo_last_change(tui)
+    c.wait_served(by="node1", timeout=60)
+    wait_for_group(c, "web", state="started", node=HOST["node1"])
+
+
+@pytest.mark.slow
+def test_deadtime_is_changed_and_undone_from_the_history(c: Cluster, tui: Tmux) -> None:
+    def read_deadtimes() -> list[int]:
+        return [c.status(node)["local_settings"]["timers"]["deadtime_ns"] for node in HOST]
+
+    pids, files, deadtimes = web_pids(c), read_on_all_nodes(c, "ha.cf"), read_deadtimes()
+    open_section(tui, "Settings", "SETTING")
+    tui.select("deadtime")
+    tui.press_until("e", has_dialog)
+    tui.press("4 s", "Enter")
+    tui.shows(APPLY_BUTTON)
+    assert any("deadtime" in line and "→ 4 s" in line for line in tui.screen().splitlines()), tui.screen()
+    group_form.apply_review(tui)
+    until(lambda: read_deadtimes() == [4 * SECOND] * len(HOST))
+
+    open_section(tui, "History", "VERSION")
+    tui.click("b Undo this change")
+    group_form.apply_review(tui)
+    assert read_on_all_nodes(c, "ha.cf") == files
+    until(lambda: read_deadtimes() == deadtimes)
+    assert web_pids(c) == pids
+
+
+@pytest.mark.slow
+def test_preview_warns_only_of_a_new_address_that_another_host_answers_for(c: Cluster, tui: Tmux) -> None:
+    def list_used(*arguments: str) -> set[str]:
+        result = c.hbctl("node2", "--json", "group", *arguments, "--dry-run")
+        assert result.code == 0, result
+        findings = [item for found in json.loads(result.out)["findings"].values() for item in found]
+        return {item["values"][0] for item in findings if item["code"] == "setup-address-in-use"}
+
+    # The client has the free address on lo and hides it, like a real server for direct routing.
+    hide = f"echo 1 >/proc/sys/net/ipv4/conf/all/arp_ignore && ip address add {THIRD_VIP}/32 dev lo"
+    assert c.run("client", "sh", "-c", hide).code == 0
+    assert list_used("add", THIRD_VIP, CLIENT) == {CLIENT}
+    assert has_address(c, "node1") and not list_used("edit", "web", "--name", "site")
+
+    group_form.open_wizard(tui)
+    tui.press(*group_form.list_keys("vip", CLIENT))
+    tui.shows(APPLY_BUTTON, "already in use")
