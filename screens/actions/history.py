@@ -11,7 +11,8 @@ def is_in_history(app: BaseApp) -> bool:
 
 ACTIONS = (
     UiAction("history.previous", "left_square_bracket", "Previous event", lambda app: app.step_history(-1),
-             "History: previous event", "history", requires="history"),
+             "History: previous event", "history", requires="history", footer=96,
+             suggested=lambda app: app.view.ID == "overview"),
     UiAction("history.next", "right_square_bracket", "Next event", lambda app: app.step_history(1),
              "History: next event", "history", when=is_in_history),
     UiAction("history.previous_problem", "left_curly_bracket", "Previous problem",
