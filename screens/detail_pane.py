@@ -39,7 +39,7 @@ class DetailPane(TextPane):
         self._update_output()
         view = model.build_view(self.text_width)
         lines = detail.render_page(
-            model.add_peer_checks(status), model.events, key, view, self.max_events, model.failovers
+            model.add_peer_details(status), model.events, key, view, self.max_events, model.failovers
         )
         self.show(lines + detail.render_latest_output(self._outputs, model.short_name))
 

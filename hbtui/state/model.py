@@ -170,17 +170,29 @@ class AppModel(Struct):
         now, sources = self.clock(), self.store.sources.values()
         return [source.node for source in sources if source.status is not None and source.age(now) < source.max_age_s]
 
-    def add_peer_checks(self, status: ClusterStatus) -> ClusterStatus:
-        """Return the displayed status with the health checks from the other nodes' own statuses, if those are fresh."""
+    def add_peer_details(self, status: ClusterStatus) -> ClusterStatus:
+        """Return the displayed status with what only the other nodes' own statuses have, if those are fresh.
+
+        These are their health checks, and the state of each resource of a group that they hold in maintenance.
+        """
         if self.history_point is not None:
             return status
         now, received_at = self.clock(), self.source.received_at
+        views = self.node_views.by_node(self.store).values()
+        peers = {view.node: view for view in views if view.node != status.node and not view.is_stale(now)}
         checks = [
             check
-            for view in self.node_views.by_node(self.store).values()
-            if view.node != status.node and not view.is_stale(now)
+            for view in peers.values()
             for check in view.status.rebase_checks(status.at + view.received_at - received_at)
         ]
+
+        def use_owner_resources(group: GroupStatus) -> GroupStatus:
+            owner = peers.get(group.node or "") if group.state == "maintenance" else None
+            own = next((item for item in owner.status.groups if item.name == group.name), None) if owner else None
+            return group if own is None else msgspec.structs.replace(group, resources=own.resources)
+
+        if any(group.state == "maintenance" for group in status.groups):
+            status = msgspec.structs.replace(status, groups=list(map(use_owner_resources, status.groups)))
         return msgspec.structs.replace(status, checks=[*status.checks, *checks]) if checks else status
 
     def build_view(self, width: int = 76) -> ViewContext:

@@ -56,7 +56,7 @@ def find_removal_blocker(app: BaseApp) -> str | None:
 
 
 ACTIONS = (
-    UiAction("group.add", "a", "Add group", add_group, "Add a resource group with the wizard", "groups",
+    UiAction("group.add", "a", "Add group", add_group, "Create a new resource group with the wizard", "groups",
              mutates=True, requires="add", footer=6, when=lambda app: app.view.ID == "overview"),
     UiAction("group.edit", "e", "Edit", edit_group, "Edit the group's resources, checks and policy", "groups",
              ("group", "resource"), mutates=True, requires="edit", footer=4),

@@ -68,7 +68,7 @@ ACTIONS = (
     UiAction("node.fence", "F", "Fence", partial(confirm_on_node, "fence"), "Fence the node, or confirm that it is off",
              "nodes", NODE, mutates=True, requires="fence", footer=1, suggested=is_lost, blocker=find_fence_blocker),
     UiAction("node.whatif", "D", "What if", open_what_if, "Preview the impact of a node failure", "nodes", NODE,
-             requires="if-off", footer=4),
+             requires="if-off", footer=7),
     UiAction("cluster.maintenance", "", "Cluster maintenance", lambda app: app.confirm(Action(verb="maintenance-on")),
              "Leave all groups running, unmanaged", "cluster", mutates=True, requires="maintenance-on"),
     UiAction("cluster.maintenance_off", "", "End all maintenance",

@@ -33,7 +33,7 @@ class EventsTab(TableDetailView):
     ID = "events"
     DEFAULT_CSS = """
     EventsTab > LiveTable#page { height: 1fr; max-height: 100%; }
-    EventsTab > TextPane#below { height: 30%; max-height: 8; }
+    EventsTab > TextPane#below { height: 50%; max-height: 12; }
     """
     ACTIONS = (
         UiAction("events.history", "enter", "Show in history", open_history,

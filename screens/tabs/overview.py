@@ -179,7 +179,7 @@ class OverviewTab(View):
             self.groups.display = self.events.display = False
             self._events_key = None
         else:
-            self._update_tables(self.model.add_peer_checks(status), width - detail_width * self.detail.display)
+            self._update_tables(self.model.add_peer_details(status), width - detail_width * self.detail.display)
         listed = [table for table in (self.nodes, self.groups, self.events) if table.display and table.cursor_key]
         if self.active_table not in listed or (self.model.filter_text and self.active_table is self.events):
             first = next((table for table in listed if table is not self.events), self.nodes)
@@ -217,8 +217,13 @@ class OverviewTab(View):
         if (key := (model.events_version, now // 3600, model.node_names, failover_lines)) != self._events_key:
             self._events_key = key
             rows = [Row(f"failover:{index}", (line,), is_note=True) for index, line in enumerate(failover_lines)]
-            hidden_code = failover.SUMMARY_EVENT if failover_lines else None  # the lines above have the same
-            latest = [event for event in model.events[-LATEST_EVENTS:] if event.code != hidden_code]
+            latest = model.events[-LATEST_EVENTS:]
+            pinned = {  # the lines above show the last failover of each group while it is recent
+                event.subject: event
+                for event in latest
+                if failover_lines and event.code == failover.SUMMARY_EVENT and event.at > now - failover.RECENT_S
+            }
+            latest = [event for event in latest if pinned.get(event.subject) is not event]
             rows += events.build_rows(reversed(latest), model.node_names, now)
             self.events.show(events.BRIEF_COLUMNS, rows)
             self.events.empty_text = format_message("tui-no-events")

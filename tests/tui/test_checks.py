@@ -33,7 +33,7 @@ def test_group_detail_shows_a_peers_result_while_it_is_fresh_even_if_its_clock_d
         model.store.publish(target, status, now[0])
 
     def render() -> str:
-        lines = render_detail(model.add_peer_checks(own), [], f"group:{own.groups[0].name}", model.build_view())
+        lines = render_detail(model.add_peer_details(own), [], f"group:{own.groups[0].name}", model.build_view())
         (line,) = (text for line in lines if "failing" in (text := "".join(run for run, _ in line)))
         return line
 

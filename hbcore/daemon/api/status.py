@@ -481,6 +481,8 @@ def _build_resource(
     resource_state, node = member.state.value, state.node_name
     if not is_local:
         resource_state, node = _group_run_state(state, group, holder, now_ns) if holder else "stopped", holder
+        if group.frozen and resource_state == "starting":  # nothing starts it: it runs partly, and heartbeats omit how
+            resource_state = "unknown"
     elif member.state is ResourcePhase.STOPPED:
         node = ""
     return {
