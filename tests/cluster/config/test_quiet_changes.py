@@ -17,7 +17,6 @@ import pytest
 
 from hbcore.daemon.api.config_worker import POLL_INTERVAL_S, ROLLOUT_GRACE_S
 from hbcore.history.recording_format import GZIP_WBITS
-from hbcore.daemon.api.config_worker import ROLLOUT_GRACE_S
 from tests.support.cluster.database import AUTHKEYS, HA_CF
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import until, write_file
