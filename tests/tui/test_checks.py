@@ -43,6 +43,23 @@ def test_group_detail_shows_a_peers_result_while_it_is_fresh_even_if_its_clock_d
     assert "refused" not in render()
 
 
+def test_resources_of_a_group_in_maintenance_come_from_the_owners_status() -> None:
+    model = AppModel(clock=lambda: 100.0)
+
+    def publish(node: str, resource_state: str) -> ClusterStatus:
+        status = healthy_status(5000.0)
+        resources = [replace(resource, state=resource_state) for resource in status.groups[0].resources]
+        group = replace(status.groups[0], state="maintenance", node=NODE2, resources=resources)
+        status = replace(status, node=node, groups=[group])
+        model.store.add_source(node).phase = "live"
+        model.store.publish(node, status, 100.0)
+        return status
+
+    own = publish(NODE1, "unknown")
+    publish(NODE2, "stopped")
+    assert {resource.state for resource in model.add_peer_details(own).groups[0].resources} == {"stopped"}
+
+
 def test_hbctl_status_falls_back_to_the_heartbeat_for_a_node_without_details() -> None:
     lines = format_status(status_of(NODE1, 5000.0, "passing", "all is fine"), Colorizer(io.StringIO()), 0.0, wide=True)
     index = next(index for index, line in enumerate(lines) if "proxy" in line)
