@@ -27,7 +27,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from types import TracebackType
-from typing import Self
+from typing import NamedTuple, Self
 
 from hbcore.host.neighbor import arp_frames
 from hbcore.lab.machines.rootfs import list_python_dirs
@@ -43,6 +43,7 @@ PROBE_INTERVAL_S = 0.05
 BOOT_TIMEOUT_S, RUN_TIMEOUT_S, KILL_TIMEOUT_S = 120.0, 180.0, 5.0
 FIRST_FD = 40  # the guests' network sockets get descriptors from here up, clear of those in use
 MEMORY = "256M"  # for systemd and two hbcored instances during a hot restart; 160M led to an OOM kill
+GUEST_ENVIRONMENT = {"PYTHONPATH": str(ROOT), "PATH": f"{Path(sys.executable).parent}:/usr/sbin:/usr/bin:/sbin:/bin"}
 # For guests named "one" and "two". The log is in /run/host, so that the test can read it.
 HA_CF = f"""logfile /run/host/ha-log
 mcast vec0 225.100.0.1 694 1 0
@@ -116,19 +117,38 @@ exec /lib/systemd/systemd --unit=hbtui.target --log-target=console --show-status
 """
 
 
+class Cable(NamedTuple):
+    """A pair of sockets that carries Ethernet frames."""
+
+    hub_end: socket.socket
+    device_end: socket.socket
+
+
+def create_cable() -> Cable:
+    cable = Cable(*socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET))
+    for end in cable:
+        end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1 << 20)
+    return cable
+
+
+def format_mac(interface: int, guest: int) -> str:
+    return f"02:68:62:00:{interface:02x}:{guest + 1:02x}"
+
+
 class Hub(threading.Thread):
     """An Ethernet hub with a built-in ping node and observer.
 
     `sightings` records each ARP packet from the service address, with its MAC address and the observer's probe that it
-    answers (0 for none).
+    answers (0 for none). With an empty `address`, nothing is probed.
     """
 
-    def __init__(self, ports: Sequence[socket.socket], address: str) -> None:
+    def __init__(self, ports: Sequence[socket.socket], address: str = "") -> None:
         super().__init__(daemon=True)
         self.sightings: list[OwnerSighting] = []
         self._address = address
         self._ports = list(ports)
         self.unplugged: frozenset[socket.socket] = frozenset()  # ports that neither send nor receive
+        self.isolated: frozenset[socket.socket] = frozenset()  # ports that cannot reach each other
         self.loss = 0.0  # the share of the guests' frames that is dropped
         self.gateway_up = True
         self.ping_interval_s = 0.0  # the gateway answers at most one echo request per interval
@@ -150,7 +170,12 @@ class Hub(threading.Thread):
                 if time.monotonic() >= due:
                     due = time.monotonic() + PROBE_INTERVAL_S
                     self._probe_round += 1
-                    self._send(arp_frames.build_request(OBSERVER_MAC, OBSERVER, self._address), self._ports)
+                    if self._address:
+                        self._send(arp_frames.build_request(OBSERVER_MAC, OBSERVER, self._address), self._ports)
+
+    def add_port(self, port: socket.socket) -> None:
+        """Connect another device. Call this before `start`."""
+        self._ports.append(port)
 
     def stop(self) -> None:
         self._stopping.set()
@@ -163,7 +188,8 @@ class Hub(threading.Thread):
         except OSError:
             frame = b""
         if frame and port not in self.unplugged and random.random() >= self.loss:
-            self._send(frame, [other for other in self._ports if other is not port])
+            excluded = self.isolated if port in self.isolated else {port}
+            self._send(frame, [other for other in self._ports if other not in excluded])
             self._handle_frame(frame, port)
         return bool(frame)
 
@@ -215,6 +241,8 @@ class UmlCluster:
         systemd: Boot with systemd as the init process.
     """
 
+    memory = MEMORY
+
     def __init__(
         self,
         names: Sequence[str],
@@ -228,14 +256,22 @@ class UmlCluster:
         self._preload_library = directory / "uml_registers.so"
         self._environment = dict(environment)
         self._init_script = INIT_SCRIPT + (EXEC_SYSTEMD if systemd else EXEC_LOOP)
-        self._socket_pairs = [socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET) for _ in names]
+        self._cables: list[dict[str, Cable]] = []  # for vec0, vec1 and so on
         self._guests: dict[str, subprocess.Popen[bytes]] = {}
         self._reapers: dict[str, subprocess.Popen[bytes]] = {}
-        for ends in self._socket_pairs:
-            for end in ends:
-                end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1 << 20)
-        self.hub = Hub([hub_end for hub_end, _ in self._socket_pairs], address)
-        self.macs = {f"02:68:62:00:00:{n:02x}": name for n, name in enumerate(names, 1)}
+        self._hubs: list[Hub] = []
+        self.hub = self.add_network(address)
+        self.macs = {format_mac(0, number): name for number, name in enumerate(names)}
+
+    def add_network(self, address: str = "") -> Hub:
+        """Give each guest another interface, and return the hub that connects them. Call this before they start."""
+        cables = {name: create_cable() for name in self._names}
+        self._cables.append(cables)
+        self._hubs.append(Hub([cable.hub_end for cable in cables.values()], address))
+        return self._hubs[-1]
+
+    def ports(self, hub: Hub, *names: str) -> frozenset[socket.socket]:
+        return frozenset(self._cables[self._hubs.index(hub)][name].hub_end for name in names)
 
     def directory(self, name: str) -> Path:
         return self._directory / name
@@ -244,9 +280,10 @@ class UmlCluster:
         self._directory.mkdir(parents=True, exist_ok=True)
         source = Path(__file__).with_name("uml_registers.c")
         subprocess.run(["cc", "-shared", "-fPIC", "-O2", "-o", self._preload_library, source], check=True)
-        for number, name in enumerate(self._names):
-            self._start(number, name)
-        self.hub.start()
+        for name in self._names:
+            self._start(name)
+        for hub in self._hubs:
+            hub.start()
         for name in self._names:
             self._wait_for_file(name, "up", BOOT_TIMEOUT_S)
         return self
@@ -260,38 +297,48 @@ class UmlCluster:
                     print(f"--- {name} {log}", *path.read_text(errors="replace").splitlines()[-40:], sep="\n")
         for name in list(self._guests):
             self.power_off(name)
-        if self.hub.is_alive():
-            self.hub.stop()
-        for ends in self._socket_pairs:
-            for end in ends:
+        for hub, cables in zip(self._hubs, self._cables, strict=True):
+            if hub.is_alive():
+                hub.stop()
+            for end in itertools.chain(*cables.values()):
                 end.close()
 
-    def _start(self, number: int, name: str) -> None:
-        directory = self.directory(name)
+    def _kernel_command(self, name: str) -> list[str]:
+        """Return the start of the guest's command line. A subclass can add hardware here."""
+        return ["linux.uml", f"mem={self.memory}"]
+
+    def _start(self, name: str) -> None:
+        directory, number = self.directory(name), self._names.index(name)
         directory.mkdir(parents=True, exist_ok=True)
+        (directory / "up").unlink(missing_ok=True)
         init = directory / "init"
         init.write_text(self._init_script)
         init.chmod(0o755)
+        ends = [cables[name].device_end for cables in self._cables]
+        for end in ends:
+            with suppress(BlockingIOError):  # discard the frames that arrived while the guest was off
+                while end.recv(1, socket.MSG_DONTWAIT):
+                    pass
         # Unlike dup2, F_DUPFD never closes a descriptor that is in use.
-        fd = fcntl.fcntl(self._socket_pairs[number][1], fcntl.F_DUPFD, FIRST_FD)
-        mac = next(mac for mac, owner in self.macs.items() if owner == name)
-        argv = ["linux.uml", f"mem={MEMORY}", f"umid=hbtui-{os.getpid()}-{name}", f"init={init}", "ro"]
+        fds = [fcntl.fcntl(end, fcntl.F_DUPFD, FIRST_FD) for end in ends]
+        argv = [*self._kernel_command(name), f"umid=hbtui-{os.getpid()}-{name}", f"init={init}", "ro"]
         argv += ["root=/dev/root", "rootfstype=hostfs", "rootflags=/", "panic=-1", "noreboot"]
-        argv += ["con=null", "con0=null,fd:1", "ssl=null"]
-        argv += [f"vec0:transport=fd,fd={fd},mac={mac},vec=0,gro=0", f"uml_dir={directory}"]
+        argv += ["con=null", "con0=null,fd:1", "ssl=null", f"uml_dir={directory}"]
+        argv += [f"vec{n}:transport=fd,fd={fd},mac={format_mac(n, number)},vec=0,gro=0" for n, fd in enumerate(fds)]
         argv += [f"PROGRAMS={' '.join(map(str, list_python_dirs()))}"]
         argv += [f"HOST_FOLDER={directory}", f"HOST_NAME={name}", f"HOST_ADDRESS={NET}.{number + 1}"]
-        with (directory / "console").open("wb") as console:
+        with (directory / "console").open("ab") as console:
             self._guests[name] = subprocess.Popen(
                 argv,
                 stdin=subprocess.DEVNULL,
                 stdout=console,
                 stderr=subprocess.STDOUT,
-                pass_fds=(fd,),
+                pass_fds=fds,
                 env={**os.environ, "TMPDIR": "/dev/shm", "LD_PRELOAD": str(self._preload_library)},
                 start_new_session=True,
             )
-        os.close(fd)
+        for fd in fds:
+            os.close(fd)
         # The pipe closes however this process ends, so an interrupted or killed test leaves no guest running.
         self._reapers[name] = subprocess.Popen(
             ["sh", "-c", f"read _; kill -KILL -{self._guests[name].pid}"], stdin=subprocess.PIPE, start_new_session=True
@@ -310,8 +357,9 @@ class UmlCluster:
         """Run a shell script in the guest, wait for it to exit, and return its stdout and stderr."""
         directory = self.directory(name)
         (directory / "done").unlink(missing_ok=True)
-        exports = {"PYTHONPATH": str(ROOT), "PATH": f"{Path(sys.executable).parent}:/usr/sbin:/usr/bin:/sbin:/bin"}
-        lines = [f"export {key}={shlex.quote(value)}" for key, value in {**exports, **self._environment}.items()]
+        lines = [
+            f"export {key}={shlex.quote(value)}" for key, value in {**GUEST_ENVIRONMENT, **self._environment}.items()
+        ]
         (directory / "new").write_text("\n".join([*lines, script, ""]))
         (directory / "new").rename(directory / "go")
         return self._wait_for_file(name, "done", RUN_TIMEOUT_S).read_text()
@@ -336,8 +384,7 @@ class UmlCluster:
         """Boot a guest again after it was powered off or has exited."""
         if name in self._guests:
             self.power_off(name)
-        (self.directory(name) / "up").unlink()
-        self._start(self._names.index(name), name)
+        self._start(name)
         self._wait_for_file(name, "up", BOOT_TIMEOUT_S)
 
     def pause(self, name: str, seconds: float) -> None:
@@ -348,7 +395,7 @@ class UmlCluster:
 
     def unplug(self, *names: str) -> None:
         """Disconnect these guests from the hub, and reconnect all others."""
-        self.hub.unplugged = frozenset(self._socket_pairs[self._names.index(name)][0] for name in names)
+        self.hub.unplugged = self.ports(self.hub, *names)
 
     def event_codes(self, name: str) -> list[str]:
         """Return the codes of all events in the guest's /run/host/ha-log."""
