@@ -47,6 +47,8 @@ def _list_words(action: Action, display_names: Mapping[str, str]) -> Sequence[st
             return ["fence", "confirm", node] if action.confirm_off else ["node", "fence", node]
         case "force-quorum":
             return ["cluster", verb]
+        case "drbd-promote":
+            return ["drbd", "promote", group]
         case "shutdown":
             return ["cluster", "stop"]
         case "if-off":

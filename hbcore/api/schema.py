@@ -836,6 +836,7 @@ class Action(ApiStruct, frozen=True, kw_only=True):
             "group-clear": Do both "group-unpin" and "cleanup".
             "fence": Fence `node`.
             "force-quorum": Let the responding node run groups without a majority.
+            "drbd-promote": Start `group` on the responding node, although its DRBD replica may be stale.
             "maintenance-on", "maintenance-off": Begin or end the maintenance of `node`, `group` or else the cluster.
             "acknowledge": Record that an operator has seen `alarm`.
             "group-inherit": Transfer overrides to `group` when a configuration change renames it. Requires admin.

@@ -25,6 +25,7 @@ from hbcore.host.net.vip import VipManager
 from hbcore.host.process import realtime
 from hbcore.model.effects import (
     LogEvent,
+    OutdateReplica,
     PersistState,
     PublishReport,
     ReportEvidence,
@@ -113,6 +114,9 @@ class EffectExecutor:
     def run_addresses(self, runs: Sequence[RunOperation]) -> None:
         self._address_starts += runs[0].operation == "start"
         self._spawn(self._run_addresses(runs))
+
+    def outdate_replica(self, outdate: OutdateReplica) -> None:
+        raise NotImplementedError
 
     def run_hook(self, run: RunHook) -> None:
         self.active_operations += 1  # at once, so that no hot restart begins between the commands of a hook

@@ -34,6 +34,7 @@ from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement
 from hbcore.engine.state import ABSENT_PEER_BLOCKERS, EngineState
 from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import CheckHealth, NodeMode
+from hbcore.model.replication import DiskState
 
 STOPPABLE_PHASES = (*ACTIVE_PHASES, GroupPhase.SUSPENDED)
 INACTIVE_PHASES = (GroupPhase.PROBING, GroupPhase.IDLE, GroupPhase.CLAIMING)
@@ -420,6 +421,8 @@ def _has_fault(group: Group) -> bool | None:
     if group.lifecycle.failed or group.carrier_lost_ns or checks is CheckHealth.FAILING:
         return True
     if problem and problem != Blocker.HOST_NOT_INSPECTED:
+        return True
+    if any(replica.state.disk not in (DiskState.UP_TO_DATE, DiskState.UNKNOWN) for replica in group.replicas):
         return True
     return None if problem or checks is CheckHealth.UNKNOWN else False
 

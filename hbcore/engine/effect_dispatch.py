@@ -17,6 +17,7 @@ from hbcore.model.effects import (
     Effect,
     FenceNode,
     LogEvent,
+    OutdateReplica,
     PersistState,
     PublishReport,
     ReportEvidence,
@@ -52,6 +53,8 @@ class EffectHandler(Protocol):
 
     def cancel_fence(self, node: str) -> None: ...
 
+    def outdate_replica(self, outdate: OutdateReplica) -> None: ...
+
     def announce(self, device: str, ips: Sequence[str]) -> None: ...
 
     def log_event(self, event: LogEvent) -> None: ...
@@ -82,6 +85,8 @@ def dispatch_effects(effects: Iterable[Effect], handler: EffectHandler) -> None:
                 handler.fence(effect)
             case CancelFence(node):
                 handler.cancel_fence(node)
+            case OutdateReplica():
+                handler.outdate_replica(effect)
             case AnnounceAddress(device):
                 handler.announce(device, [item.ip for item in batch if isinstance(item, AnnounceAddress)])
             case LogEvent():

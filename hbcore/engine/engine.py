@@ -20,7 +20,7 @@ from hbcore.engine.membership import grace
 from hbcore.engine.membership.peer import PeerLink, PeerView
 from hbcore.engine.operator import planner, postconditions
 from hbcore.engine.operator.overrides import OverrideSet
-from hbcore.engine.policy import fencing, forced_quorum, health
+from hbcore.engine.policy import fencing, forced_quorum, health, replication
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ConfigSync, EngineState, LocalMembership, PulseStatus
@@ -288,6 +288,7 @@ class Engine:
             self._apply_event(now_ns, event, effects)
         forced_quorum.update(self.state, now_ns)
         grace.update_timers(self.state, now_ns)
+        effects += replication.advance(self.state, now_ns)
         awake, to_evaluate = self._select_groups(events, affected, now_ns)
         if stalled := self.state.pulse.is_stalled(now_ns, self.state.lease.lease_ns):
             event_handlers.extend_timeouts(self.state, self.state.pulse.drained_ns, now_ns)
@@ -616,7 +617,8 @@ class Engine:
     def _finish_shutdown(self, now_ns: int, out: list[Effect]) -> None:
         """During a shutdown, emit `Shutdown` once every group is stopped and released, or blocked by a failed stop.
 
-        The shutdown is reported as clean only if no group is blocked. It also waits for the hooks.
+        The shutdown is reported as clean only if no group is blocked. It also waits for the hooks, and briefly for the
+        peer to promote its DRBD replicas.
         """
         state = self.state
         if not state.membership.leaving or self._shutdown_emitted:
@@ -629,6 +631,7 @@ class Engine:
             or group.lifecycle.busy
             or group.ownership.release_after_seq
             or group.is_owner
+            or replication.is_handover_pending(state, group, now_ns)
             for group in groups
         ):
             return
@@ -749,6 +752,7 @@ def _plan_fingerprint(state: EngineState, group: Group, now_ns: int) -> object:
         group.decision,
         [state.find_blocker(node, group, now_ns) for node in state.peers],
         [health.node_health(state, group, node) for node in group.definition.prefer],
+        [replica.state for replica in group.replicas],
     )
 
 

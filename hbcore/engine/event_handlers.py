@@ -11,7 +11,7 @@ from typing import assert_never
 from hbcore.engine import controller
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.policy import fencing, two_node
+from hbcore.engine.policy import fencing, replication, two_node
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.effects import Effect, LogEvent, ReportEvidence
@@ -24,6 +24,7 @@ from hbcore.model.events import (
     ConfigPending,
     DuplicateNodeName,
     ElectionWon,
+    ExclusionRequested,
     FenceFinished,
     GroupsAbandoned,
     GuardStatus,
@@ -33,10 +34,12 @@ from hbcore.model.events import (
     NodeListMismatch,
     ObservedEvent,
     OperationFinished,
+    OutdateFinished,
     PingReplied,
     ProbeFinished,
     ProcessStalled,
     ReceiveQueueDrained,
+    ReplicaChanged,
     ShutdownRequested,
     SteadyStateBegan,
     SteadyStateEnded,
@@ -98,6 +101,8 @@ def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[E
         case CheckChanged():
             if checked_group := state.groups.get(event.group):
                 checked_group.record_check_result(now_ns, event)
+        case ReplicaChanged() | OutdateFinished() | ExclusionRequested():
+            replication.apply_event(state, event, now_ns)
         case CarrierChanged():
             _on_carrier_changed(state, event, now_ns)
         case InterfacesRead():

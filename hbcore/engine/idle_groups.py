@@ -52,6 +52,7 @@ def idle_until_ns(state: EngineState, group: Group, now_ns: int, probe_due_ns: i
     if (
         group.carrier_lost_ns
         or group.restart
+        or any(replica.request or replica.confirmed_until_ns for replica in group.replicas)
         or health.is_settling(state, group, now_ns)
         or not _is_idle(state, group, now_ns)
     ):

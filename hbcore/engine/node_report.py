@@ -118,6 +118,7 @@ def urgent_fields(report: NodeReport) -> object:
             entry.vote,
             entry.health,
             entry.frozen,
+            entry.replicas_protected,
         )
         for entry in report.groups
     ]
@@ -145,6 +146,7 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         unhealthy=group.checks.health is not CheckHealth.PASSING,
         unchecked=group.checks.health is CheckHealth.UNKNOWN,
         frozen=state.reports_frozen(group),
+        replicas_protected=bool(group.replicas) and all(replica.reported.protected for replica in group.replicas),
     )
 
 

@@ -29,7 +29,7 @@ from hbcore.engine.operator.overrides import (
     OverrideSet,
     decode_maintenance,
 )
-from hbcore.engine.policy import constraints, health
+from hbcore.engine.policy import constraints, health, replication
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.two_node_table import DecisionInputs, PeerState, VipStatus
 from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef
@@ -741,8 +741,10 @@ class EngineState:
             yield Blocker.LEAVING
         if not self.is_enabled(group.name):
             yield Blocker.STOPPED
-        if self.is_standby(self.node_name):
+        if self.is_standby(self.node_name) and not replication.has_only_current_copy(group):
             yield Blocker.STANDBY_HERE
+        if code := replication.find_local_blocker(self, group, now_ns):
+            yield code
         if group.lifecycle.failed:
             yield Blocker.FAILED_HERE
         if group.environment.problem:
@@ -834,16 +836,20 @@ class EngineState:
             yield ABSENT_PEER_BLOCKERS.get(peer_state, Blocker.PEER_ONE_WAY)
         if self.quorum_forced:
             yield Blocker.PEER_NO_QUORUM
-        standby = self.is_standby(peer.name) or peer.report.mode is NodeMode.STANDBY
-        if standby:
+        peer_report, mode = peer.group_report(group.wire_id), peer.report.mode
+        standby = self.is_standby(peer.name) or mode is NodeMode.STANDBY
+        if group.replicas and mode is NodeMode.STANDBY and peer_report is not None and peer_report.ready:
+            standby = False  # it has the only current copy
+        elif standby:
             yield Blocker.PEER_STANDBY
-        elif peer.report.mode is not NodeMode.ONLINE:
+        elif mode is not NodeMode.ONLINE:
             yield Blocker.PEER_NOT_READY
-        peer_report = peer.group_report(group.wire_id)
         if peer_report is None or definition_differs(peer, group):
             yield Blocker.CONFIG_DIFFERS
         if peer_report is None:
             return
+        if replication.is_peer_out_of_sync(self, group, peer_report):
+            yield Blocker.PEER_REPLICA_NOT_IN_SYNC
         if peer_report.refuses_start:
             yield Blocker.PEER_FAILED
         elif not peer_report.ready and not standby:

@@ -25,6 +25,7 @@ class CommandVerb(StrEnum):
     CLEANUP = "cleanup"
     FENCE = "fence"
     FORCE_QUORUM = "force-quorum"
+    DRBD_PROMOTE = "drbd-promote"  # promote a replica whose data may be stale
     MAINTENANCE_ON = "maintenance-on"
     MAINTENANCE_OFF = "maintenance-off"
     IF_OFF = "if-off"  # preview only: the impact of a node failure

@@ -18,6 +18,7 @@ NEVER = 1 << 62  # later than any timestamp
 
 
 DIRECTOR_AGENTS = ("ldirectord", "ipvsadm")
+DRBD_AGENT = "drbddisk"
 
 
 class GuardMode(StrEnum):
@@ -205,6 +206,13 @@ class AllFail(StrEnum):
     STOP = "stop"  # it runs nowhere until a node passes
 
 
+class StaleData(StrEnum):
+    """Whether a DRBD replica is promoted if it is neither known to be current nor known to be stale."""
+
+    CONFIRM = "confirm"  # only by an operator
+    ALLOW = "allow"  # automatically, at the risk of losing acknowledged writes (protection gap H8)
+
+
 class HookEvent(StrEnum):
     """The state of a group on a node, on entering which that node runs a hook."""
 
@@ -313,6 +321,11 @@ class Resource(Struct, frozen=True):
         return device, directory, fstype
 
     @property
+    def drbd_resource(self) -> str:
+        """The name of the DRBD resource that `drbddisk::NAME` promotes; "" for other resources."""
+        return self.args[0] if self.agent == "script" and self.kind == DRBD_AGENT and self.args else ""
+
+    @property
     def key(self) -> str:
         """The key that identifies the resource across groups: a file system's device, otherwise the resource name."""
         device, _, _ = self.filesystem or ("", "", "")
@@ -361,6 +374,7 @@ class GroupDef(Struct, frozen=True):
     failback_delay_ns: int = 0  # how long the preferred node must have been eligible before an automatic failback
     hooks: tuple[Hook, ...] = ()  # those of one event run in this order
     disabled: tuple[Resource, ...] = ()
+    stale_data: StaleData = StaleData.CONFIRM
 
     @property
     def display_name(self) -> str:
@@ -371,6 +385,11 @@ class GroupDef(Struct, frozen=True):
     def resource_keys(self) -> frozenset[str]:
         """The `Resource.key` of every resource except notifiers."""
         return frozenset(resource.key for resource in self.resources if not resource.is_notifier)
+
+    @property
+    def drbd_resources(self) -> tuple[str, ...]:
+        """The names of the DRBD resources that the group promotes."""
+        return tuple(resource.drbd_resource for resource in self.resources if resource.drbd_resource)
 
     @property
     def all_checks(self) -> tuple[CheckDef, ...]:
@@ -438,6 +457,7 @@ class GroupDef(Struct, frozen=True):
                         "failback-delay-ns": self.failback_delay_ns,
                         "hooks": [(hook.event.value, hook.command, hook.timeout_ns, hook.user) for hook in self.hooks],
                         "disabled": [_resource_settings(resource) for resource in self.disabled],
+                        "allow-stale-data": self.stale_data is StaleData.ALLOW,
                     }
                 ),
             }
@@ -607,6 +627,11 @@ class ClusterConfig(Struct, frozen=True):
     def fenceable_nodes(self) -> tuple[str, ...]:
         """The nodes that have a fence device."""
         return tuple(dict.fromkeys(device.node for device in self.fencing))
+
+    def has_power_fencing(self, node: str) -> bool:
+        """True if a successful fence of the node means that it was powered off or reset."""
+        devices = [device for device in self.fencing if device.node == node]
+        return bool(devices) and not any(device.is_storage_fence for device in devices)
 
     @property
     def nodes_without_fencing(self) -> tuple[str, ...]:

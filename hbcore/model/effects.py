@@ -211,6 +211,13 @@ class LogEvent(Struct, frozen=True, tag="log-event"):
     actor: Actor | None = None
 
 
+class OutdateReplica(Struct, frozen=True, tag="outdate-replica"):
+    """Mark the local disk of a DRBD resource as outdated. An `OutdateFinished` event always follows."""
+
+    resource: str
+    token: str = ""  # identifies the peer's request, if there is one
+
+
 class Shutdown(Struct, frozen=True, tag="shutdown"):
     """Allow the daemon to exit."""
 
@@ -228,6 +235,7 @@ Effect = (
     | SendProbe
     | FenceNode
     | CancelFence
+    | OutdateReplica
     | AnnounceAddress
     | LogEvent
     | Shutdown

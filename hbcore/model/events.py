@@ -14,6 +14,7 @@ from msgspec import Struct
 
 from hbcore.model.commands import CommandPlan
 from hbcore.model.heartbeat import Heartbeat, InterfaceInfo
+from hbcore.model.replication import ReplicaState
 
 
 class OperationOutcome(StrEnum):
@@ -27,7 +28,7 @@ class OperationOutcome(StrEnum):
     UNKNOWN = "unknown"
     REMOTE_UNRESPONSIVE = "held-up"  # status depends on another machine, which does not respond
     LATE = "late"  # not run: `not_after_ns` had passed
-    NOT_READY = "unready"  # not run: this host lacks a required device, subnet or script
+    NOT_READY = "unready"  # not run: this host lacks a required device, subnet or script, or a current replica
 
 
 class Actor(Struct, frozen=True):
@@ -278,6 +279,32 @@ class CheckChanged(Struct, frozen=True, tag="check-changed"):
     started_ns: int = 0
 
 
+class ReplicaChanged(Struct, frozen=True, tag="replica-changed"):
+    """The state of the DRBD resource `resource` on this node has changed, or was read for the first time."""
+
+    resource: str
+    state: ReplicaState
+
+
+class OutdateFinished(Struct, frozen=True, tag="outdate-finished"):
+    """The attempt requested by `OutdateReplica` has ended, and `state` was read afterward."""
+
+    resource: str
+    token: str  # copied from the request
+    state: ReplicaState
+
+
+class ExclusionRequested(Struct, frozen=True, tag="exclusion-requested"):
+    """DRBD's fence-peer handler has been called for `resource`, or is still waiting for its answer.
+
+    The state of the replica must have been read, and reported, after the handler began. `token` is random, is the same
+    throughout one call, and has at most 32 hexadecimal digits.
+    """
+
+    resource: str
+    token: str
+
+
 class CommandReceived(Struct, frozen=True, tag="command-received"):
     """An operator issued an authorized command, and the engine is to execute it.
 
@@ -342,6 +369,9 @@ ObservedEvent = (
     | AddressRemoved
     | CarrierChanged
     | CheckChanged
+    | ReplicaChanged
+    | OutdateFinished
+    | ExclusionRequested
     | GroupsAbandoned
     | ElectionWon
     | GuardStatus

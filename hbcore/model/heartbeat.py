@@ -131,7 +131,7 @@ class GroupReport(Struct, frozen=True):
 
     Attributes:
         group: The group's ID, which is the CRC-32 of its name.
-        epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 44 bits of it.
+        epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 43 bits of it.
         digest: `GroupDef.digest()`, by which nodes compare definitions.
         failed: A start failed on the sender, and that has not expired. See also `failed_earlier`.
         ready: The sender has probed the group and is allowed and able to run it, apart from its health checks.
@@ -143,6 +143,7 @@ class GroupReport(Struct, frozen=True):
         unhealthy: One of the group's health checks fails on the sender, or has no result yet.
         frozen: The sender has stored that the group is in maintenance, and will not start or stop it.
         unchecked: The sender is `unhealthy` only because a check has no result.
+        replicas_protected: The group has DRBD resources, and all are `ReplicaState.protected` on the sender.
     """
 
     group: int
@@ -159,6 +160,7 @@ class GroupReport(Struct, frozen=True):
     unhealthy: bool = False
     frozen: bool = False
     unchecked: bool = False
+    replicas_protected: bool = False
 
     @property
     def health(self) -> CheckHealth:
@@ -195,6 +197,7 @@ class Override(Struct, frozen=True):
         reserved  group    the only node that may currently run it
         frozen    group    "on:NODE" during maintenance and "end:NODE" while it ends; NODE is the owner, if any
         maint     node     "on" while the node is in maintenance
+        outdate   volume   a request to outdate a DRBD replica, or its answer (see `hbcore.engine.policy.replication`)
     """
 
     kind: str

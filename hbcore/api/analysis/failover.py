@@ -52,6 +52,7 @@ _NODE_EVENTS: dict[str, StepKind] = {
     "peer-two-way": "rejoined",
     "fencing": "fencing",
     "fencing-one-way": "fencing",
+    "fencing-replica": "fencing",
     "fencing-stop-failed": "fencing",
     "fence-failed": "fence-failed",
     "fenced": "fenced",

@@ -30,6 +30,8 @@ RISK_BY_GAP = {
     "H5": "paused-vm",
     "H6": "no-guard",
     "H7": "weak-key",
+    "H8": "stale-data",
+    "H8-allowed": "stale-data",
     "unfenced": UNFENCED_NODE,
     "blind": "unanswered-probes",
     "suspended": "ping-unreachable",

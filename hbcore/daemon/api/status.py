@@ -26,6 +26,7 @@ from hbcore.daemon.api import alarm_summary
 from hbcore.daemon.drivers.fencing import FenceResult
 from hbcore.daemon.monitors.link_state import find_silent_links, find_unrelated_links, format_remaining_links
 from hbcore.daemon.uptime import RemoteState, Uptimes
+from hbcore.drbd.details import ReplicaDetails
 from hbcore.engine import controller
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
@@ -82,6 +83,7 @@ class StatusInputs(Struct):
     checks: list[schema.CheckStatus] = field(default_factory=list)  # CheckSupervisor.list_statuses
     new_hostname: str = ""  # the current hostname, if it has changed since the daemon started
     hung_mounts: tuple[Mount, ...] = ()  # network mounts whose server does not respond
+    replicas: Mapping[str, ReplicaDetails] = field(default_factory=dict)  # by DRBD resource, once it is read
     scsi_key_error: str = ""  # ScsiKeyMonitor.error
     fence_results: Mapping[FenceDevice, FenceResult] = field(default_factory=dict)  # Fencer.results
     differing_secrets: Mapping[str, list[str]] = field(default_factory=dict)  # SecretMonitor.differing

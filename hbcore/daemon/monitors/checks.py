@@ -1,7 +1,7 @@
 """Supervise the checker process (`hbcore.checker`), and pass the changes of its results to the engine.
 
-A group's checks always run. A resource's check runs while the engine has the resource as started. A result becomes
-unknown when the checker exits or hangs, or when it has not been renewed in time.
+A group's checks always run. A resource's check runs while the engine has the resource as started, unless DRBD has
+suspended its I/O. A result becomes unknown when the checker exits or hangs, or when it has not been renewed in time.
 
 These time limits are counted in ticks of the daemon's own loop. A pause of the whole machine, which stops the checker
 too, therefore expires nothing.
@@ -124,7 +124,7 @@ class CheckSupervisor:
         for group in self._state.groups.values():
             for check in group.definition.checks:
                 yield CheckUse(group.name, check)
-            for entry in group.lifecycle.resources:
+            for entry in () if group.io_suspended else group.lifecycle.resources:
                 if entry.resource.check is not None and entry.state is ResourcePhase.STARTED:
                     yield CheckUse(group.name, entry.resource.check, entry.resource.name, entry.since_ns)
 

@@ -27,6 +27,14 @@ class Blocker(StrEnum):
     CHECK_UNKNOWN = "check-unknown-here"
     CHECK_PENDING = "check-pending"  # a first result that is still due may decide where the group starts
     LESS_HEALTHY = "less-healthy"  # an eligible peer passes the checks, and this node does not
+    # DRBD (hbcore.engine.policy.replication_rules).
+    REPLICA_UNKNOWN = "replica-unknown"  # its state cannot be read
+    REPLICA_SPLIT_BRAIN = "replica-split-brain"
+    REPLICA_UNUSABLE = "replica-unusable"  # Inconsistent or Diskless
+    REPLICA_STALE = "replica-stale"  # Outdated, or disconnected while the peer runs the group
+    REPLICA_UNVERIFIED = "replica-unverified"  # Consistent: it has not met its peer since it was attached
+    REPLICA_UNCONFIRMED = "replica-unconfirmed"  # disconnected, and DRBD's configuration cannot rule out stale data
+    REPLICA_PEER_UNFENCED = "replica-peer-unfenced"  # the peer can be neither outdated nor fenced
     # The owner is lost, but the takeover is not allowed yet (hbcore.engine.policy.delayed_takeover).
     TAKEOVER_DELAYED = "takeover-delayed"
     AFTER = "waits-for-group"  # AFTER, TOGETHER and APART are constraints (hbcore.engine.policy.constraints)
@@ -51,6 +59,7 @@ class Blocker(StrEnum):
     PEER_ISOLATED = "peer-isolated"  # the peer's connectivity check fails
     PEER_CHECK_FAILED = "check-failed-peer"
     PEER_CHECK_UNKNOWN = "check-unknown-peer"
+    PEER_REPLICA_NOT_IN_SYNC = "peer-replica-not-in-sync"
 
 
 # Codes reported in GroupEnvironment.problem.
@@ -83,6 +92,12 @@ CONSTRAINT_BLOCKERS = frozenset({Blocker.AFTER, Blocker.TOGETHER, Blocker.APART}
 # Peers derive these from `GroupReport.health`, so they do not affect `GroupReport.ready`.
 LOCAL_CHECK_BLOCKERS = frozenset(
     {Blocker.CHECK_FAILED, Blocker.CHECK_UNKNOWN, Blocker.CHECK_PENDING, Blocker.LESS_HEALTHY}
+)
+# `hbctl drbd promote` lifts these.
+STALE_DATA_BLOCKERS = frozenset({Blocker.REPLICA_STALE, Blocker.REPLICA_UNVERIFIED, Blocker.REPLICA_UNCONFIRMED})
+# A node's copy of the data is not known to be current, and will not be until DRBD has reconnected and resynced.
+REPLICA_BLOCKERS = frozenset(
+    {*STALE_DATA_BLOCKERS, Blocker.REPLICA_SPLIT_BRAIN, Blocker.REPLICA_UNUSABLE, Blocker.PEER_REPLICA_NOT_IN_SYNC}
 )
 STANDBY_BLOCKERS = frozenset({Blocker.STANDBY_HERE, Blocker.PEER_STANDBY})  # removed by `hbctl online`
 FAILURE_BLOCKERS = frozenset({Blocker.FAILED_HERE, Blocker.PEER_FAILED})  # removed by `hbctl group cleanup`

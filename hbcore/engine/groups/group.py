@@ -16,6 +16,8 @@ from hbcore.engine.groups.hooks import GroupHooks
 from hbcore.engine.groups.lifecycle import GroupLifecycle, GroupPhase
 from hbcore.engine.groups.log_buffer import GroupLog, abbreviate_names
 from hbcore.engine.groups.ownership import Ownership, TakeoverClaim
+from hbcore.engine.groups.replicas import Replica
+from hbcore.engine.groups.resource_state import MONITOR
 from hbcore.engine.groups.vote import ElectionState
 from hbcore.model.config import RELATIONS, SECOND, GroupDef
 from hbcore.model.effects import StoredGroup
@@ -57,6 +59,7 @@ class Group:
     ownership: Ownership = field(default_factory=Ownership)
     failback: FailbackLimiter = field(default_factory=FailbackLimiter)
     checks: GroupChecks = field(default_factory=GroupChecks)
+    replicas: tuple[Replica, ...] = ()  # one for each DRBD resource of `definition`
     hooks: GroupHooks = field(default_factory=GroupHooks)  # always those of `configured`
     claim: TakeoverClaim = field(default_factory=TakeoverClaim)
     election: ElectionState = field(default_factory=ElectionState)  # used only where a majority decides ownership
@@ -108,6 +111,8 @@ class Group:
         self.definition = definition
         self.lifecycle.use_resources(definition.resources)
         self.checks.use_definitions(definition.checks)
+        known = {replica.name: replica for replica in self.replicas}
+        self.replicas = tuple(known.get(name) or Replica(name) for name in definition.drbd_resources)
         self.address_probe = AddressProbe(tuple(address.ip for address in definition.addresses), self.deadtime_ns)
         self.environment = replace(self.environment, problem=Blocker.HOST_NOT_INSPECTED)
 
@@ -167,6 +172,11 @@ class Group:
         (safety.md 6).
         """
         return self.definition.is_gated
+
+    @property
+    def io_suspended(self) -> bool:
+        """True if DRBD has suspended I/O on one of the group's volumes, so that its services hang."""
+        return any(replica.reported.suspended for replica in self.replicas)
 
     @property
     def holds_lease(self) -> bool:
@@ -262,18 +272,29 @@ class Group:
         """Record the result of a resource operation or hook. Return False if it is not pending in this group."""
         if self.hooks.record_result(event, self.log):
             return True
+        if self._is_monitor_held_up(now_ns, event):
+            event = replace(event, outcome=OperationOutcome.REMOTE_UNRESPONSIVE)
         if not self.lifecycle.record_result(now_ns, event):
             return False
         if event.outcome is OperationOutcome.NOT_READY:
             self.environment = replace(self.environment, problem=Blocker.HOST_NOT_INSPECTED)
         return True
 
+    def _is_monitor_held_up(self, now_ns: int, event: OperationFinished) -> bool:
+        """True if a monitor failed while DRBD had suspended I/O. A restart would only hang as well."""
+        return (
+            self.phase is GroupPhase.RUNNING
+            and event.outcome not in (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED)
+            and any(replica.was_suspended_since(now_ns - event.duration_ns) for replica in self.replicas)
+            and any(entry.op == event.op and entry.operation == MONITOR for entry in self.lifecycle.resources)
+        )
+
     def record_check_result(self, now_ns: int, event: CheckChanged) -> None:
         """Record a change in a health check of the group or of one of its resources."""
-        if event.resource:
-            self.lifecycle.record_check_result(now_ns, event)
-        else:
+        if not event.resource:
             self.checks.record_result(event, self.log, now_ns)
+        elif not self.io_suspended:  # the check begins anew when I/O resumes
+            self.lifecycle.record_check_result(now_ns, event)
 
     def record_takeover(self, lost_owner: str) -> None:
         """Record that this node has acquired the group from a lost node. The log event triggers an alert."""

@@ -552,10 +552,11 @@ class GroupLifecycle:
             entry.set_state(ResourcePhase.STOPPED, now_ns)
             return
         if event.outcome is OperationOutcome.NOT_READY:
-            # A device disappeared after the host was inspected, so the inspection must be repeated.
+            # A device disappeared, or a replica became ineligible, after the start was decided. Neither is a failure.
             entry.set_state(ResourcePhase.STOPPED, now_ns)
             if self.phase is GroupPhase.STARTING:
-                self.begin_stop(now_ns, AfterStop.RELEASE, "start-not-ready", resource=entry.resource.name)
+                code = "start-replica-refused" if entry.resource.drbd_resource else "start-not-ready"
+                self.begin_stop(now_ns, AfterStop.RELEASE, code, resource=entry.resource.name)
             return
         entry.failures += 1
         if entry.resource.is_notifier:

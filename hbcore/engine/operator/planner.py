@@ -16,6 +16,7 @@ from hbcore.engine.groups.blockers import (
     CONSTRAINT_BLOCKERS,
     FAILURE_BLOCKERS,
     NOT_STOPPED_BLOCKERS,
+    STALE_DATA_BLOCKERS,
     STANDBY_BLOCKERS,
     Blocker,
 )
@@ -27,7 +28,7 @@ from hbcore.engine.operator import maintenance_plans, pins, restart
 from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES, OverrideSet
 from hbcore.engine.operator.postconditions import PendingCommand, is_started_on
 from hbcore.engine.operator.what_if import forecast_node_loss, list_targets, warn_of_unhealthy_targets
-from hbcore.engine.policy import constraints, forced_quorum, health
+from hbcore.engine.policy import constraints, forced_quorum, health, replication
 from hbcore.engine.policy.placement import FAILBACK_DELAYED, FAILBACK_FAILED_EARLIER
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import FORCED_QUORUM_OVERRIDE, EngineState, definition_differs
@@ -55,6 +56,7 @@ QUORUM_VERBS = (
     CommandVerb.START,
     CommandVerb.RESTART,
     CommandVerb.MAINTENANCE_OFF,
+    CommandVerb.DRBD_PROMOTE,
 )
 # Starting a group during a delayed takeover lifts these blockers.
 MANUAL_TAKEOVER_IGNORED_BLOCKERS = (
@@ -104,6 +106,8 @@ def execute_plan(
         state.peers[command.node].fence_attempt.requested = True
     elif command.verb is CommandVerb.FENCE:
         state.peers[command.node].confirm_off(now_ns, by_device=False)
+    elif command.verb is CommandVerb.DRBD_PROMOTE:
+        replication.confirm_promotion(state.groups[command.group], now_ns)
     default_subject = (state.config.cluster or "*") if command.verb in MAINTENANCE_VERBS else state.node_name
     log_subject = command.group or command.node or default_subject
     args = (("verb", command.verb), ("about", log_subject), ("scope", command.scope))
@@ -841,7 +845,7 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
     expected = []
     for group in state.groups.values():
         if not group.is_owner:
-            code = state.find_local_blocker(group, now_ns)
+            code = state.find_local_blocker(group, now_ns, ignore=(Blocker.REPLICA_PEER_UNFENCED,))
             kind = "blocked" if code else "start"
             steps.append(PlanStep(kind, group.name, state.node_name, "", -1, code, (("node", state.node_name),)))
             if not code:
@@ -910,6 +914,36 @@ def _plan_force_quorum(state: EngineState, command: Command, now_ns: int) -> Com
     return CommandPlan(command, tuple(steps), tuple(warnings), level=4, overrides=tuple(overrides), expected=expected)
 
 
+def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Plan starting a group on this node although its DRBD replica may lack acknowledged writes.
+
+    This lifts only the blockers about stale data. The peer is still fenced, or confirmed off, as for any takeover.
+    """
+    group, node = _require_group(state, command), state.node_name
+    if not group.replicas:
+        raise CommandRefusedError("promote-no-drbd", group=group.name)
+    if command.node not in ("", node) or state.is_witness:
+        target = command.node if command.node in group.definition.prefer else ", ".join(group.definition.prefer)
+        raise CommandRefusedError("promote-other-node", node=target)
+    other = replication.find_peer(state, group).name
+    blocker = replication.find_local_blocker(state, group, now_ns)
+    if not blocker:
+        raise CommandRefusedError("promote-not-needed", group=group.name, node=node)
+    if state.running_node(group.name, now_ns) == other or not state.find_blocker(other, group, now_ns):
+        raise CommandRefusedError("promote-peer-current", group=group.name, other=other)
+    if reason := state.find_local_blocker(group, now_ns, ignore={*STALE_DATA_BLOCKERS, *NOT_STOPPED_BLOCKERS}):
+        raise CommandRefusedError("cannot-move", group=group.name, node=node, other=other, reason=reason)
+    args = (("node", node), ("other", other))
+    loss = "promote-loses-writes" if blocker == Blocker.REPLICA_STALE else "promote-may-lose-writes"
+    return CommandPlan(
+        command,
+        (PlanStep("start", group.name, node),),
+        ((loss, args), ("promote-may-split", args)),
+        level=4,
+        expected=((group.name, node),),
+    )
+
+
 def _plan_node_loss(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     return forecast_node_loss(
         state,
@@ -958,6 +992,7 @@ PLANNERS: dict[CommandVerb, Callable[[EngineState, Command, int], CommandPlan]] 
     CommandVerb.CLEANUP: _plan_clear,
     CommandVerb.FENCE: _plan_fence,
     CommandVerb.FORCE_QUORUM: _plan_force_quorum,
+    CommandVerb.DRBD_PROMOTE: _plan_drbd_promote,
     CommandVerb.MAINTENANCE_ON: maintenance_plans.plan_on,
     CommandVerb.MAINTENANCE_OFF: maintenance_plans.plan_off,
     CommandVerb.IF_OFF: _plan_node_loss,

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 from msgspec import Struct, field
 
+from hbcore.engine.groups.blockers import REPLICA_BLOCKERS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import quorum
@@ -137,6 +138,8 @@ def _check_planned_locations(state: EngineState, pending: PendingCommand, now_ns
             yield from _find_failed_stops(state, group, states)
             if states.get(node) is GroupRunState.FAILED:
                 yield _unmet("start-failed-on-node", final=True, group=name, node=node)
+            elif group.replicas and state.find_blocker(node, group, now_ns) in REPLICA_BLOCKERS:
+                yield _unmet("replica-not-eligible", final=True, group=name, node=node)
             elif _is_passed_over(state, group, node, now_ns):
                 yield _unmet("check-failed-on-node", final=True, group=name, node=node)
             else:
@@ -338,6 +341,7 @@ POSTCONDITIONS: dict[CommandVerb, tuple[Check, ...]] = {
     CommandVerb.INHERIT: (),  # its overrides are its whole effect
     CommandVerb.FENCE: (_check_node_off, _check_planned_locations),
     CommandVerb.FORCE_QUORUM: (_check_quorum, _check_planned_locations),
+    CommandVerb.DRBD_PROMOTE: (_check_planned_locations,),
     CommandVerb.MAINTENANCE_ON: (_check_frozen,),
     CommandVerb.MAINTENANCE_OFF: (_check_thawed,),
 }

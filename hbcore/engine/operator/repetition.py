@@ -16,7 +16,7 @@ from hbcore.engine.membership import quorum
 from hbcore.engine.operator import planner
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.operator.postconditions import PendingCommand, Unmet, update_pending_commands
-from hbcore.engine.policy import forced_quorum
+from hbcore.engine.policy import forced_quorum, replication
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandPlan, CommandVerb, MessageArgs
 from hbcore.model.heartbeat import GroupRunState
@@ -107,6 +107,8 @@ def _list_conditions(state: EngineState, plan: CommandPlan, now_ns: int) -> Iter
 
 def _is_confirmed_off(state: EngineState, node: str, now_ns: int) -> bool:
     """True if confirming again that the node is off adds nothing. Forcing quorum needs a recent confirmation."""
+    if replication.awaits_off_proof(state, node, now_ns):
+        return False
     if not state.uses_majority:
         return state.peers[node].fenced
     has_majority = quorum.is_real_majority(state, quorum.two_way_peers(state, now_ns))

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import quorum
-from hbcore.engine.policy import constraints, health
+from hbcore.engine.policy import constraints, health, replication
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandPlan, MessageArgs, PlanStep
 from hbcore.model.config import MANUAL_TAKEOVER
@@ -113,6 +113,9 @@ def _forecast_group(
         return
     if not can_decide or not target:
         yield PlanStep("stop", group.name, source, code="" if not can_decide else "no-node-left")
+        return
+    if source not in survivors and (blocker := replication.forecast_takeover_blocker(state, group, source)):
+        yield PlanStep("blocked", group.name, source, target, code=blocker, args=(("node", target), ("peer", source)))
         return
     if group.definition.takeover_delay_ns:
         code = (

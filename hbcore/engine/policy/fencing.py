@@ -1,9 +1,9 @@
 """Decide when to fence another node, and record the result (safety.md 11).
 
 Unless an operator requests it, a node is fenced only if it keeps an exclusive group from running, and only by a node
-that can run that group. There are two causes: the node has been unreachable for the grace period, or it has failed to
-stop the group. An attempt is canceled when its cause ends. A successful fence applies only to the incarnation (run of
-hbcored) that was known when fencing was requested.
+that can run that group. There are three causes: the node has been unreachable for the grace period, it has failed to
+stop the group, or DRBD waits for it. An attempt is canceled when its cause ends. A successful fence applies only to the
+incarnation (run of hbcored) that was known when fencing was requested.
 
 In two-node mode, a peer that has not been heard since this node started is only queried for its power status. Otherwise
 two nodes that boot with a broken heartbeat cable would fence each other forever. A majority does fence such a node.
@@ -19,9 +19,10 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import grace, quorum
 from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.policy import replication
 from hbcore.engine.policy.two_node_table import PeerState, has_stable_connectivity
 from hbcore.engine.state import ACTIVE_STATES, FENCING_OVERRIDE, EngineState
-from hbcore.model.config import SECOND
+from hbcore.model.config import NEVER, SECOND
 from hbcore.model.effects import CancelFence, FenceNode, LogEvent
 from hbcore.model.events import FenceFinished
 from hbcore.model.heartbeat import Connectivity, GroupRunState, OwnershipState
@@ -39,6 +40,7 @@ class FenceCause(StrEnum):
     SILENT = "fencing"
     DEAF = "fencing-one-way"  # it is heard, but receives nothing
     STOP_FAILED = "fencing-stop-failed"
+    REPLICA = "fencing-replica"  # DRBD's fence-peer handler waits, and the node cannot be asked to outdate its disk
 
 
 def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode | CancelFence]:
@@ -185,6 +187,9 @@ def _find_due_cause(state: EngineState, peer: PeerView, now_ns: int) -> FenceCau
     cause = causes[0][1]
     if state.uses_majority:
         delay_ns = _turn_delay_ns(state, peer, [group for group, _ in causes], now_ns)
+    elif cause is FenceCause.REPLICA:  # DRBD may have noticed late, but the peer's head start began with its silence
+        overdue_ns = grace.unreachable_for_ns(state, peer, causes[0][0], now_ns) - peer.grace_ns
+        delay_ns = 0 if peer.left or overdue_ns >= _race_delay_ns(state, peer) else NEVER
     else:
         delay_ns = 0 if cause is FenceCause.STOP_FAILED else _race_delay_ns(state, peer)
     return cause if now_ns >= max(attempt.retry_ns, attempt.due_since_ns + delay_ns) else None
@@ -198,6 +203,8 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
     """Return why the peer keeps an exclusive group from running, provided that this node could run it."""
     if not group.exclusive or state.maintenance_of(group.name) is not None:
         return None
+    if replication.needs_fencing(state, group, peer, now_ns):
+        return FenceCause.REPLICA
     cause = None
     if _is_blocked_on(peer, group, now_ns):
         cause = FenceCause.STOP_FAILED if _is_expendable(state, peer, now_ns) else None

@@ -1,8 +1,8 @@
 """List the faults that a group is not protected against, and derive its protection level.
 
-The gaps H1 to H7 are described in safety.md 4, and the levels in safety.md 9 and 10. Every gap that applies is
-reported, even while the cluster is healthy. A group's level is determined by its worst gap, and the cluster's level by
-its least protected group.
+The gaps H1 to H7 are described in safety.md 4, H8 in 13, and the levels in safety.md 9 and 10. Every gap that
+applies is reported, even while the cluster is healthy. A group's level is determined by its worst gap, and the
+cluster's level by its least protected group.
 """
 
 from __future__ import annotations
@@ -10,7 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hbcore.engine.groups.group import Group
+from hbcore.engine.policy import replication
 from hbcore.engine.state import EngineState
+from hbcore.model.config import StaleData
 from hbcore.model.heartbeat import Connectivity
 from hbcore.model.keys import MIN_STRONG_KEY_BITS
 from hbcore.model.timing import address_lifetime_s
@@ -27,6 +29,10 @@ def find_protection_gaps(state: EngineState, group: Group, key_bits: int, now_ns
     unfenced = state.config.nodes_without_fencing if group.exclusive and state.config.fencing else ()
     if unfenced and ("H1", ()) not in gaps:
         gaps.append(("unfenced", (("nodes", ", ".join(unfenced)),)))
+    if group.replicas and group.definition.stale_data is StaleData.ALLOW:
+        gaps.append(("H8-allowed", ()))
+    elif replication.is_unprotected(state, group):
+        gaps.append(("H8", ()))
     return gaps
 
 

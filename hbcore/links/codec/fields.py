@@ -63,8 +63,8 @@ _OWNERSHIP, _CONNECTIVITY, _STATE, _FAILED, _READY, _VOTE, _ARMED = (
     0x8000,
 )
 # The low bits of the result of `pack_epoch`. They are not the high bits, because a serial link sends it as a varint.
-_LOCATED, _UNHEALTHY, _FROZEN, _UNCHECKED = 0x1, 0x2, 0x4, 0x8
-_EPOCH_SHIFT = 4
+_LOCATED, _UNHEALTHY, _FROZEN, _UNCHECKED, _REPLICAS_PROTECTED = 0x1, 0x2, 0x4, 0x8, 0x10
+_EPOCH_SHIFT = 5
 
 _INTERFACE = struct.Struct(">6s4s")  # MAC, IPv4 address; 0.0.0.0 = none
 INTERFACE_BYTES = _INTERFACE.size
@@ -87,6 +87,7 @@ class _WireOverrideKind(StrEnum):
     FENCING = "fencing"
     FROZEN = "frozen"
     NODE_MAINTENANCE = "maint"
+    OUTDATE = "outdate"
 
 
 _ALLOWED_VALUES = {  # the other kinds take any valid name, or ""
@@ -139,7 +140,7 @@ def pack_group_bits(report: GroupReport) -> int:
 def pack_epoch(report: GroupReport) -> int:
     """Pack a group's ownership epoch and the flags that do not fit into `pack_group_bits` into 48 bits."""
     flags = _LOCATED * report.located | _UNHEALTHY * report.unhealthy | _FROZEN * report.frozen
-    flags |= _UNCHECKED * report.unchecked
+    flags |= _UNCHECKED * report.unchecked | _REPLICAS_PROTECTED * report.replicas_protected
     return clamp(report.epoch, U48 >> _EPOCH_SHIFT) << _EPOCH_SHIFT | flags
 
 
@@ -201,6 +202,7 @@ def decode_group(group: int, digest: int, bits: int, packed_epoch: int) -> Group
         unhealthy=bool(packed_epoch & _UNHEALTHY),
         frozen=bool(packed_epoch & _FROZEN),
         unchecked=bool(packed_epoch & _UNCHECKED),
+        replicas_protected=bool(packed_epoch & _REPLICAS_PROTECTED),
     )
 
 

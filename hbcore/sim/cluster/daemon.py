@@ -21,6 +21,7 @@ from hbcore.model.effects import (
     Effect,
     FenceNode,
     LogEvent,
+    OutdateReplica,
     PersistState,
     PublishReport,
     ReportEvidence,
@@ -247,6 +248,9 @@ class SimDaemon:
 
     def cancel_fence(self, node: str) -> None:
         self._canceled_fences.add(node)
+
+    def outdate_replica(self, outdate: OutdateReplica) -> None:
+        raise NotImplementedError
 
     def announce(self, device: str, ips: Sequence[str]) -> None:
         """Do nothing: addresses are announced when they are added, and no simulated host needs a repeat."""

@@ -219,6 +219,7 @@ FIELDS: dict[type, FieldSpec] = {
         reset={
             "restart": lambda: None,
             "hooks": GroupHooks,
+            "replicas": tuple,
             "cleared_version": int,
             "located_resources": tuple,
             "maintenance_version": int,

@@ -54,6 +54,7 @@ from hbcore.model.effects import (
     Effect,
     FenceNode,
     LogEvent,
+    OutdateReplica,
     PersistState,
     PublishReport,
     ReportEvidence,
@@ -435,6 +436,9 @@ class ModelNode:
 
     def fence(self, fence: FenceNode) -> None:
         raise AssertionError("no device is configured")
+
+    def outdate_replica(self, outdate: OutdateReplica) -> None:
+        raise AssertionError("the model has no DRBD")
 
     def announce(self, device: str, ips: Sequence[str]) -> None:
         pass

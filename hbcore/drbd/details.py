@@ -1,0 +1,33 @@
+"""Everything that is known about one DRBD resource on this host."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from hbcore.model.replication import ReplicaState
+
+
+class ReplicaDetails(Struct, frozen=True):
+    """The state of a DRBD resource in DRBD's own terms. With several volumes, each field describes the worst one.
+
+    Attributes:
+        state: The summary on which the engine decides.
+        role: "Primary", "Secondary", "Down" if the resource is not up, or "Unknown" if its state could not be read.
+        peer_role: "Primary", "Secondary" or "Unknown".
+        connection: The state as in /proc/drbd, such as "Connected", "WFConnection", "StandAlone" or "SyncTarget".
+        resync_percent: How much of a running resync is complete, from 0 to 100; None if there is none.
+        out_of_sync_bytes: The amount of data that DRBD has marked as different from the peer's.
+        devices: The block devices of its volumes, such as "/dev/drbd0".
+        error: Why the state could not be read, as a coded message; otherwise "".
+        config_problems: Why `state.protected` is false, as coded messages.
+    """
+
+    state: ReplicaState = ReplicaState()
+    role: str = "Unknown"
+    peer_role: str = "Unknown"
+    connection: str = ""
+    resync_percent: float | None = None
+    out_of_sync_bytes: int = 0
+    devices: tuple[str, ...] = ()
+    error: str = ""
+    config_problems: tuple[str, ...] = ()

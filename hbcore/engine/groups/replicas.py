@@ -1,0 +1,87 @@
+"""The state of a group's DRBD replicas on this node. `hbcore.engine.policy.replication` acts on it."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from hbcore.model.replication import DiskState, ExclusionResult, ReplicaState
+
+
+class ExclusionRequest(Struct):
+    """A call of DRBD's fence-peer handler, which waits until the peer can no longer be promoted.
+
+    Attributes:
+        token: A random value that identifies the call. The peer repeats it, so that no earlier answer counts.
+        started_ns: When the handler first asked.
+        renewed_ns: When it last asked.
+        result: The answer; None while the handler has to wait.
+    """
+
+    token: str
+    started_ns: int
+    renewed_ns: int
+    result: ExclusionResult | None = None
+
+
+class Replica(Struct):
+    """One DRBD resource on this node. Timestamps are 0 when not set.
+
+    Attributes:
+        name: The name of the DRBD resource.
+        reported: The state as last read from DRBD.
+        unverified: DRBD considers the disk UpToDate only because it has connected to a peer without a disk.
+        connected_ns: When the current or last connection was first seen.
+        resumed_ns: When I/O was last seen to resume.
+        spent_proof: The proof that the peer is off which no longer counts (see `replication.find_off_proof`).
+        confirmed_until_ns: Until when an operator permits a promotion although the data may be stale.
+        request: The latest call of the fence-peer handler.
+        outdating: An `OutdateReplica` effect is in progress.
+        next_outdate_ns: The earliest time for another one.
+    """
+
+    name: str
+    reported: ReplicaState = ReplicaState()
+    unverified: bool = False
+    connected_ns: int = 0
+    resumed_ns: int = 0
+    spent_proof: int = 0
+    confirmed_until_ns: int = 0
+    request: ExclusionRequest | None = None
+    outdating: bool = False
+    next_outdate_ns: int = 0
+
+    @property
+    def state(self) -> ReplicaState:
+        """The state on which decisions are based."""
+        return replace(self.reported, disk=DiskState.CONSISTENT) if self.unverified else self.reported
+
+    @property
+    def is_handler_waiting(self) -> bool:
+        return self.request is not None and self.request.result is None
+
+    def record_state(self, new: ReplicaState, off_proof: int, now_ns: int) -> None:
+        """Record a state that was read from DRBD. `off_proof` is the current proof that the peer is off, or 0."""
+        previous = self.state
+        is_new_connection = new.connected and not previous.connected
+        if is_new_connection or previous.disk is DiskState.UNKNOWN:
+            self.spent_proof = off_proof  # the peer may have been up, and in sync, since that proof
+        if is_new_connection:
+            self.connected_ns = now_ns
+        if is_new_connection or new.primary:
+            self.confirmed_until_ns = 0
+        if previous.suspended and not new.suspended:
+            self.resumed_ns = now_ns
+        # DRBD 8.4 upgrades a Consistent or Outdated disk on any connection, even if the peer has no data to compare.
+        has_no_reference = new.peer_disk is DiskState.DISKLESS if new.connected else self.unverified
+        self.unverified = (
+            new.disk is DiskState.UP_TO_DATE
+            and previous.disk is not DiskState.UP_TO_DATE
+            and has_no_reference
+            and not (new.primary or new.peer_primary)
+        )
+        self.reported = new
+
+    def was_suspended_since(self, since_ns: int) -> bool:
+        """True if I/O is suspended, or has been at some time after `since_ns`."""
+        return self.reported.suspended or self.resumed_ns > max(since_ns, 0)

@@ -1,0 +1,314 @@
+"""Apply the rules of `replication_rules` to a group's DRBD replicas, for every cluster size (safety.md 13).
+
+A DRBD group has exactly two nodes that may run it; "the peer" is the other one. The engine stores nothing about
+replication: which copy is current is recorded in DRBD's own metadata.
+
+The fence-peer handler's request travels in heartbeats, as the override OUTDATE_OVERRIDE. The requesting node sets it to
+"ask:TOKEN", and the peer to "done:TOKEN" once it has read back that its disk is outdated.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.replicas import ExclusionRequest, Replica
+from hbcore.engine.groups.resource_state import ResourcePhase
+from hbcore.engine.membership import grace
+from hbcore.engine.policy import replication_rules as rules
+from hbcore.engine.policy.replication_rules import ExclusionStep, ReplicaInputs
+from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.model.config import SECOND, StaleData
+from hbcore.model.effects import OutdateReplica
+from hbcore.model.events import ExclusionRequested, OutdateFinished, ReplicaChanged
+from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
+from hbcore.model.replication import DiskState, ExclusionResult, PromotionMode
+
+if TYPE_CHECKING:
+    from hbcore.engine.groups.group import Group
+    from hbcore.engine.membership.peer import PeerView
+    from hbcore.engine.state import EngineState
+
+OUTDATE_OVERRIDE = "outdate"  # its subject is a DRBD resource
+ASK, DONE = "ask:", "done:"
+REQUEST_TTL_NS = 15 * SECOND  # a handler that has not asked for this long has exited
+OUTDATE_RETRY_NS = SECOND
+CONFIRMATION_TTL_NS = 600 * SECOND  # long enough for fencing and a takeover
+HANDOVER_WAIT_NS = 20 * SECOND  # how long a shutdown waits for the peer's promotion
+
+_RESULTS = {
+    ExclusionStep.REPORT_OUTDATED: ExclusionResult.PEER_OUTDATED,
+    ExclusionStep.REPORT_OFF: ExclusionResult.PEER_OFF,
+    ExclusionStep.REFUSE: ExclusionResult.REFUSED,
+}
+
+
+# -- Inputs ------------------------------------------------------------------------------------------------------------
+
+
+def find_replica(state: EngineState, name: str) -> tuple[Group, Replica] | None:
+    """Return the replica of the DRBD resource `name` and its group, or None if this node manages no such resource."""
+    return next(((group, replica) for group, replica in iter_replicas(state) if replica.name == name), None)
+
+
+def iter_replicas(state: EngineState) -> Iterator[tuple[Group, Replica]]:
+    """Yield this node's replicas with their groups. A witness has none."""
+    for group in state.groups.values():
+        if group.replicas and not state.is_witness:
+            yield from ((group, replica) for replica in group.replicas)
+
+
+def find_peer(state: EngineState, group: Group) -> PeerView:
+    """Return the node that has the other copy of the group's data."""
+    return next(state.peers[node] for node in group.definition.prefer if node != state.node_name)
+
+
+def find_off_proof(state: EngineState, peer: PeerView, now_ns: int) -> int:
+    """Return a number that identifies the current confirmation that the peer is off, or 0 if there is none.
+
+    Only a loss of power counts, because a replica is unverified after a boot (R5). A node that has lost its access to
+    shared disks keeps running, and so does one that stopped the group before its watchdog fired.
+    """
+    if peer.state(now_ns) not in (PeerState.LOST, PeerState.LEFT):
+        return 0
+    if state.uses_majority:
+        off = state.overrides.get("off", peer.name)
+        if off is None or not state.is_confirmed_off(peer):
+            return 0
+        proof, by_device = off.version, off.by in state.config.nodes
+    else:
+        proof, by_device = peer.fenced_ns if peer.fenced else 0, peer.fenced_by_device
+    return proof if not by_device or state.config.has_power_fencing(peer.name) else 0
+
+
+def _has_fresh_proof(state: EngineState, replica: Replica, peer: PeerView, now_ns: int) -> bool:
+    """True if the peer was confirmed off after DRBD last connected to it. Each confirmation is used only once."""
+    if find_off_proof(state, peer, now_ns) in (0, replica.spent_proof):
+        return False
+    off = state.overrides.get("off", peer.name) if state.uses_majority else None  # it may have been replicated late
+    return off is None or not replica.connected_ns or off.at_s >= state.unix_s(replica.connected_ns)
+
+
+def collect_inputs(state: EngineState, group: Group, replica: Replica, now_ns: int) -> ReplicaInputs:
+    """Collect the inputs of the rules for one of the group's replicas."""
+    peer = find_peer(state, group)
+    report, in_contact = peer.group_report(group.wire_id), peer.is_in_contact(now_ns)
+    answer, request = state.overrides.get(OUTDATE_OVERRIDE, replica.name), replica.request
+    can_fence = state.config.has_power_fencing(peer.name)
+    # A fenced machine may answer again because it has rebooted. Without a device, an answer disproves the operator.
+    host_answers = group.address_probe.peer_host_answered and not (can_fence and _is_proved_by_device(state, peer))
+    return ReplicaInputs(
+        replica.state,
+        is_owner=group.is_owner,
+        in_maintenance=group.frozen,
+        allow_stale=group.definition.stale_data is StaleData.ALLOW,
+        confirmed=now_ns < replica.confirmed_until_ns,
+        peer_protected=report is not None and report.replicas_protected,
+        peer_in_contact=in_contact,
+        peer_runs_group=in_contact and _is_running(report),
+        peer_outdated=request is not None
+        and answer is not None
+        and (answer.value, answer.by) == (DONE + request.token, peer.name),
+        peer_off=_has_fresh_proof(state, replica, peer, now_ns) and not host_answers,
+        peer_silent=(peer.left or grace.has_expired(state, peer, group, now_ns)) and not host_answers,
+        can_fence=can_fence,
+    )
+
+
+def _is_proved_by_device(state: EngineState, peer: PeerView) -> bool:
+    off = state.overrides.get("off", peer.name)
+    return off is not None and off.by in state.config.nodes if state.uses_majority else peer.fenced_by_device
+
+
+def _is_running(report: GroupReport | None) -> bool:
+    return report is not None and report.ownership is OwnershipState.HOLDS and report.state is GroupRunState.STARTED
+
+
+# -- Eligibility -------------------------------------------------------------------------------------------------------
+
+
+def find_local_blocker(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the code of the reason why one of the group's replicas must not be promoted here, or "".
+
+    Replicas that are already primary do not count, so a running group is never stopped.
+    """
+    if not group.replicas or state.is_witness:
+        return ""
+    started = {
+        entry.resource.drbd_resource for entry in group.lifecycle.resources if entry.state is ResourcePhase.STARTED
+    }
+    blockers = (
+        rules.find_promotion_blocker(collect_inputs(state, group, replica, now_ns))
+        for replica in group.replicas
+        if replica.name not in started and not replica.reported.primary
+    )
+    return next(filter(None, blockers), "")
+
+
+def is_peer_out_of_sync(state: EngineState, group: Group, report: GroupReport) -> bool:
+    """True if the group cannot move to the peer that sent `report`, because its replica is not known to be current.
+
+    A primary relies on its own view, since the peer may notice a broken connection later. Otherwise the peer decides.
+    """
+    if all(replica.state.is_peer_in_sync for replica in group.replicas) or state.is_witness:
+        return False
+    return not report.ready or any(replica.state.primary for replica in group.replicas)
+
+
+def has_only_current_copy(group: Group) -> bool:
+    """True if no other node can run the group until a resync has finished.
+
+    Standby then does not apply to the group: it returns to its old node if replication broke during the move.
+    """
+    states = (replica.state for replica in group.replicas)
+    return any(state.disk is DiskState.UP_TO_DATE and state.is_peer_excluded for state in states)
+
+
+def authorize_promotion(state: EngineState, name: str, now_ns: int) -> PromotionMode | None:
+    """Return how the DRBD resource may be promoted now, or None if it must not be.
+
+    The driver calls this immediately before it promotes, after it has reported a newly read state.
+    """
+    found = find_replica(state, name)
+    if found is None or not found[0].is_owner:
+        return None
+    return rules.select_promotion_mode(collect_inputs(state, *found, now_ns))
+
+
+def is_unprotected(state: EngineState, group: Group) -> bool:
+    """True if DRBD's configuration on either node is known not to rule out stale data."""
+    states = [replica.state for replica in group.replicas]
+    if not state.is_witness and any(one.disk is not DiskState.UNKNOWN and not one.protected for one in states):
+        return True
+    reports = (report for node, report in state.peer_reports(group).items() if node in group.definition.prefer)
+    return bool(states) and any(
+        report.state is not GroupRunState.UNKNOWN and not report.replicas_protected for report in reports
+    )
+
+
+def forecast_takeover_blocker(state: EngineState, group: Group, lost_node: str) -> str:
+    """Return the blocker that would keep the group from being taken over if `lost_node` lost power, or ""."""
+    if not group.replicas or group.definition.stale_data is StaleData.ALLOW:
+        return ""
+    if is_unprotected(state, group):
+        return Blocker.REPLICA_UNCONFIRMED
+    return "" if state.config.has_power_fencing(lost_node) else Blocker.REPLICA_PEER_UNFENCED
+
+
+def is_handover_pending(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if this node has stopped the group for a shutdown, and the peer is about to promote its replicas.
+
+    DRBD marks a replica as outdated if it is taken down while its peer is primary. Waiting for that promotion therefore
+    spares the peer from having to fence a node that is being rebooted.
+    """
+    if not group.replicas or state.is_witness or now_ns - group.lifecycle.since_ns >= HANDOVER_WAIT_NS:
+        return False
+    awaited = any(replica.state.connected and not replica.state.peer_primary for replica in group.replicas)
+    return awaited and not state.find_blocker(find_peer(state, group).name, group, now_ns)
+
+
+# -- The fence-peer handler --------------------------------------------------------------------------------------------
+
+
+def needs_fencing(state: EngineState, group: Group, peer: PeerView, now_ns: int) -> bool:
+    """True if a handler waits for the peer to be fenced, and the peer has had its grace period."""
+    waiting = [replica for replica in group.replicas if replica.is_handler_waiting]
+    if not waiting or not group.is_owner or peer is not find_peer(state, group):
+        return False
+    return (peer.left or grace.has_expired(state, peer, group, now_ns)) and any(
+        rules.decide_exclusion(collect_inputs(state, group, replica, now_ns)) is ExclusionStep.FENCE
+        for replica in waiting
+    )
+
+
+def awaits_off_proof(state: EngineState, node: str, now_ns: int) -> bool:
+    """True if a replica needs a new confirmation that `node` is off, because the existing one no longer counts."""
+    return any(
+        find_peer(state, group).name == node
+        and not replica.state.is_peer_excluded
+        and not _has_fresh_proof(state, replica, state.peers[node], now_ns)
+        for group, replica in iter_replicas(state)
+    )
+
+
+def apply_event(state: EngineState, event: ReplicaChanged | ExclusionRequested | OutdateFinished, now_ns: int) -> None:
+    """Record an event about a replica. One that this node does not manage is ignored."""
+    if (found := find_replica(state, event.resource)) is None:
+        return
+    group, replica = found
+    if isinstance(event, ExclusionRequested):
+        if replica.request is None or replica.request.token != event.token:
+            replica.request = ExclusionRequest(event.token, now_ns, now_ns)
+        replica.request.renewed_ns = now_ns
+        return
+    replica.record_state(event.state, find_off_proof(state, find_peer(state, group), now_ns), now_ns)
+    if isinstance(event, OutdateFinished):
+        replica.outdating, replica.next_outdate_ns = False, now_ns + OUTDATE_RETRY_NS
+        if not rules.is_excluded(event.state):
+            return
+        group.log.add("replica-outdated", "warning", "failure", resource=replica.name)
+        replica.next_outdate_ns = 0
+        if event.token and state.overrides.value(OUTDATE_OVERRIDE, replica.name) == ASK + event.token:
+            _put_override(state, replica, DONE + event.token, now_ns)
+
+
+def advance(state: EngineState, now_ns: int) -> Iterator[OutdateReplica]:
+    """Answer waiting handlers, and outdate the replicas that are missing writes. Call this in every step."""
+    for group, replica in iter_replicas(state):
+        if replica.request is not None and now_ns - replica.request.renewed_ns > REQUEST_TTL_NS:
+            replica.request = None
+        inputs = collect_inputs(state, group, replica, now_ns)
+        if inputs.peer_runs_group or now_ns >= replica.confirmed_until_ns:
+            replica.confirmed_until_ns = 0
+        own_token = _advance_request(state, group, replica, inputs, now_ns)
+        peer_token = _update_override(state, replica, own_token, inputs, now_ns)
+        is_due = not replica.outdating and now_ns >= replica.next_outdate_ns
+        if is_due and rules.must_outdate(inputs, asked=bool(peer_token)):
+            replica.outdating = True
+            yield OutdateReplica(replica.name, peer_token)
+
+
+def _advance_request(state: EngineState, group: Group, replica: Replica, inputs: ReplicaInputs, now_ns: int) -> str:
+    """Answer the waiting handler if that is possible. Return its token if the peer has to be asked, otherwise ""."""
+    request = replica.request
+    if request is None or request.result is not None:
+        return ""
+    # DRBD ignores the answer once it has reconnected.
+    step = ExclusionStep.REFUSE if inputs.replica.connected else rules.decide_exclusion(inputs)
+    request.result = _RESULTS.get(step)
+    if request.result in (ExclusionResult.PEER_OUTDATED, ExclusionResult.PEER_OFF):
+        peer = find_peer(state, group)
+        replica.spent_proof = find_off_proof(state, peer, now_ns)
+        group.log.add(f"replica-{request.result}", "warning", "failure", resource=replica.name, peer=peer.name)
+    return request.token if step is ExclusionStep.ASK_PEER else ""
+
+
+def _update_override(state: EngineState, replica: Replica, own_token: str, inputs: ReplicaInputs, now_ns: int) -> str:
+    """Publish or withdraw this node's request. Return the token of the peer's request instead, if there is one.
+
+    A request is void once its author is out of contact: outdating the survivor of a failure would only cause an outage.
+    """
+    override = state.overrides.get(OUTDATE_OVERRIDE, replica.name)
+    value = override.value if override is not None else ""
+    if override is not None and value.startswith(ASK) and override.by != state.node_name and inputs.peer_in_contact:
+        return value.removeprefix(ASK)
+    if own_token and value != ASK + own_token:
+        _put_override(state, replica, ASK + own_token, now_ns)
+    elif not own_token and value.startswith(ASK):
+        _put_override(state, replica, "", now_ns)
+    return ""
+
+
+def _put_override(state: EngineState, replica: Replica, value: str, now_ns: int) -> None:
+    state.overrides.put(OUTDATE_OVERRIDE, replica.name, value, now_s=state.unix_s(now_ns), by=state.node_name)
+
+
+def confirm_promotion(group: Group, now_ns: int) -> None:
+    """Permit one promotion of the group's replicas on this node, although their data may be stale.
+
+    The permission is neither stored nor replicated. It ends early when DRBD connects or the peer starts the group.
+    """
+    for replica in group.replicas:
+        if not replica.state.primary:
+            replica.confirmed_until_ns = now_ns + CONFIRMATION_TTL_NS
