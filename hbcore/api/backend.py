@@ -19,7 +19,6 @@ from hbcore.api.schema import (
     AgentsParams,
     ApiStruct,
     BackendCapabilities,
-    CheckStatus,
     ClusterEvent,
     ClusterStatus,
     HistoryParams,
@@ -58,8 +57,8 @@ class ClusterBackend(Protocol):
     async def get_output(self, params: OutputParams, *, local_only: bool) -> list[OperationOutput]:
         """Return the output of a resource's latest operations; with `local_only`, only on this node."""
 
-    async def get_checks(self) -> list[CheckStatus]:
-        """Return the health checks of all reachable nodes."""
+    async def get_full_status(self) -> ClusterStatus:
+        """Return the status with the health checks and DRBD replicas of all reachable nodes."""
 
     async def get_directors(self, *, local_only: bool) -> list[LvsDirector]:
         """Return the load balancers of all reachable nodes; with `local_only`, only of this node."""

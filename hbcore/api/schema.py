@@ -35,6 +35,9 @@ MAX_PIN_DURATION_S = 365 * 86400
 NodeState = Literal["online", "standby", "maintenance", "offline", "joining", "unclean", "fencing"]
 LinkState = Literal["up", "late", "one-way", "down"]
 CheckState = Literal["passing", "failing", "unknown"]
+ReplicationState = Literal[
+    "in-sync", "resyncing", "degraded", "disconnected", "down", "suspended", "split-brain", "unknown"
+]
 GroupState = Literal["started", "starting", "stopped", "stopping", "failed", "blocked", "unknown", "maintenance"]
 ProtectionLevel = Literal["full", "address", "two-node", "none"]
 Role = Literal["viewer", "operator", "admin"]
@@ -338,6 +341,66 @@ class CheckStatus(TextStruct, frozen=True, kw_only=True):
     output_ref: MessageRef | UnsetType = UNSET
 
 
+class ReplicaStatus(TextStruct, frozen=True, kw_only=True):
+    """One node's replica of a DRBD resource. With several volumes, each field describes the worst one.
+
+    Attributes:
+        node: The node that has the replica.
+        group: The `GroupStatus.name` of the group.
+        resource: The name of the DRBD resource.
+        promoted_by: The `ResourceStatus.name` of the group's drbddisk resource.
+        reported_by: The node whose DRBD reported these values; "" if none has. If it is not `node`, only `state`,
+            `role`, `disk`, `connection` and `resync_percent` are set.
+        state: A summary.
+            "in-sync": Connected, and both disks are UpToDate.
+            "resyncing": Connected, and one disk is being updated from the other.
+            "degraded": Connected, but a disk is missing or not current, and no resync is running.
+            "disconnected": Nothing is replicated.
+            "down": The resource is not up.
+            "suspended": DRBD has suspended I/O.
+            "split-brain": DRBD has disconnected because both copies were modified independently.
+            "unknown": The state has not been read, cannot be read, or is not visible from `reported_by`.
+        role: "Primary", "Secondary", "Down" or "Unknown".
+        disk: "UpToDate", "Consistent", "Outdated", "Inconsistent", "Diskless" or "DUnknown". Without a connection,
+            "UpToDate" does not prove that the other node has no newer data.
+        connection: The state as in /proc/drbd, such as "Connected", "WFConnection" or "SyncTarget"; "" if unknown.
+        resync_percent: How much of a running resync is complete, from 0 to 100; null if there is none.
+        out_of_sync_bytes: The amount of data that this node has marked as different from the other replica.
+        devices: The block devices of the volumes.
+        suspended: DRBD has suspended I/O.
+        split_brain: This node has detected a split brain. The other one may not have.
+        protected: On this node, DRBD is configured so that no acknowledged write can be lost.
+        config_problems: Why `protected` is false.
+        error: Why the state could not be read; "" if it could, or if that has not been tried yet.
+    """
+
+    TEXT_FIELD: ClassVar[str] = "error"
+
+    node: str
+    group: str
+    resource: str
+    promoted_by: str = ""
+    reported_by: str = ""
+    state: ReplicationState = "unknown"
+    role: str = "Unknown"
+    disk: str = "DUnknown"
+    connection: str = ""
+    resync_percent: float | None = None
+    out_of_sync_bytes: int = 0
+    devices: list[str] = []
+    suspended: bool = False
+    split_brain: bool = False
+    protected: bool = False
+    config_problems: list[Message] = []
+    error: str = ""
+    error_ref: MessageRef | UnsetType = UNSET
+
+    @property
+    def is_own_report(self) -> bool:
+        """True if the values come from the node that has the replica."""
+        return self.reported_by == self.node
+
+
 class CloneInstance(ApiStruct, frozen=True, kw_only=True):
     """One instance of a Pacemaker clone or bundle.
 
@@ -550,8 +613,10 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
         acknowledged: Acknowledgments of alarms.
         settings: The timing and policy settings in effect.
         fence_devices: The fence devices that the responding node checks. With Pacemaker, fence devices are in `groups`.
-        checks: The health checks that the responding node runs. The method "checks" returns those of all nodes, as
-            does `hbctl status`.
+        checks: The health checks that the responding node runs. The method "full-status" returns those of all
+            nodes, as does `hbctl status`.
+        replicas: Both replicas of each DRBD resource. That of another node is as the responding node's DRBD sees it,
+            unless "full-status" has obtained that node's own report.
         counters: The number of datagrams received on the heartbeat links, by class, such as "accepted" or
             "bad-signature".
         pending: The number of accepted commands that have not finished. With Pacemaker, the number of running resource
@@ -581,6 +646,7 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     settings: list[EffectiveSetting] = []
     fence_devices: list[FenceDeviceStatus] = []
     checks: list[CheckStatus] = []
+    replicas: list[ReplicaStatus] = []
     counters: dict[str, int] = {}
     pending: int = 0
     local_settings: LocalSettings | None = None
@@ -610,17 +676,32 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
             if node not in listed
         ]
 
-    def rebase_checks(self, now: float) -> list[CheckStatus]:
-        """Return `checks` with their times converted to another clock, which read `now` when this status was taken."""
-        offset = now - self.at
-        return [
+    def list_group_replicas(self, group: GroupStatus) -> list[ReplicaStatus]:
+        """Return the entries of `replicas` for a group."""
+        return [replica for replica in self.replicas if replica.group == group.name]
+
+    def merge_peer_status(self, peer: ClusterStatus, taken_at: float) -> ClusterStatus:
+        """Return this status with the health checks and DRBD replicas that only the status of `peer` has.
+
+        `taken_at` is when that status was taken, by this node's clock. The times of the checks are converted to it.
+        """
+        if not (peer.checks or peer.replicas):
+            return self
+        offset = taken_at - peer.at
+        checks = [
             msgspec.structs.replace(
                 check,
                 since=check.since and check.since + offset,
                 checked_at=check.checked_at and check.checked_at + offset,
             )
-            for check in self.checks
+            for check in peer.checks
         ]
+        reported = {(item.node, item.group, item.resource): item for item in peer.replicas if item.reported_by}
+        replicas = []
+        for known in self.replicas:
+            new = reported.get((known.node, known.group, known.resource), known)
+            replicas.append(new if new.is_own_report or not known.reported_by else known)
+        return msgspec.structs.replace(self, checks=[*self.checks, *checks], replicas=replicas)
 
     @property
     def software(self) -> str:
@@ -698,6 +779,7 @@ class StatusDelta(ApiStruct, frozen=True, kw_only=True, omit_defaults=True):
     settings: list[EffectiveSetting] | None = None
     fence_devices: list[FenceDeviceStatus] | None = None
     checks: list[CheckStatus] | None = None
+    replicas: list[ReplicaStatus] | None = None
     version: str | None = None
     accepted_risks: list[RiskAcceptance] | None = None
 
@@ -909,8 +991,8 @@ class BackendCapabilities(ApiStruct, frozen=True, kw_only=True):
         verbs: The supported values of `Action.verb`.
         edits: The supported changes to the configuration of groups: "add", "edit", "delete", and "disable" for a
             resource.
-        queries: The supported optional queries: the methods "output", "checks", "directors" and "history", and
-            "fence-agents" for `AgentsParams.fencing`.
+        queries: The supported optional queries: the methods "full-status", "output", "checks", "directors" and
+            "history", and "fence-agents" for `AgentsParams.fencing`.
         scopes: The supported values of `Action.scope`.
         options: The options of `hbctl group add` that a form should offer as fields.
     """
@@ -1428,6 +1510,13 @@ class LvsDirector(ApiStruct, frozen=True, kw_only=True):
     services: list[LvsService] = []
     errors: list[Message] = []
     current: bool = False
+
+
+class FullStatusParams(ApiStruct, frozen=True, kw_only=True):
+    """Parameters of "full-status", which returns the status with the `checks` and `replicas` of all reachable nodes.
+
+    Unlike "status", it waits briefly for the other nodes to answer.
+    """
 
 
 class ChecksParams(ApiStruct, frozen=True, kw_only=True):

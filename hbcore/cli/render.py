@@ -21,8 +21,23 @@ from hbcore.messages.time_format import format_duration as format_duration  # re
 
 MIN_COLLAPSED_ADDRESSES = 6  # this many consecutive addresses are collapsed into one line
 _COLOR_CLASSES = {
-    "good": ("32", {"online", "started", "up", "full", "ok", "self", "two-way", "address", "passing"}),
-    "warn": ("33", {"standby", "maintenance", "joining", "late", "starting", "stopping", "two-node", "warning"}),
+    "good": ("32", {"online", "started", "up", "full", "ok", "self", "two-way", "address", "passing", "in-sync"}),
+    "warn": (
+        "33",
+        {
+            "standby",
+            "maintenance",
+            "joining",
+            "late",
+            "starting",
+            "stopping",
+            "two-node",
+            "warning",
+            "resyncing",
+            "degraded",
+            "disconnected",
+        },
+    ),
     "bad": (
         "31",
         {
@@ -38,6 +53,8 @@ _COLOR_CLASSES = {
             "none",
             "lost",
             "critical",
+            "suspended",
+            "split-brain",
         },
     ),
 }

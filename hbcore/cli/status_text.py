@@ -11,6 +11,7 @@ import itertools
 from collections.abc import Iterable, Iterator, Sequence
 
 from hbcore.api.analysis.health import MAX_STATUS_AGE_S, evaluate_health
+from hbcore.api.analysis.replicas import format_progress, list_replica_notes
 from hbcore.api.analysis.risks import (
     UNFENCED_NODE,
     Risk,
@@ -38,6 +39,7 @@ from hbcore.api.schema import (
     LocationOverride,
     Message,
     NodeStatus,
+    ReplicaStatus,
     ResourceStatus,
 )
 from hbcore.cli.render import (
@@ -72,7 +74,8 @@ def format_status(status: ClusterStatus, colorize: Colorizer, age_s: float | Non
     if wide:
         return [*lines, "", *_format_details(status, colorize, age_s)]
     groups, nodes = format_groups(status, status.groups, colorize), format_nodes(status, status.nodes, colorize)
-    return [*lines, "", *groups, "", *nodes, *_summarize_risks(status)]
+    replicas = ["", *format_replicas(status, status.replicas, colorize)] if status.replicas else []
+    return [*lines, "", *groups, "", *nodes, *replicas, *_summarize_risks(status)]
 
 
 def _format_verdict(status: ClusterStatus, colorize: Colorizer, age_s: float | None) -> list[str]:
@@ -248,6 +251,35 @@ def format_resources(status: ClusterStatus, groups: Sequence[GroupStatus], color
     return _format_noted_table(titles, rows, notes, colorize)
 
 
+def format_replicas(
+    status: ClusterStatus, replicas: Sequence[ReplicaStatus], colorize: Colorizer, *, with_config: bool = False
+) -> list[str]:
+    """Return a table with a row for each DRBD replica. `with_config` adds the problems of DRBD's configuration."""
+    names = status.display_names
+    rows = [
+        (
+            item.resource,
+            names.get(item.group, item.group) if with_config else "",
+            item.node,
+            StateLabel(item.state),
+            item.role,
+            item.disk,
+            item.connection,
+            format_progress(item),
+        )
+        for item in replicas
+    ]
+    titles = "DRBD", _("GROUP"), _("NODE"), _("STATE"), _("ROLE"), _("DISK"), _("CONNECTION"), _("RESYNC")
+    notes = (list_replica_notes(item, with_config=with_config) for item in replicas)
+    return _format_noted_table(titles, rows, notes, colorize)
+
+
+def format_replica_section(status: ClusterStatus, replicas: Sequence[ReplicaStatus], colorize: Colorizer) -> list[str]:
+    """Format DRBD replicas under a heading, or return nothing if there are none."""
+    table = format_replicas(status, replicas, colorize, with_config=True) if replicas else []
+    return _format_section("show-replicas", [f"  {line}" for line in table])
+
+
 def _format_noted_table(
     titles: Row, rows: Sequence[Row], notes: Iterable[Iterable[str]], colorize: Colorizer
 ) -> list[str]:
@@ -268,6 +300,7 @@ def format_node_details(status: ClusterStatus, node: NodeStatus, colorize: Color
     return [
         *format_nodes(status, [node], colorize, with_groups=True),
         *_format_section("show-alarms", _format_alarms(status, alarms, colorize)),
+        *format_replica_section(status, [item for item in status.replicas if item.node == node.name], colorize),
         *_format_links(list_links(status, node), colorize),
         *_format_fence_devices(status, list_fence_devices(status, node), colorize),
     ]
@@ -284,7 +317,18 @@ def format_group_details(status: ClusterStatus, group: GroupStatus, colorize: Co
         *format_resources(status, [group], colorize),
         *_format_section("show-alarms", _format_alarms(status, alarms, colorize)),
         *format_checks(status, [(group, check) for check in status.list_group_checks(group)], colorize),
+        *format_replica_section(status, status.list_group_replicas(group), colorize),
         *_format_gaps(group.protection.gaps, colorize),
+    ]
+
+
+def format_replica_details(status: ClusterStatus, replicas: Sequence[ReplicaStatus], colorize: Colorizer) -> list[str]:
+    """Return the lines of `hbctl drbd status`."""
+    groups = {replica.group for replica in replicas}
+    alarms = [alarm for alarm in status.alarms if alarm.subject in groups]
+    return [
+        *format_replicas(status, replicas, colorize, with_config=True),
+        *_format_section("show-alarms", _format_alarms(status, alarms, colorize)),
     ]
 
 
@@ -299,6 +343,7 @@ def _format_details(status: ClusterStatus, colorize: Colorizer, age_s: float | N
     yield from _format_section("show-groups", _format_groups_with_resources(status, colorize))
     checks = [(group, check) for group in status.groups for check in status.list_group_checks(group)]
     yield from format_checks(status, checks, colorize)
+    yield from format_replica_section(status, status.replicas, colorize)
     overrides = [_build_override_row(override, status) for override in status.location_overrides]
     yield from _format_section("show-overrides", format_table(overrides, colorize))
     nodes = [

@@ -126,6 +126,7 @@ COMMANDS = {
     "lb drain": "configure.lvs:drain",
     "lb restore": "configure.lvs:restore",
     "lb setup-backend": "install.real_server:setup_backend",
+    "drbd status": "operate.replicas:status",
     "simulate node-loss": "operate.actions:node_loss",
     "simulate drill": "diagnose.drill:drill",
     "simulate explain": "diagnose.explain:explain",
@@ -147,7 +148,8 @@ HIDDEN = ("stdio", "replay", "group clear")
 SECTIONS = {
     "heading-everyday": ("status", "events", "standby", "online", "takeover", "maintenance"),
     "heading-manage": (
-        "cluster", "node", "group", "resource", "constraint", "fence", "alert", "risk", "link", "lb", "config", "agent"
+        "cluster", "node", "group", "resource", "constraint", "fence", "alert", "risk", "link", "lb", "drbd", "config",
+        "agent",
     ),
     "heading-diagnose": ("check", "doctor", "report", "health", "simulate", "monitor"),
     "heading-other": ("system", "help", "version"),

@@ -142,8 +142,8 @@ class PacemakerBackend:
     async def get_output(self, params: schema.OutputParams, *, local_only: bool) -> list[schema.OperationOutput]:
         return []  # Pacemaker keeps exit codes and reasons, but no agent output
 
-    async def get_checks(self) -> list[schema.CheckStatus]:
-        return []  # Pacemaker has only the monitor actions of its agents
+    async def get_full_status(self) -> schema.ClusterStatus:
+        return self.get_status()
 
     async def get_directors(self, *, local_only: bool) -> list[schema.LvsDirector]:
         return []  # under Pacemaker, ldirectord is an ordinary resource agent

@@ -173,18 +173,15 @@ class AppModel(Struct):
     def add_peer_details(self, status: ClusterStatus) -> ClusterStatus:
         """Return the displayed status with what only the other nodes' own statuses have, if those are fresh.
 
-        These are their health checks, and the state of each resource of a group that they hold in maintenance.
+        These are their health checks and DRBD replicas, and the resources of a group that they hold in maintenance.
         """
         if self.history_point is not None:
             return status
         now, received_at = self.clock(), self.source.received_at
         views = self.node_views.by_node(self.store).values()
         peers = {view.node: view for view in views if view.node != status.node and not view.is_stale(now)}
-        checks = [
-            check
-            for view in peers.values()
-            for check in view.status.rebase_checks(status.at + view.received_at - received_at)
-        ]
+        for view in peers.values():
+            status = status.merge_peer_status(view.status, status.at + view.received_at - received_at)
 
         def use_owner_resources(group: GroupStatus) -> GroupStatus:
             owner = peers.get(group.node or "") if group.state == "maintenance" else None
@@ -193,7 +190,7 @@ class AppModel(Struct):
 
         if any(group.state == "maintenance" for group in status.groups):
             status = msgspec.structs.replace(status, groups=list(map(use_owner_resources, status.groups)))
-        return msgspec.structs.replace(status, checks=[*status.checks, *checks]) if checks else status
+        return status
 
     def build_view(self, width: int = 76) -> ViewContext:
         """Return the context for rendering rows that are `width` cells wide."""

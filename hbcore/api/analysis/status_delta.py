@@ -20,6 +20,7 @@ from hbcore.api.schema import (
     LinkStatus,
     NodeStatus,
     PingNodeStatus,
+    ReplicaStatus,
     ResourceStatus,
     StatusDelta,
 )
@@ -28,6 +29,7 @@ T = TypeVar("T", bound=msgspec.Struct)
 TIME_TOLERANCE_S = 2.0  # timestamps are recomputed from ages, so they vary slightly between statuses
 NEGLIGIBLE_RTT_MS = 5.0  # round-trip times below this count as equal
 RTT_CHANGE_FACTOR = 4.0  # round-trip times that differ by less than this factor count as equal
+RESYNC_STEP_PERCENT = 25  # the progress of a resync is rounded down to a multiple of this
 REPLACED_FIELDS = (
     "quorum",
     "protection",
@@ -39,6 +41,7 @@ REPLACED_FIELDS = (
     "settings",
     "fence_devices",
     "checks",
+    "replicas",
     "version",
     "accepted_risks",
 )
@@ -68,6 +71,7 @@ def stabilize(current: ClusterStatus, previous: ClusterStatus | None) -> Cluster
         ],
         fence_devices=[replace(item, checked_at=None) for item in current.fence_devices],
         checks=[checks.get(_check_key(item)) or replace(item, checked_at=None) for item in current.checks],
+        replicas=[_stabilize_replica(item) for item in current.replicas],
     )
 
 
@@ -156,6 +160,12 @@ def _stabilize_link(current: LinkStatus, previous: LinkStatus | None) -> LinkSta
 
 def _stabilize_ping(current: PingNodeStatus, previous: PingNodeStatus | None) -> PingNodeStatus:
     return replace(current, age_ms=None, rtt_ms=_stabilize_rtt(current.rtt_ms, previous.rtt_ms if previous else None))
+
+
+def _stabilize_replica(current: ReplicaStatus) -> ReplicaStatus:
+    """Drop what changes with every write to a disconnected primary, and all but the milestones of a resync."""
+    percent = current.resync_percent
+    return replace(current, out_of_sync_bytes=0, resync_percent=percent and percent - percent % RESYNC_STEP_PERCENT)
 
 
 def _stabilize_group(current: GroupStatus, previous: GroupStatus | None) -> GroupStatus:

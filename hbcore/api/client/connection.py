@@ -38,8 +38,6 @@ from hbcore.api.schema import (
     ApiStruct,
     AppliedConfigParams,
     ApplyParams,
-    ChecksParams,
-    CheckStatus,
     ClusterEvent,
     ClusterStatus,
     ConfigVersionInfo,
@@ -50,6 +48,7 @@ from hbcore.api.schema import (
     EmptyPayload,
     EventsParams,
     ForecastParams,
+    FullStatusParams,
     GroupConfigInfo,
     GroupConfigParams,
     HaCfChange,
@@ -154,9 +153,12 @@ class ApiClient:
         params = OutputParams(group=group, resource=resource, operation=operation)
         return await self._call("output", params, list[OperationOutput])
 
-    async def get_checks(self) -> list[CheckStatus]:
-        """Return the health checks of all reachable nodes."""
-        return await self._call("checks", ChecksParams(), list[CheckStatus])
+    async def get_full_status(self) -> ClusterStatus:
+        """Return the status with the health checks and DRBD replicas of all reachable nodes, if the server has them."""
+        capabilities = self.hello.capabilities
+        if capabilities is None or "full-status" not in capabilities.queries:
+            return await self.get_status()
+        return await self._call("full-status", FullStatusParams(), ClusterStatus)
 
     async def get_directors(self) -> list[LvsDirector]:
         """Return the load balancers of all reachable nodes."""

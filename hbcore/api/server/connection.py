@@ -43,6 +43,7 @@ from hbcore.api.schema import (
     DirectorsParams,
     EmptyPayload,
     EventsParams,
+    FullStatusParams,
     HelloParams,
     HistoryParams,
     OutputParams,
@@ -92,7 +93,8 @@ _PARSE_ERROR, _INVALID_REQUEST, _METHOD_NOT_FOUND, _INVALID_PARAMS, _INTERNAL_ER
 _REFUSED, _NOT_PERMITTED, _BUSY = -32000, -32001, -32002
 MAX_EVENTS = 1000
 # Methods that may wait. Each request runs in its own task.
-ASYNC_METHODS = ("plan", "act", "wait", "output", "checks", "directors", "history", "agents", "agent", *CONFIG_METHODS)
+_QUERY_METHODS = ("full-status", "output", "checks", "directors", "history", "agents", "agent")
+ASYNC_METHODS = ("plan", "act", "wait", *_QUERY_METHODS, *CONFIG_METHODS)
 MAX_WAIT_S = 3600.0
 FLUSH_TIMEOUT_S = 2.0
 
@@ -362,8 +364,10 @@ class ClientConnection:
                     result = await self._run_action(request.method, self._sanitize_action(params))
                 case OutputParams():
                     result = await self._backend.get_output(params, local_only=bool(self.from_node))
+                case FullStatusParams():
+                    result = await self._backend.get_full_status()
                 case ChecksParams():
-                    result = await self._backend.get_checks()
+                    result = (await self._backend.get_full_status()).checks
                 case DirectorsParams():
                     result = await self._backend.get_directors(local_only=bool(self.from_node))
                 case HistoryParams():

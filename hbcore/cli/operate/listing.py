@@ -12,6 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from hbcore.admin import name_matching
+from hbcore.api.analysis.replicas import list_resource_replicas
 from hbcore.api.schema import ClusterStatus, GroupStatus, ResourceStatus
 from hbcore.cli import status_text
 from hbcore.cli.command import Invocation, argument, command, option
@@ -70,6 +71,7 @@ def show_resource(invocation: Invocation, resource: str, group: str | None) -> i
     checks = [(parent, check) for check in status.list_group_checks(parent) if check.resource == resource]
     lines = status_text.format_resources(status, [replace(parent, resources=[selected])], colorize)
     lines += status_text.format_checks(status, checks, colorize)
+    lines += status_text.format_replica_section(status, list_resource_replicas(status, parent, resource), colorize)
     return _print(invocation, _describe_resource(parent, selected), lines)
 
 

@@ -12,7 +12,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 import click
-from msgspec.structs import replace
 
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import ClusterEvent, ClusterStatus
@@ -43,11 +42,8 @@ def status(invocation: Invocation, wide: bool, watch: bool) -> int:
 
 
 async def fetch_status(client: ApiClient) -> ClusterStatus:
-    """Return the status, with the health checks of all reachable nodes."""
-    capabilities = client.hello.capabilities
-    checks = await client.get_checks() if capabilities is not None and "checks" in capabilities.queries else []
-    current = await client.get_status()
-    return replace(current, checks=[*current.checks, *(check for check in checks if check.node != current.node)])
+    """Return the status, with the health checks and DRBD replicas of all reachable nodes."""
+    return await client.get_full_status()
 
 
 def _print_status(invocation: Invocation, current: ClusterStatus, *, wide: bool) -> None:
@@ -86,8 +82,8 @@ def _watch_status(invocation: Invocation, *, wide: bool) -> None:
     async def refresh(client: ApiClient) -> None:
         while True:
             current = await fetch_status(client)
-            checks = [check.state for check in current.checks]
-            if begin_frame((_collect_states(current, {}), current.quorum, current.location_overrides, checks)):
+            details = [item.state for item in current.checks], [item.state for item in current.replicas]
+            if begin_frame((_collect_states(current, {}), current.quorum, current.location_overrides, details)):
                 _print_status(invocation, current, wide=wide)
             await asyncio.sleep(REFRESH_S)
 

@@ -49,7 +49,7 @@ ABILITIES = schema.BackendCapabilities(
     engine="hbcore",
     verbs=[*(verb.value for verb in planner.PLANNERS), ACKNOWLEDGE],
     edits=["add", "edit", "delete", "disable"],
-    queries=["output", "checks", "directors", "history"],
+    queries=["full-status", "output", "checks", "directors", "history"],
     options=["prefer", "name", "note", "starts-after", "runs-with", "never-with", "failback", "exclusive", "check"],
 )
 
@@ -121,12 +121,14 @@ class DaemonBackend:
         ]
         return msgspec.convert(fields, list[schema.OperationOutput])
 
-    async def get_checks(self) -> list[schema.CheckStatus]:
+    async def get_full_status(self) -> ClusterStatus:
         state = self._engine.state
-        if not any(group.all_checks for group in state.config.groups):
-            return []
-        remote = await self._peers.fetch_checks(state.live_peers(clock.now_ns()))
-        return [*self._build_status().checks, *remote]
+        has_details = any(group.all_checks or group.drbd_resources for group in state.config.groups)
+        peers = await self._peers.fetch_statuses(state.live_peers(clock.now_ns())) if has_details else []
+        status = self._build_status()
+        for peer, received_at in peers:
+            status = status.merge_peer_status(peer, received_at)
+        return status
 
     async def get_directors(self, *, local_only: bool) -> list[schema.LvsDirector]:
         local = [
@@ -157,7 +159,7 @@ class DaemonBackend:
         return {
             status.node: any(alarm.subject == command.group for alarm in status.alarms)
             or any(item.failcount for group in status.groups if group.name == command.group for item in group.resources)
-            for status in statuses
+            for status, _ in statuses
         }
 
     def _make_plan(

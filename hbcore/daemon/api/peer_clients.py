@@ -30,7 +30,6 @@ from hbcore.api.client.public import (
 )
 from hbcore.api.errors import make_message
 from hbcore.api.schema import (
-    CheckStatus,
     ClusterEvent,
     ClusterStatus,
     HistoryParams,
@@ -183,21 +182,12 @@ class PeerClients:
 
         return dict(await self._query_all(request)) if self.are_trusted else {}
 
-    async def fetch_checks(self, nodes: Container[str]) -> list[CheckStatus]:
-        """Return the health checks of those of `nodes` that respond, with their times by this node's clock."""
+    async def fetch_statuses(self, nodes: Container[str]) -> list[tuple[ClusterStatus, float]]:
+        """Return the status of each of `nodes` that responds, with the Unix time at which it arrived."""
 
-        async def request(client: ApiClient) -> list[CheckStatus]:
+        async def request(client: ApiClient) -> list[tuple[ClusterStatus, float]]:
             async with asyncio.timeout(STATUS_TIMEOUT_S):
-                return (await client.get_status()).rebase_checks(time.time())
-
-        return await self._query_all(request, nodes)
-
-    async def fetch_statuses(self, nodes: Container[str]) -> list[ClusterStatus]:
-        """Return the status of each of `nodes` that responds."""
-
-        async def request(client: ApiClient) -> list[ClusterStatus]:
-            async with asyncio.timeout(STATUS_TIMEOUT_S):
-                return [await client.get_status()]
+                return [(await client.get_status(), time.time())]
 
         return await self._query_all(request, nodes)
 

@@ -23,6 +23,7 @@ from hbcore.api.local_settings import build_local_settings
 from hbcore.api.schema import API_VERSION, Alarm, ClusterEvent, LvsDirector, Message, Protection
 from hbcore.config.mounts import Mount
 from hbcore.daemon.api import alarm_summary
+from hbcore.daemon.api.replicas import build_replicas
 from hbcore.daemon.drivers.fencing import FenceResult
 from hbcore.daemon.monitors.link_state import find_silent_links, find_unrelated_links, format_remaining_links
 from hbcore.daemon.uptime import RemoteState, Uptimes
@@ -146,6 +147,7 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.Cl
         "settings": _build_settings(state),
         "fence_devices": _build_fence_devices(inputs),
         "checks": inputs.checks,
+        "replicas": list(build_replicas(state, inputs.replicas)),
         "counters": dict(inputs.counters),
         "pending": sum(1 for t in engine.pending_commands.values() if not t.finished_ns),
         "local_settings": build_local_settings(replace(state.config, accepted_risks=inputs.accepted_risks)),
@@ -538,6 +540,9 @@ def group_message_args(
         "group": group.definition.display_name,
         "peer": peer,
         "node": state.node_name,
+        # A plan gives "node" and "peer" other meanings, but a blocker about DRBD is always about the local replica.
+        "replica_node": state.node_name,
+        "partner_node": next((node for node in group.definition.prefer if node != state.node_name), "-"),
         "previous_owner": group.election.vote or group.election.unlisted_node,
         "active": abbreviate_names([node for node in state.active_nodes(group, now_ns) if node != group.election.vote])
         or "-",

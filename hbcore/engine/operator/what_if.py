@@ -115,7 +115,8 @@ def _forecast_group(
         yield PlanStep("stop", group.name, source, code="" if not can_decide else "no-node-left")
         return
     if source not in survivors and (blocker := replication.forecast_takeover_blocker(state, group, source)):
-        yield PlanStep("blocked", group.name, source, target, code=blocker, args=(("node", target), ("peer", source)))
+        nodes = (("replica_node", target), ("partner_node", source))
+        yield PlanStep("blocked", group.name, source, target, code=blocker, args=nodes)
         return
     if group.definition.takeover_delay_ns:
         code = (

@@ -2,17 +2,17 @@
 
 MESSAGES: dict[str, str] = {
     # Why a group cannot run on a node
-    "why-replica-unknown": "the state of DRBD on {node} is unknown: see `hbctl drbd status`",
+    "why-replica-unknown": "the state of DRBD on {replica_node} is unknown: see `hbctl drbd status`",
     "why-replica-split-brain": "DRBD has detected a split brain: resolve it with `hbctl drbd recover {group}`",
-    "why-replica-unusable": "the DRBD replica on {node} is down, has no disk or has not finished its resync",
-    "why-replica-stale": "the DRBD replica on {node} is outdated: {peer} has the only current copy. Bring {peer} "
-    "back and restore the replication link",
-    "why-replica-unverified": "the DRBD replica on {node} has not been compared with that of {peer} since it was "
-    "attached, and may be stale. Bring {peer} back and restore the replication link",
-    "why-replica-unconfirmed": "DRBD's configuration cannot rule out that the replica on {node} is stale. To promote "
-    "it anyway, run `hbctl drbd promote {group}` on {node}",
-    "why-replica-peer-unfenced": "DRBD may be promoted only once {peer} is known to be off, and it has no power fence "
-    "device. If it is off, run `hbctl fence confirm {peer}`",
+    "why-replica-unusable": "the DRBD replica on {replica_node} is down, has no disk or has not finished its resync",
+    "why-replica-stale": "the DRBD replica on {replica_node} is outdated, and {partner_node} has the only current "
+    "copy. It must reconnect to {partner_node} and resync",
+    "why-replica-unverified": "the DRBD replica on {replica_node} may be stale: it has not been compared with that of "
+    "{partner_node} since it was attached. It must reconnect to {partner_node}",
+    "why-replica-unconfirmed": "DRBD's configuration cannot rule out that the replica on {replica_node} is stale. To "
+    "promote it anyway, run `hbctl drbd promote {group}` on {replica_node}",
+    "why-replica-peer-unfenced": "the DRBD replica on {replica_node} may be promoted only once {partner_node} is off, "
+    "and there is no power fence device for it. If it is off, run `hbctl fence confirm {partner_node}`",
     "why-peer-replica-not-in-sync": "the DRBD replica on {peer} is not connected and UpToDate",
     "why-start-replica-refused": "its DRBD replica could not be promoted safely",
     "cause-start-replica-refused": "DRBD replica not current",
@@ -25,6 +25,17 @@ MESSAGES: dict[str, str] = {
     "gap-H8": "DRBD is not configured to rule out stale data on both nodes, so every failover needs a confirmation: "
     "`hbctl check` prints the lines to add",
     "gap-H8-allowed": "`stale_data: allow` permits promoting a DRBD replica that may lack acknowledged writes",
+    # hbctl drbd status
+    "help-drbd": "Show DRBD replication, and recover from its failures.",
+    "help-drbd-status": "Show the DRBD replicas. Each node reports its role, disk state, connection and resync "
+    "progress.",
+    "example-drbd-status": "hbctl drbd status\nhbctl drbd status db",
+    "help-replicated-group": "show only the replicas of this group",
+    "show-replicas": "DRBD replicas:",
+    "show-no-replicas": "No group has a DRBD resource (drbddisk::NAME).",
+    "show-group-no-replicas": "{group} has no DRBD resource.",
+    "replica-seen-from": "as DRBD on {node} sees it",
+    "replica-no-report": "{node} has not reported its state",
     # Promotion of stale data
     "asked-drbd-promote": "promotion of possibly stale DRBD data confirmed for {about}",
     "promote-no-drbd": "{group} has no DRBD resource",

@@ -108,8 +108,8 @@ class FakeBackend:
         )
         return [output] if params.resource == "httpd" and params.operation in (None, "start") else []
 
-    async def get_checks(self) -> list[schema.CheckStatus]:
-        return self.get_status().checks
+    async def get_full_status(self) -> schema.ClusterStatus:
+        return self.get_status()
 
     async def get_directors(self, *, local_only: bool) -> list[schema.LvsDirector]:
         server = schema.LvsServer(endpoint="10.0.0.1:80", state="up", since=1000.0, detail="Check passed.")

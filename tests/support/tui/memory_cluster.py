@@ -28,7 +28,6 @@ from hbcore.api.schema import (
     Alarm,
     ApiStruct,
     BackendCapabilities,
-    CheckStatus,
     ClusterEvent,
     ClusterStatus,
     EffectiveSetting,
@@ -190,8 +189,8 @@ class FakeCluster:
     async def get_output(self, params: OutputParams, *, local_only: bool) -> list[OperationOutput]:
         return []  # as for a daemon that has not run any operation yet
 
-    async def get_checks(self) -> list[CheckStatus]:
-        return self.get_status().checks
+    async def get_full_status(self) -> ClusterStatus:
+        return self.get_status()
 
     async def get_directors(self, *, local_only: bool) -> list[LvsDirector]:
         return self.lvs_directors
