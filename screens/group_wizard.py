@@ -369,6 +369,7 @@ class GroupWizard(ModalScreen[None]):
         if event.table is self.template_table:
             if self.page == "basics" and self.templates[key] is not self.draft.template:
                 self.draft.select_template(self.templates[key], self.other_groups)
+                self._fields.pop("policy", None)  # the number of checks depends on the template
                 self.form.set_values({"name": self.draft.options["name"]})
                 self.paint()
         elif self.resource is not None and key.isdigit():

@@ -52,6 +52,8 @@ PACKAGE_SERVICES = {
     "mariadb-server": ("mariadb",),
     "pacemaker": ("pacemaker", "corosync"),
     "postgresql": ("postgresql",),
+    "patroni": ("patroni",),
+    "etcd-server": ("etcd",),
     "slapd": ("slapd",),
 }
 

@@ -34,7 +34,7 @@ MAX_PIN_DURATION_S = 365 * 86400
 
 NodeState = Literal["online", "standby", "maintenance", "offline", "joining", "unclean", "fencing"]
 LinkState = Literal["up", "late", "one-way", "down"]
-CheckState = Literal["passing", "failing", "unknown"]
+CheckState = Literal["passing", "failing", "unknown", "follower"]
 ReplicationState = Literal[
     "in-sync", "resyncing", "degraded", "disconnected", "down", "suspended", "split-brain", "unknown"
 ]
@@ -322,6 +322,7 @@ class CheckStatus(TextStruct, frozen=True, kw_only=True):
         resource: The resource whose check this is; "" for a check of the group.
         kind: "http", "tcp", "run", "systemd" or "link".
         state: It changes only after `rise` or `fall` consecutive results. "unknown" if there is no recent result.
+            "follower" if a check with `leader: true` does not pass, which is no fault.
         since: Unix time at which `state` last changed; null if it never has.
         checked_at: Unix time at which the last run ended; null if there has been none.
         output: The outcome of the last run, with the end of a command's output.

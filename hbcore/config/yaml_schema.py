@@ -134,6 +134,7 @@ def _build_check() -> Schema:
         rise=_integer(1, checks.MAX_THRESHOLD),
         fall=_integer(1, checks.MAX_THRESHOLD),
         user=_text(commands.USER_PATTERN),
+        leader=_boolean(),
     )
     return record | {"oneOf": [{"required": [kind]} for kind in checks.KINDS]}
 

@@ -120,7 +120,7 @@ def can_start_resources(state: EngineState, group: Group, now_ns: int) -> bool:
         group.is_owner
         and group.ownership.verified
         and not state.is_being_fenced(state.node_name)
-        and not health.must_stop(group)
+        and not health.find_stop_reason(group)
         and not find_exclusion_blocker(state, group, now_ns)
         and state.find_resource_holder(group, active_only=True) is None
     )
@@ -299,7 +299,8 @@ def _hand_over(state: EngineState, group: Group, node: str, reason: str, now_ns:
         and group.lifecycle.stopped
         and (
             now_ns - group.ownership.passed_on_ns >= PASS_ON_INTERVAL_DEADTIMES * state.lease.deadtime_ns
-            or reason in (Blocker.CHECK_FAILED, Blocker.LESS_HEALTHY)  # the release tells the peer that, too
+            # The release tells the peer these reasons, too.
+            or reason in (Blocker.CHECK_FAILED, Blocker.LESS_HEALTHY, Blocker.NOT_LEADER)
         )
     ):
         group.ownership.record_pass_on(now_ns)
@@ -337,8 +338,8 @@ def _stop_if_unwanted(state: EngineState, group: Group, now_ns: int) -> None:
         _stop_unowned(state, group, Blocker.STOPPED, now_ns)
     elif group.takeover_delayed and group.exclusive:
         _stop_unowned(state, group, Blocker.TAKEOVER_DELAYED, now_ns)
-    elif health.must_stop(group):
-        _stop_unowned(state, group, Blocker.CHECK_FAILED, now_ns)
+    elif reason := health.find_stop_reason(group):
+        _stop_unowned(state, group, reason, now_ns)
 
 
 def _stop_unowned(state: EngineState, group: Group, reason: str, now_ns: int) -> None:

@@ -143,8 +143,8 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         vote=state.encode_vote(group.election.vote if group.election.after_seq <= state.durable_seq else ""),
         armed=_is_armed(state, group),
         located=state.can_report_located(group, now_ns),
-        unhealthy=group.checks.health is not CheckHealth.PASSING,
-        unchecked=group.checks.health is CheckHealth.UNKNOWN,
+        unhealthy=group.checks.health in (CheckHealth.FAILING, CheckHealth.UNKNOWN),
+        unchecked=group.checks.health in (CheckHealth.FOLLOWER, CheckHealth.UNKNOWN),
         frozen=state.reports_frozen(group),
         replicas_protected=bool(group.replicas) and all(replica.reported.protected for replica in group.replicas),
     )

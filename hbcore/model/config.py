@@ -186,6 +186,8 @@ class CheckDef(Struct, frozen=True):
     Attributes:
         name: The key under `checks:` in hbcore.yaml, or the resource's name for a check that is defined inline.
         user: The user that runs a `run` check; "" for hbcored's own.
+        leader: The check asks a service that elects its own leader, such as Patroni, whether this node is the leader.
+            It is expected to fail on all other nodes. Only for groups with `AllFail.STOP`.
     """
 
     name: str
@@ -197,6 +199,7 @@ class CheckDef(Struct, frozen=True):
     fall: int = 2
     user: str = ""
     location: SourceLocation = SourceLocation("")
+    leader: bool = False
 
 
 class AllFail(StrEnum):
@@ -397,6 +400,11 @@ class GroupDef(Struct, frozen=True):
         return (*self.checks, *(resource.check for resource in self.resources if resource.check is not None))
 
     @property
+    def follows_leader(self) -> bool:
+        """True if another service decides where the group runs; see `CheckDef.leader`."""
+        return any(check.leader for check in self.checks)
+
+    @property
     def secret_files(self) -> tuple[str, ...]:
         """The paths of the files from which its resources' parameters are read."""
         return tuple(path for resource in (*self.resources, *self.disabled) for _, path in resource.secrets)
@@ -485,7 +493,7 @@ def _resource_settings(resource: Resource) -> dict[str, object]:
 
 def _check_settings(check: CheckDef) -> tuple[object, ...]:
     timing = (check.interval_ns, check.timeout_ns, check.rise, check.fall)
-    return (check.name, check.kind.value, check.target, *timing, check.user)
+    return (check.name, check.kind.value, check.target, *timing, check.user, *(("leader",) if check.leader else ()))
 
 
 def _omit_empty(settings: dict[str, object]) -> dict[str, object]:
@@ -652,6 +660,8 @@ class ClusterConfig(Struct, frozen=True):
 
     def has_auto_failback(self, group: GroupDef) -> bool:
         """True if the group moves back automatically once its preferred node can run it again."""
+        if group.follows_leader:
+            return False
         return self.auto_failback if group.failback is None else group.failback
 
     def presumes_stop(self, group: GroupDef) -> bool:

@@ -90,6 +90,12 @@ class CheckHealth(StrEnum):
     PASSING = "passing"  # also if the group has no checks
     UNKNOWN = "unknown"  # none fails, but one has no result
     FAILING = "failing"
+    FOLLOWER = "follower"  # only leader checks fail (`CheckDef.leader`), which is no fault
+
+    @property
+    def has_failed(self) -> bool:
+        """True if a check has a negative result, whether or not that is a fault."""
+        return self in (CheckHealth.FAILING, CheckHealth.FOLLOWER)
 
 
 class NodeMode(IntEnum):
@@ -140,9 +146,10 @@ class GroupReport(Struct, frozen=True):
         armed: Lease expiry is enforced even if hbcored is frozen: the guard blocks the addresses of a non-exclusive
             group, and the watchdog reboots the owner of an exclusive one.
         located: No node runs the resources of this exclusive group, except the sender or the one it votes for.
-        unhealthy: One of the group's health checks fails on the sender, or has no result yet.
+        unhealthy: One of the group's health checks fails on the sender, or has no result yet. Read it with `health`.
         frozen: The sender has stored that the group is in maintenance, and will not start or stop it.
-        unchecked: The sender is `unhealthy` only because a check has no result.
+        unchecked: The sender is `unhealthy` only because a check has no result. Without `unhealthy`, it means that the
+            sender is a follower.
         replicas_protected: The group has DRBD resources, and all are `ReplicaState.protected` on the sender.
     """
 
@@ -165,7 +172,7 @@ class GroupReport(Struct, frozen=True):
     @property
     def health(self) -> CheckHealth:
         if not self.unhealthy:
-            return CheckHealth.PASSING
+            return CheckHealth.FOLLOWER if self.unchecked else CheckHealth.PASSING
         return CheckHealth.UNKNOWN if self.unchecked else CheckHealth.FAILING
 
     @property

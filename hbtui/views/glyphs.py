@@ -135,6 +135,7 @@ PING_STYLES = {"up": StateStyle("ping", "ok", "up"), "down": StateStyle("bad", "
 CHECK_STYLES = {
     "passing": StateStyle("ok", "ok", "passing"),
     "failing": StateStyle("bad", "bad", "failing"),
+    "follower": StateStyle("off", "muted", "follower"),
     "unknown": StateStyle("unknown", "warn", "unknown"),
 }
 FENCING_STYLES = {

@@ -63,8 +63,9 @@ class GroupDraft:
 
     @property
     def check_prefixes(self) -> list[str]:
-        """The key prefix of each of the group's configured checks, followed by one for a new check."""
-        return [f"check{index}." for index in range(1 + len(self.config.checks if self.config else ()))]
+        """The key prefix of each of the group's configured checks, followed by at least one for a new check."""
+        new_count = max(1, self.template.check_count if self.template else 0)
+        return [f"check{index}." for index in range(new_count + len(self.config.checks if self.config else ()))]
 
     @property
     def web_server(self) -> WizardResource | None:
@@ -231,8 +232,9 @@ class GroupDraft:
     def _list_group_check_changes(self, old_options: Mapping[str, str]) -> Iterator[tuple[str, str]]:
         names = list(self.config.checks if self.config else ())
         group = re.sub(r"[^A-Za-z0-9_.]+", "-", self.options.get("name") or self.group).strip("-.")[:50]
-        kind = self.options.get(f"{self.check_prefixes[-1]}kind", "")
-        names.append(_choose_name(f"{group}-{kind}", names))
+        for prefix in self.check_prefixes[len(names) :]:
+            kind = "leader" if self.options.get(f"{prefix}leader") else self.options.get(f"{prefix}kind", "")
+            names.append(_choose_name(f"{group}-{kind}", names))
         for name, prefix in zip(names, self.check_prefixes, strict=True):
             yield from ((name, text) for text in _list_check_changes(old_options, self.options, prefix))
 

@@ -53,7 +53,7 @@ def build_policy_fields(
     if has_option("check"):
         for prefix in draft.check_prefixes:
             kind = FormField("kind", "Node check", help="Runs on every node. The group leaves a node where it fails.")
-            fields += _build_check_fields(kind, prefix)
+            fields += [*_build_check_fields(kind, prefix), _build_leader_field(prefix)]
         fields.append(
             FormField("all-fail", "If all nodes fail", kind="choice",
                       choices=(("", _("keep the group running")), ("stop", _("stop the group"))),
@@ -87,6 +87,13 @@ def build_policy_fields(
             validate = _build_groups_validator([*other_groups, *configured])
             fields.append(replace(field, hint="none", validate=validate, suggestions=other_groups))
     return fields
+
+
+def _build_leader_field(prefix: str) -> FormField:
+    return FormField(f"{prefix}leader", "Passes on", kind="choice", advanced=True,
+                     choices=(("", _("every working node")), ("true", _("the leader only"))),
+                     visible_if=lambda values: bool(values[f"{prefix}kind"]),
+                     help="For a service that elects its own leader, such as Patroni.")  # fmt: skip
 
 
 def _build_groups_validator(known: Sequence[str]) -> Validator:

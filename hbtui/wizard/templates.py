@@ -10,6 +10,7 @@ from hbtui.wizard.resources import BALANCER_AGENT, DISK_AGENT, ResourceKind, Wiz
 
 DEFAULT_MOUNT_POINT = "/srv/data"  # mounting on /srv itself would hide its contents
 DEFAULT_URL = "http://127.0.0.1/"
+PATRONI_URL = "http://127.0.0.1:8008"  # the default address of its REST API
 
 # The kind, agent and initial values of each part.
 PARTS: dict[str, tuple[ResourceKind, str, Mapping[str, str]]] = {
@@ -46,6 +47,11 @@ class GroupTemplate(Struct, frozen=True):
     requires: str = ""
     options: Mapping[str, str] = {}
 
+    @property
+    def check_count(self) -> int:
+        """The number of group checks in `options`."""
+        return sum(key.endswith(".kind") for key in self.options)
+
 
 CUSTOM = GroupTemplate("app", "Custom", "Virtual IP and any service or agent", ("address", "service"))
 TEMPLATES = (
@@ -65,6 +71,29 @@ TEMPLATES = (
         "checks",
         # A check of a port would fail for a proxy that listens only on the virtual IP, or on another port.
         {"check0.kind": "exec", "check0.exec": "pgrep -x 'haproxy|nginx'"},
+    ),
+    GroupTemplate(
+        "pg",
+        "Patroni",
+        "Virtual IP that follows the PostgreSQL leader",
+        ("address",),
+        "checks",
+        {
+            "check0.kind": "http",
+            "check0.http": f"{PATRONI_URL}/primary",
+            "check0.interval": "1",
+            "check0.timeout": "3",
+            "check0.rise": "1",
+            "check0.fall": "1",
+            "check0.leader": "true",
+            # /primary fails alike on a working replica and on a broken one.
+            "check1.kind": "http",
+            "check1.http": f"{PATRONI_URL}/health",
+            "check1.interval": "1",
+            "check1.timeout": "3",
+            "check1.rise": "1",
+            "all-fail": "stop",
+        },
     ),
     GroupTemplate("vip", "Virtual IP", "Only an address", ("address",)),
     GroupTemplate("lb", "Load balancer", "Virtual IP, real servers (LVS)", ("address", "balancer"), "directors"),

@@ -28,6 +28,7 @@ from tests.support.paths import ROOT
 
 PAGES = sorted((ROOT / "docs/guide").glob("*.md"))
 MARKER = re.compile(r"# /etc/ha\.d/([\w.]+)")
+FOREIGN_MARKER = re.compile(r"# /etc/(?!ha\.d/)")  # a file of another program
 PLAYBOOK_MARKER = "# deploy.yml"  # tests/cluster/config/test_ansible.py runs this block
 PLACEHOLDER_KEY = "YOUR-KEY"
 KEY = "6b1f0c9a7e2d4f58b3a1c0d9e8f70615"
@@ -93,7 +94,7 @@ def find_unmarked(markdown: str) -> list[tuple[int, str]]:
     return [
         (snippet.line, name)
         for snippet in iter_snippets(markdown)
-        if not MARKER.match(snippet.text)
+        if not MARKER.match(snippet.text) and not FOREIGN_MARKER.match(snippet.text)
         for name in (SIGNATURES if snippet.is_block else ["haresources"])
         if re.search(f"^(?:{SIGNATURES[name]})", snippet.text, re.MULTILINE)
     ]

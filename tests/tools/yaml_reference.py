@@ -342,6 +342,12 @@ def _render_check_table() -> str:
         "rise": (count, str(check.rise), "Consecutive successes after which a failing check passes"),
         "fall": (count, str(check.fall), "Consecutive failures after which a passing check fails"),
         "user": ("user name", "root", "The user that runs the command of a `run` check"),
+        "leader": (
+            "`true`, `false`",
+            "`false`",
+            "The check passes only on the [leader of a service](../guide/patroni.md), so a failure on the other nodes "
+            "is no fault. Only for groups with `all_fail: stop`",
+        ),
     }
     return _render_table(KEY_COLUMNS, checks.CHECK_KEYS, rows)
 

@@ -18,7 +18,7 @@ from hbcore.api.schema import ApiStruct, DraftParams, GroupConfigParams, NodeInv
 from hbcore.daemon.api.backend import ABILITIES
 from hbtui.views.glyphs import ASCII, Glyphs
 from hbtui.wizard.catalog import ResourceCatalog
-from hbtui.wizard.resources import parse_spec
+from hbtui.wizard.resources import ADDRESS_KEY, parse_spec
 from screens import group_wizard
 from screens.dialogs.search import SearchEntry, rank_entries
 from screens.group_wizard import GroupWizard
@@ -122,6 +122,21 @@ async def test_health_check_is_added_in_ascii_to_a_group_that_changes_meanwhile(
         await tui.press("escape", "ctrl+r")
         settings = GroupSettings(resource_check=[("httpd", "http=http://127.0.0.1/")])
         assert (await tui.wait_for_preview()).operation.command == EditGroup(group="web", settings=settings)
+
+
+async def test_patroni_template_keeps_both_checks_on_the_policy_page(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with running_wizard(tmp_path, monkeypatch) as tui:
+        wizard = await open_wizard(tui, "a")
+        await tui.press(*["down"] * list(wizard.templates).index("pg"))
+        await tui.until(lambda: wizard.draft.options["name"] == "pg")
+        wizard.draft.resources[0].values[ADDRESS_KEY] = "192.168.100.101/24/eth0"
+        request = wizard.draft.build_request()
+        await tui.click("Policy")
+        await tui.until(lambda: "8008/primary" in tui.text and "8008/health" in tui.text)
+        await tui.press("ctrl+r")
+        assert (await tui.wait_for_preview()).operation.command == request
 
 
 async def test_late_inventory_neither_reverts_the_template_nor_loses_the_web_server(

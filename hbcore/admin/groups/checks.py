@@ -25,7 +25,10 @@ _TARGET_KEYS = {"http": "http", "tcp": "tcp", "exec": "run", "systemd": "systemd
 
 def list_changes(given: CheckSettings) -> CheckChanges:
     """Return the settings that are given, as text."""
-    return {name: str(value) for name, value in msgspec.structs.asdict(given).items() if value is not None}
+    values = {name: value for name, value in msgspec.structs.asdict(given).items() if value is not None}
+    return {
+        name: ("true" if value else "") if isinstance(value, bool) else str(value) for name, value in values.items()
+    }
 
 
 def parse_options(options: Sequence[tuple[str, str]]) -> dict[str, CheckChanges | None]:
@@ -69,4 +72,5 @@ def update_definition(old: CheckData, changes: CheckChanges) -> CheckData:
 def describe_check(check: CheckDef, data: Mapping[str, Any]) -> dict[str, str]:
     """Return the settings that the definition `data` of a check spells out, by field of `CheckSettings`."""
     kind = next(name for name, key in _TARGET_KEYS.items() if key == check.kind)
-    return {kind: mask_secrets(check.target)} | {key: value for key, value in data.items() if key not in KINDS}
+    settings = {key: value for key, value in data.items() if key not in (*KINDS, "leader")}
+    return {kind: mask_secrets(check.target)} | settings | ({"leader": "true"} if check.leader else {})

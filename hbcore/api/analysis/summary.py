@@ -18,7 +18,7 @@ from hbcore.messages import format_message
 
 # With Pacemaker, the detail of a resource is its first parameter, which is usually but not always the address.
 _ADDRESS = re.compile(r"\d+(\.\d+){3}|[0-9A-Fa-f]*(:[0-9A-Fa-f]*){2,7}")
-_CHECK_STATES_WORST_FIRST: tuple[CheckState, ...] = ("failing", "unknown", "passing")
+_CHECK_STATES_WORST_FIRST: tuple[CheckState, ...] = ("failing", "unknown", "follower", "passing")
 
 
 def format_quorum(status: ClusterStatus) -> str:

@@ -39,6 +39,7 @@ def resource_check(invocation: Invocation, resource: str, group: str | None, rem
 @argument("group", help="help-group-full-name")
 @_check_options
 @option("--name", metavar="NAME", help="help-health-check-name")
+@option("--leader/--no-leader", default=None, help="help-health-check-leader")
 @option("--all-fail", type=click.Choice(("keep", "stop")), help="help-health-check-all-fail")
 @edit_options
 def group_check(

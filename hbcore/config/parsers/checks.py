@@ -27,6 +27,7 @@ from hbcore.config.syntax.values import (
     ParseFailure,
     format_config_time,
     make_failure,
+    parse_bool,
     parse_device,
     parse_int,
     parse_time_ns,
@@ -35,7 +36,7 @@ from hbcore.config.syntax.yaml_tree import get_line, get_text, is_null, parse_ma
 from hbcore.model.config import MS, CheckDef, CheckKind, SourceLocation
 
 KINDS = tuple(kind.value for kind in CheckKind)
-CHECK_KEYS = (*KINDS, "interval", "timeout", "rise", "fall", "user")
+CHECK_KEYS = (*KINDS, "interval", "timeout", "rise", "fall", "user", "leader")
 NAME_PATTERN = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}")
 MAX_CHECKS = 256
 MAX_TARGET_CHARS = 1024
@@ -77,7 +78,10 @@ class CheckDefinitions:
         """Return the check in the value of a resource's `check` key. One that is defined inline has no name yet."""
         if node is None or is_null(node):
             return None
-        return self._resolve(node) if isinstance(node, yaml.ScalarNode) else _parse_definition("", node, self._report)
+        check = self._resolve(node) if isinstance(node, yaml.ScalarNode) else _parse_definition("", node, self._report)
+        if check is not None and check.leader:
+            self._report.error(get_line(node), "leader-check-on-resource")
+        return check
 
     def report_unused(self) -> None:
         """Warn about each check that nothing refers to, unless an error may have hidden a reference."""
@@ -137,6 +141,9 @@ def _parse_setting(kind: CheckKind, key: str, word: str) -> tuple[str, str | int
         return f"{key}_ns", ns
     if key in ("rise", "fall"):
         return key, parse_int(word, 1, MAX_THRESHOLD)
+    if key == "leader":
+        value = parse_bool(word)
+        return key, make_failure("yaml-not-boolean", key=key) if isinstance(value, ParseFailure) else value
     if key == "user":
         return key, make_failure("check-user-unused", kind=kind)
     return "target", _TARGET_PARSERS[kind](word)

@@ -250,6 +250,10 @@ def _parse_group(
     all_fail, all_fail_line = parse_choice(entries, "all_fail", ALL_FAIL_CHOICES, report)
     if all_fail and "checks" not in entries:
         report.warning(all_fail_line, "all-fail-unused", group=name)
+    if any(check.leader for check in checks) and all_fail != AllFail.STOP:
+        report.error(all_fail_line or get_line(entries["checks"]), "leader-check-needs-stop", group=name)
+    elif checks and all(check.leader for check in checks):
+        report.warning(get_line(entries["checks"]), "leader-check-alone", group=name)
     group_hooks = hooks.parse(entries, report)
     lines = [
         *(entry.line for _, entry in constraint_entries),

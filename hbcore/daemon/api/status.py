@@ -30,7 +30,7 @@ from hbcore.daemon.uptime import RemoteState, Uptimes
 from hbcore.drbd.details import ReplicaDetails
 from hbcore.engine import controller
 from hbcore.engine.engine import Engine
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, FOLLOWER_BLOCKERS, Blocker
 from hbcore.engine.groups.group import CONFLICT_EXPIRY_NS, Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
@@ -349,7 +349,7 @@ def _build_group(
         "node": (holder or None) if run_state != "stopped" else None,
         "prefer": list(definition.prefer),
         "protection": protection,
-        "reasons": _explain_group(state, group, holder, inputs, now_ns),
+        "reasons": [*_explain_group(state, group, holder, inputs, now_ns), *_explain_leader_checks(group)],
         "resources": resources,
         "exclusive": definition.exclusive,
         "exclusive_reason": make_message(definition.exclusive_reason, source=definition.exclusive_source),
@@ -437,10 +437,11 @@ def _find_failover_blocker(state: EngineState, group: Group, owner: str, now_ns:
     """Return why no other node could take the group over if `owner` failed now; None if one could.
 
     Constraints are ignored, because the related groups would move too. State disks and fence devices raise alarms.
+    A follower counts as a standby, because its service would elect a new leader.
     """
     name = group.definition.display_name
     standbys = [node for node in group.definition.prefer if node != owner]
-    if all(state.find_blocker(node, group, now_ns, CONSTRAINT_BLOCKERS) for node in standbys):
+    if all(state.find_blocker(node, group, now_ns, CONSTRAINT_BLOCKERS | FOLLOWER_BLOCKERS) for node in standbys):
         return make_message("failover-no-standby", group=name, nodes=abbreviate_names(standbys) or "-")
     if state.uses_majority:
         survivors = (node for node in quorum.two_way_nodes(state, now_ns) if node != owner)
@@ -599,10 +600,15 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
     code = _explain_not_running(state, group, now_ns)
     if not code and location in state.peers:
         code = "pinned" if state.pinned_node(group.name) == location else state.find_local_blocker(group, now_ns)
-    codes = [code] if code else []
+    codes = [code] if code and code != Blocker.NOT_LEADER else []  # `_explain_leader_checks` covers that
     if any(_refuses_start(peer, group) for name, peer in state.peers.items() if name != location):
         codes.append("start-failed-peer")
     return [*(make_message(f"why-{code}", **args) for code in dict.fromkeys(codes)), *pin]
+
+
+def _explain_leader_checks(group: Group) -> list[Message]:
+    names = [check.name for check in group.definition.checks if check.leader]
+    return [make_message("why-follows-leader", checks=abbreviate_names(names))] if names else []
 
 
 def _explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
@@ -983,14 +989,21 @@ def _add_check_alarms(state: EngineState, group: Group, now_ns: int, alarm: Call
     if not group.definition.checks or not state.is_enabled(name):
         return
     live, serving = health.list_live_nodes(state, group, now_ns), state.running_node(name, now_ns)
-    failing = [node for node in live if health.node_health(state, group, node) is CheckHealth.FAILING]
+    results = {node: health.node_health(state, group, node) for node in live}
+    failing = [node for node in live if results[node] is CheckHealth.FAILING]
     standbys = [node for node in failing if node != serving and not state.is_standby(node)]
     if serving in failing:
         alarm("alarm-check-active", name, "critical", group=display_name, node=serving)
     if not serving and health.is_barred_everywhere(state, group, now_ns):
-        alarm("alarm-check-stopped", name, "critical", group=display_name, nodes=abbreviate_names(standbys))
+        code = "alarm-no-leader" if group.definition.follows_leader else "alarm-check-stopped"
+        barred = [node for node in live if not state.is_standby(node)]
+        alarm(code, name, "critical", group=display_name, nodes=abbreviate_names(barred))
     elif standbys:
         alarm("alarm-check-standby", name, "warning", group=display_name, nodes=abbreviate_names(standbys))
+    leaders = [node for node in live if results[node] is CheckHealth.PASSING and group.definition.follows_leader]
+    # In a switchover, the new leader's check may run before the old one's.
+    if len(leaders) > 1 and not health.is_settling(state, group, now_ns):
+        alarm("alarm-several-leaders", name, "critical", group=display_name, nodes=abbreviate_names(leaders))
 
 
 def _running_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:

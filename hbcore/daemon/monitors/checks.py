@@ -73,6 +73,10 @@ class CheckRecord(Struct):
     checked_at: float | None = None
     renewed_s: float = 0.0
 
+    @property
+    def state(self) -> CheckState:
+        return "follower" if self.passing is False and self.use.definition.leader else STATE_NAMES[self.passing]
+
 
 def compute_max_age_s(check: CheckDef) -> float:
     """Return how long a result stays valid: until the next run has timed out, plus a margin."""
@@ -137,7 +141,7 @@ class CheckSupervisor:
                 name=record.use.definition.name,
                 resource=record.use.resource,
                 kind=record.use.definition.kind.value,
-                state=STATE_NAMES[record.passing],
+                state=record.state,
                 since=record.since,
                 checked_at=record.checked_at,
                 output=record.output,

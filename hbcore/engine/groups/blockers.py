@@ -25,6 +25,7 @@ class Blocker(StrEnum):
     # Health checks (hbcore.engine.policy.health).
     CHECK_FAILED = "check-failed-here"
     CHECK_UNKNOWN = "check-unknown-here"
+    NOT_LEADER = "not-leader-here"  # only a leader check fails
     CHECK_PENDING = "check-pending"  # a first result that is still due may decide where the group starts
     LESS_HEALTHY = "less-healthy"  # an eligible peer passes the checks, and this node does not
     # DRBD (hbcore.engine.policy.replication_rules).
@@ -59,6 +60,7 @@ class Blocker(StrEnum):
     PEER_ISOLATED = "peer-isolated"  # the peer's connectivity check fails
     PEER_CHECK_FAILED = "check-failed-peer"
     PEER_CHECK_UNKNOWN = "check-unknown-peer"
+    PEER_NOT_LEADER = "not-leader-peer"
     PEER_REPLICA_NOT_IN_SYNC = "peer-replica-not-in-sync"
 
 
@@ -91,7 +93,7 @@ START_ONLY_BLOCKERS = frozenset(
 CONSTRAINT_BLOCKERS = frozenset({Blocker.AFTER, Blocker.TOGETHER, Blocker.APART})
 # Peers derive these from `GroupReport.health`, so they do not affect `GroupReport.ready`.
 LOCAL_CHECK_BLOCKERS = frozenset(
-    {Blocker.CHECK_FAILED, Blocker.CHECK_UNKNOWN, Blocker.CHECK_PENDING, Blocker.LESS_HEALTHY}
+    {Blocker.CHECK_FAILED, Blocker.CHECK_UNKNOWN, Blocker.CHECK_PENDING, Blocker.LESS_HEALTHY, Blocker.NOT_LEADER}
 )
 # `hbctl drbd promote` lifts these.
 STALE_DATA_BLOCKERS = frozenset({Blocker.REPLICA_STALE, Blocker.REPLICA_UNVERIFIED, Blocker.REPLICA_UNCONFIRMED})
@@ -99,5 +101,6 @@ STALE_DATA_BLOCKERS = frozenset({Blocker.REPLICA_STALE, Blocker.REPLICA_UNVERIFI
 REPLICA_BLOCKERS = frozenset(
     {*STALE_DATA_BLOCKERS, Blocker.REPLICA_SPLIT_BRAIN, Blocker.REPLICA_UNUSABLE, Blocker.PEER_REPLICA_NOT_IN_SYNC}
 )
+FOLLOWER_BLOCKERS = frozenset({Blocker.NOT_LEADER, Blocker.PEER_NOT_LEADER})  # removed by the service's own election
 STANDBY_BLOCKERS = frozenset({Blocker.STANDBY_HERE, Blocker.PEER_STANDBY})  # removed by `hbctl online`
 FAILURE_BLOCKERS = frozenset({Blocker.FAILED_HERE, Blocker.PEER_FAILED})  # removed by `hbctl group cleanup`

@@ -33,7 +33,8 @@ class GroupChecks(Struct):
 
     @property
     def failing(self) -> list[CheckState]:
-        return [check for check in self.by_name.values() if check.passing is False]
+        """The checks whose failure is a fault, which excludes leader checks."""
+        return [check for check in self.by_name.values() if check.passing is False and not check.definition.leader]
 
     def use_definitions(self, definitions: Iterable[CheckDef]) -> None:
         """Replace the list of checks. Those with an unchanged definition keep their result."""
@@ -47,12 +48,17 @@ class GroupChecks(Struct):
             self.since_ns = now_ns
 
     def record_result(self, event: CheckChanged, log: GroupLog, now_ns: int) -> None:
-        """Record and log a change of state. A first result that passes is routine, and is not logged."""
+        """Record and log a change of state. A first result that is no fault is routine, and is not logged."""
         check = self.by_name.get(event.check)
         if check is None or check.passing is event.passing:
             return
         if event.passing is None:
             log.add("check-result-lost", "warning", "failure", check=event.check)
+        elif check.definition.leader:
+            if check.since_ns and event.passing:
+                log.add("check-leader", check=event.check)
+            elif check.since_ns:
+                log.add("check-follower", check=event.check, detail=event.output)
         elif not event.passing:
             log.add("check-failed", "error", "failure", check=event.check, detail=event.output)
         elif check.since_ns:
@@ -63,6 +69,7 @@ class GroupChecks(Struct):
     def _update_health(self, now_ns: int) -> None:
         results = {check.passing for check in self.by_name.values()}
         health = CheckHealth.UNKNOWN if None in results else CheckHealth.PASSING
-        health = CheckHealth.FAILING if False in results else health
+        if False in results:
+            health = CheckHealth.FAILING if self.failing else CheckHealth.FOLLOWER
         if health is not self.health:
             self.health, self.since_ns = health, now_ns

@@ -65,7 +65,7 @@ def forecast_local_moves(state: EngineState, proposed: ProposedGroups, now_ns: i
             code = "plan-moves-to-preferred" if placement.code == "failback" else ""
             outage_ns = planner.estimate_outage_ns(group)
             steps.append(PlanStep("move", name, state.node_name, placement.node, outage_ns, code))
-        elif placement.node is None and placement.code == Blocker.CHECK_FAILED and not group.frozen:
+        elif placement.node is None and placement.code != Blocker.STOPPED and not group.frozen:
             steps.append(PlanStep("stop", name, state.node_name))
     return steps
 
@@ -97,7 +97,9 @@ def forecast_change(
     predicted = constraints.predict_locations(future.ranked_definitions, locations, {*moves, *frozen}, (), can_run)
     steps = [PlanStep("stop", name, node) for name, node in current.items() if node and name not in future.groups]
     for name, node in predicted.items():
-        if name in new_groups:
+        if name in new_groups and node and new_groups[name].definition.follows_leader:
+            steps.append(PlanStep("start", name, code="plan-starts-on-leader"))  # its checks have not run yet
+        elif name in new_groups:
             steps.append(PlanStep("start", name, node) if node else PlanStep("blocked", name, code="cannot-start-yet"))
         elif current.get(name) and locations[name] and name not in frozen:
             if node != locations[name]:

@@ -403,6 +403,11 @@ def _plan_standby(state: EngineState, command: Command, now_ns: int) -> CommandP
         return _build_pin_plan(state, command, steps, now_ns)
     steps.append(PlanStep("mode", node, node, "", -1, "mode-standby", (("node", node),)))
     warnings = list(warn_of_unhealthy_targets(state, steps))
+    warnings += [
+        ("standby-may-lead", (("group", group.name), ("node", node)))
+        for group in state.groups.values()
+        if group.definition.follows_leader and node in group.definition.prefer
+    ]
     if len(online_nodes) == 1:
         warnings.append(("no-backup-left", (("node", online_nodes[0]),)))
     return CommandPlan(

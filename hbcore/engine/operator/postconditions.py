@@ -22,7 +22,7 @@ from hbcore.engine.policy import health, maintenance
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.model.commands import CommandPlan, CommandVerb, MessageArgs
-from hbcore.model.heartbeat import CheckHealth, GroupRunState
+from hbcore.model.heartbeat import GroupRunState
 
 STOPPED_STATES = (GroupRunState.STOPPED, GroupRunState.FAILED)
 
@@ -148,7 +148,7 @@ def _check_planned_locations(state: EngineState, pending: PendingCommand, now_ns
 
 def _is_passed_over(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
     """True if a check fails on `node`, so that the group stays stopped or on another node."""
-    if health.node_health(state, group, node) is not CheckHealth.FAILING:
+    if not health.node_health(state, group, node).has_failed:
         return False
     running = state.running_node(group.name, now_ns)
     return bool(

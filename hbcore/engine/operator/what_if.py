@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 
-from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.blockers import FOLLOWER_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import quorum
 from hbcore.engine.policy import constraints, health, replication
@@ -61,6 +61,7 @@ def forecast_node_loss(
             predicted[name],
             survivors,
             can_decide and quorum.can_elect(state, group, survivors),
+            find_blocker,
         )
     ]
     warnings = (_build_redundancy_warning(state, survivors, can_decide), *warn_of_unhealthy_targets(state, steps))
@@ -93,7 +94,13 @@ def _build_redundancy_warning(state: EngineState, survivors: list[str], can_deci
 
 
 def _forecast_group(
-    state: EngineState, group: Group, source: str, target: str, survivors: list[str], can_decide: bool
+    state: EngineState,
+    group: Group,
+    source: str,
+    target: str,
+    survivors: list[str],
+    can_decide: bool,
+    find_blocker: BlockerLookup,
 ) -> Iterator[PlanStep]:
     """Yield the forecast for one group; nothing if it is not running or is unaffected.
 
@@ -112,7 +119,9 @@ def _forecast_group(
     ):
         return
     if not can_decide or not target:
-        yield PlanStep("stop", group.name, source, code="" if not can_decide else "no-node-left")
+        has_follower = any(find_blocker(group, node) in FOLLOWER_BLOCKERS for node in survivors)
+        reason = "plan-awaits-leader" if has_follower else "no-node-left"
+        yield PlanStep("stop", group.name, source, code=reason if can_decide else "")
         return
     if source not in survivors and (blocker := replication.forecast_takeover_blocker(state, group, source)):
         nodes = (("replica_node", target), ("partner_node", source))

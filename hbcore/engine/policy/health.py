@@ -4,7 +4,8 @@
 - `find_deferral`: in either mode, this node leaves the group to an eligible node that passes.
 - `find_target_blocker`: a move that could wait, such as a failback, never goes to a node that does not pass.
 
-A node without a result counts as unhealthy, but keeps what it already runs. Nothing here changes any state.
+A node without a result counts as unhealthy, but keeps what it already runs. A follower, on which only leader checks
+fail, is barred like a failing node. Nothing here changes any state.
 """
 
 from __future__ import annotations
@@ -23,8 +24,16 @@ if TYPE_CHECKING:
     from hbcore.engine.state import EngineState
 
 CHECKER_STARTUP_NS = 3 * SECOND  # allowed for starting the checker process on a busy host
-_LOCAL_BLOCKERS = {CheckHealth.FAILING: Blocker.CHECK_FAILED, CheckHealth.UNKNOWN: Blocker.CHECK_UNKNOWN}
-_PEER_BLOCKERS = {CheckHealth.FAILING: Blocker.PEER_CHECK_FAILED, CheckHealth.UNKNOWN: Blocker.PEER_CHECK_UNKNOWN}
+_LOCAL_BLOCKERS = {
+    CheckHealth.FAILING: Blocker.CHECK_FAILED,
+    CheckHealth.UNKNOWN: Blocker.CHECK_UNKNOWN,
+    CheckHealth.FOLLOWER: Blocker.NOT_LEADER,
+}
+_PEER_BLOCKERS = {
+    CheckHealth.FAILING: Blocker.PEER_CHECK_FAILED,
+    CheckHealth.UNKNOWN: Blocker.PEER_CHECK_UNKNOWN,
+    CheckHealth.FOLLOWER: Blocker.PEER_NOT_LEADER,
+}
 
 
 def node_health(state: EngineState, group: Group, node: str) -> CheckHealth:
@@ -53,9 +62,10 @@ def select_healthy(state: EngineState, group: Group, nodes: Iterable[str]) -> li
     return [node for node in nodes if is_healthy(state, group, node)] or nodes
 
 
-def must_stop(group: Group) -> bool:
-    """True if the group must not run on this node, even as a last resort, because a check fails here."""
-    return group.definition.all_fail is AllFail.STOP and group.checks.health is CheckHealth.FAILING
+def find_stop_reason(group: Group) -> str:
+    """Return the blocker code if a check fails here and the group must not run even as a last resort; otherwise ""."""
+    must_stop = group.definition.all_fail is AllFail.STOP and group.checks.health.has_failed
+    return _LOCAL_BLOCKERS[group.checks.health] if must_stop else ""
 
 
 def list_live_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
@@ -79,7 +89,7 @@ def is_barred_everywhere(state: EngineState, group: Group, now_ns: int) -> bool:
     if group.definition.all_fail is not AllFail.STOP:
         return False
     nodes = (node for node in list_live_nodes(state, group, now_ns) if not state.is_standby(node))
-    return {node_health(state, group, node) for node in nodes} == {CheckHealth.FAILING}
+    return {node_health(state, group, node).has_failed for node in nodes} == {True}
 
 
 def find_target_blocker(state: EngineState, group: Group, node: str) -> str:

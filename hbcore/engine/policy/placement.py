@@ -52,10 +52,12 @@ def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement
         return Placement(state.node_name, delay)
     if local_blocker and eligible:
         return Placement(eligible[0], local_blocker)
-    if health.must_stop(group):
-        return Placement(None, Blocker.CHECK_FAILED)
+    if reason := health.find_stop_reason(group):
+        return Placement(None, reason)
     if group.checks.health is CheckHealth.FAILING:  # only `health.find_deferral` moves it, not a failback or a pin
         return Placement(state.node_name, local_blocker or Blocker.CHECK_FAILED)
+    if group.definition.follows_leader:  # neither a failback nor a pin overrules the service's election
+        return Placement(state.node_name, local_blocker)
     pinned = state.pinned_node(group.name)
     if pinned == state.node_name:
         return Placement(pinned, "pinned")

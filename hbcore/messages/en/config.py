@@ -499,6 +499,12 @@ HEALTH_CHECKS = {
     "check-undefined": "check {name} is not defined: add it to the top-level `checks` section",
     "check-undefined-near": "check {name} is not defined; did you mean {closest}?",
     "check-unused": "check {name} never runs: add it to a group's `checks` or a resource's `check`, or remove it",
+    "leader-check-on-resource": "`leader` applies only to the checks of a group: remove it, or list the check in the "
+    "group's `checks`",
+    "leader-check-needs-stop": "group {group} has a check with `leader: true`, but would keep running on a node that "
+    "is not the leader: set `all_fail: stop`",
+    "leader-check-alone": "group {group} has only leader checks, so a broken follower goes unnoticed: add a check that "
+    "passes on every working node, such as Patroni's /health",
     "all-fail-unused": "`all_fail` has no effect, because group {group} has no `checks`",
 }
 

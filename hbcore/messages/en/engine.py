@@ -276,6 +276,21 @@ MESSAGES: dict[str, str] = {
     "check-failed-on-node": "{group} was not started on {node}, because a health check fails there",
     "start-no-healthy-node": "{group} cannot start until a node passes its health checks (all_fail: stop). It then "
     "starts automatically",
+    "check-leader": "{group}: {node} has become the leader, according to check {check}",
+    "check-follower": "{group}: {node} is not the leader, according to check {check}: {detail}",
+    "cause-not-leader-here": "no longer the leader",
+    "why-not-leader-here": "{node} is not the leader",
+    "why-not-leader-peer": "{peer} is not the leader",
+    "why-follows-leader": "follows the leader (check {checks}). Failover and data safety are up to the service that "
+    "elects it, such as Patroni",
+    "alarm-no-leader": "{group} is stopped because there is no healthy leader among {nodes}. Inspect the service that "
+    "elects it, for example with `patronictl list`",
+    "alarm-several-leaders": "The leader check of {group} passes on several nodes: {nodes}. The service may have a "
+    "split brain, or the check does not test for leadership",
+    "plan-starts-on-leader": "on the node that its check reports as the leader",
+    "plan-awaits-leader": "until its service elects a new leader; it then starts there",
+    "standby-may-lead": "{group} stops if {node} becomes the leader while in standby. Exclude it from the election, "
+    "for example with Patroni's nofailover tag",
     "why-witness-here": "{node} is a witness: it votes but runs no groups",
     "why-no-quorum": "quorum lost",
     "cause-no-quorum": "quorum lost",

@@ -97,6 +97,8 @@ MESSAGES: dict[str, str] = {
     "help-health-check-remove": "remove the check",
     "help-health-check-name": "name of the check (default: GROUP-KIND); needed for several checks of one kind, or to "
     "use another group's check",
+    "help-health-check-leader": "the check passes only on the leader of a service such as Patroni; needs --all-fail "
+    "stop",
     "help-health-check-all-fail": "if no node passes, keep the group running (default) or stop it",
     "check-no-target": "Specify what to check, with one of: {options}.",
     "check-ambiguous": "{group} has several checks: select one of {known} with --name.",

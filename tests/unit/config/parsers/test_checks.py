@@ -100,6 +100,21 @@ def test_invalid_use_is_reported(options: str, code: str, severity: Severity) ->
 
 
 @pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        ("{checks: [a, b], all_fail: stop}", []),
+        ("{checks: [a, b]}", [("leader-check-needs-stop", Severity.ERROR)]),
+        ("{checks: b, resources: {httpd: {check: a}}}", [("leader-check-on-resource", Severity.ERROR)]),
+        ("{checks: a, all_fail: stop, resources: {httpd: {check: b}}}", [("leader-check-alone", Severity.WARNING)]),
+    ],
+)
+def test_leader_check_needs_stop_and_a_second_check(options: str, expected: list[tuple[str, Severity]]) -> None:
+    checks = "{a: {link: lo, leader: true}, b: {link: lo, leader: false}}"
+    _, problems = parse_config("", f"checks: {checks}\ngroups: {{10.0.0.1: {options}}}\n")
+    assert [(problem.code, problem.severity) for problem in problems] == expected
+
+
+@pytest.mark.parametrize(
     ("command", "operators"),
     [("ps ax | grep x", ["|"]), ("pidof x>/dev/null", [">"]), ("kill -0 $(cat x)", ["$("]), ("sh -c 'a | b' \\;", [])],
 )

@@ -105,3 +105,10 @@ def test_forecast_shows_the_stop_of_a_group_whose_check_fails_everywhere(nodes: 
     sim = MajoritySim(replace(config, groups=(group,)), fail_check)
     assert forecast(sim, ProposedGroups((group,), True)) == []
     assert forecast(sim, ProposedGroups((replace(group, all_fail=AllFail.STOP),), True)) == [("stop", "a", "node1", "")]
+
+
+def test_forecast_names_no_node_for_a_new_group_that_follows_a_leader() -> None:
+    config = build_cluster(3)
+    check = CheckDef("leader", CheckKind.TCP, "127.0.0.1:80", leader=True)
+    group = replace(make_group("a", config.resource_nodes), checks=(check,), all_fail=AllFail.STOP)
+    assert forecast(MajoritySim(config), ProposedGroups((*config.groups, group), True)) == [("start", "a", "", "")]

@@ -22,6 +22,8 @@ from hbtui.wizard.fields import build_resource_fields, find_errors
 from hbtui.wizard.findings import assign_findings
 from hbtui.wizard.resources import ADDRESS_KEY, SERVICE_KEY, Problems, load_resource, parse_spec
 from hbtui.wizard.templates import TEMPLATES
+from tests.support.command_lines import iter_command_lines
+from tests.support.paths import ROOT
 
 TEMPLATES_BY_NAME = {template.name: template for template in TEMPLATES}
 CONFIG = GroupConfigInfo(
@@ -85,6 +87,13 @@ def test_templates_produce_one_request_with_their_checks() -> None:
     )
     web.has_checks = False
     assert web.build_request().settings == GroupSettings(name="web2")
+
+
+def test_patroni_template_matches_the_command_in_the_guide() -> None:
+    (argv,) = (argv for argv in iter_command_lines((ROOT / "docs/guide/patroni.md").read_text()) if "--check" in argv)
+    checks = [(argv[index + 1], argv[index + 2]) for index, word in enumerate(argv) if word == "--check"]
+    settings = start("pg").build_request().settings
+    assert (settings.all_fail, sorted(settings.check)) == ("stop", sorted(checks))
 
 
 def test_another_template_keeps_what_was_entered_but_not_the_old_defaults() -> None:
