@@ -1567,6 +1567,7 @@ class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
         failback: That setting in hbcore.yaml; "" if it is omitted.
         checks: The group's health checks by name, each as in `ResourceConfigInfo.check`.
         all_fail: That setting in hbcore.yaml; "" if it is omitted.
+        stale_data: That setting in hbcore.yaml; "" if it is omitted.
     """
 
     preferred_node: str
@@ -1579,6 +1580,7 @@ class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
     failback: str = ""
     checks: dict[str, dict[str, str]] = {}
     all_fail: str = ""
+    stale_data: str = ""
 
 
 class RequestParams(ApiStruct, frozen=True, kw_only=True):

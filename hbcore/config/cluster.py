@@ -34,6 +34,7 @@ from hbcore.model.config import (
     Resource,
     Severity,
     SourceLocation,
+    StaleData,
     Timing,
 )
 from hbcore.model.timing import STANDARD
@@ -116,6 +117,7 @@ def build_draft(
     # An incomplete node list would cause a follow-up error for every group.
     if len(nodes) >= members.MIN_NODES and not parsed.ha_cf.has_invalid_node_line:
         _check_group_nodes(parsed.groups, nodes, witnesses, resources_report)
+        _check_drbd_nodes(parsed.groups, [node for node in nodes if node not in witnesses], resources_report)
     _check_addresses(parsed, resources_report)
     _check_block_devices(parsed.groups, resources_report)
     _check_shared_services(parsed.groups, resources_report)
@@ -133,6 +135,7 @@ def build_draft(
         _build_group(g, prefer, options.get(g.name), file_names, yaml_report)
         for g, prefer in zip(parsed.groups, preferences, strict=True)
     )
+    groups = tuple(_apply_drbd_rules(g, options.get(g.name), parsed.ha_cf, yaml_report) for g in groups)
     groups = _apply_guard_modes(groups, parsed, options, yaml_report)
     groups = apply_constraints(
         groups, {name: group_options.constraint_entries for name, group_options in options.items()}, yaml_report
@@ -217,7 +220,19 @@ def _build_group(
         checks=options.checks if options else (),
         all_fail=options.all_fail if options else AllFail.KEEP,
         disabled=resources[enabled_count:],
+        stale_data=options.stale_data if options else StaleData.CONFIRM,
     )
+
+
+def _apply_drbd_rules(group: GroupDef, options: GroupOptions | None, ha_cf: HaCf, report: ProblemReport) -> GroupDef:
+    """Check the settings that depend on whether a group has DRBD, and give a DRBD group manual failback by default."""
+    if not any(resource.drbd_resource for resource in (*group.resources, *group.disabled)):
+        if options is not None and options.stale_data_line:
+            report.error(options.stale_data_line, "stale-data-no-drbd", group=group.display_name)
+        return group
+    if options is not None and options.exclusive is False:
+        report.error(options.exclusive_line, "drbddisk-not-exclusive", group=group.display_name)
+    return replace(group, failback=False) if group.failback is None and ha_cf.auto_failback is None else group
 
 
 def _count_enabled(resources: Sequence[Resource], options: GroupOptions, report: ProblemReport) -> int:
@@ -329,6 +344,14 @@ def _check_group_nodes(
                 break
 
 
+def _check_drbd_nodes(groups: Sequence[GroupLine], resource_nodes: Sequence[str], report: ProblemReport) -> None:
+    """Reject a DRBD resource if more than two nodes run groups: the replication rules know only one peer."""
+    for group in groups if len(resource_nodes) > members.MIN_RESOURCE_NODES else ():
+        for resource, line in zip(group.resources, group.resource_lines, strict=True):
+            if resource.drbd_resource:
+                report.error(line, "drbddisk-node-count", name=resource.drbd_resource, nodes=", ".join(resource_nodes))
+
+
 def _check_addresses(parsed: ParsedFiles, report: ProblemReport) -> None:
     """Reject a virtual IP address that is used twice, or that is also a ping target or a unicast peer."""
     pings = {p.word: p.line for p in parsed.ha_cf.ping_targets}
@@ -349,10 +372,14 @@ def _check_addresses(parsed: ParsedFiles, report: ProblemReport) -> None:
 
 
 def _check_block_devices(groups: Sequence[GroupLine], report: ProblemReport) -> None:
-    """Reject a block device that two groups mount, since running them on different nodes would corrupt it."""
+    """Reject a block device that two groups mount or promote: running them on different nodes would corrupt it."""
     first_use: dict[str, tuple[GroupLine, int]] = {}
     for group in groups:
         for resource, line in zip(group.resources, group.resource_lines, strict=True):
+            if resource.drbd_resource:
+                other, other_line = first_use.setdefault(format_resource(resource), (group, line))
+                if other is not group:
+                    report.error(line, "drbddisk-duplicate", name=resource.drbd_resource, other=other_line)
             device, _, fstype = resource.filesystem or ("", "", "")
             path = to_device_path(device)
             if not path.startswith("/dev/") or fstype in CLUSTER_FILE_SYSTEMS:
@@ -367,7 +394,7 @@ def _check_shared_services(groups: Sequence[GroupLine], report: ProblemReport) -
     group_by_spec: dict[str, str] = {}
     for group in groups:
         for resource, line in zip(group.resources, group.resource_lines, strict=True):
-            if resource.address is not None:
+            if resource.address is not None or resource.drbd_resource:
                 continue
             spec = format_resource(resource)
             if group_by_spec.get(spec, group.name) != group.name:

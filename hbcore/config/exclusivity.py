@@ -25,8 +25,10 @@ def classify_group(resources: Sequence[Resource]) -> tuple[bool, str, str]:
 
     Returns:
         Whether it is exclusive, the message code of the reason, and the name of the deciding resource. That is the
-        first exclusive resource, or the first resource if none is exclusive.
+        DRBD resource, the first exclusive resource, or the first resource if none is exclusive.
     """
+    if volume := next((r for r in resources if r.drbd_resource), None):
+        return True, "weight-drbd", volume.drbd_resource
     exclusive = next((r for r in resources if not _is_non_exclusive(r)), None)
     if exclusive is not None:
         return True, "weight-unknown-agent", exclusive.name

@@ -97,6 +97,7 @@ def _build_group() -> Schema:
         failback=_choice_or_delay(hbcore_yaml.FAILBACK_CHOICES),
         **dict.fromkeys(RELATIONS, _one_or_list(_SCALAR)),
         exclusive=_boolean(),
+        stale_data=_choice(hbcore_yaml.STALE_DATA_CHOICES),
         guard=_choice(hbcore_yaml.GUARD_CHOICES),
         checks={"anyOf": [_NULL, *_one_or_list(_SCALAR)["anyOf"]]},
         all_fail=_choice(hbcore_yaml.ALL_FAIL_CHOICES),

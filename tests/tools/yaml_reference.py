@@ -235,6 +235,11 @@ def _render_group_table(group: GroupDef) -> str:
             "[depends on the resources](#exclusive)",
             "Whether the group must never run on two nodes at once",
         ),
+        "stale_data": (
+            _format_literals(hbcore_yaml.STALE_DATA_CHOICES),
+            f"`{group.stale_data}`",
+            "Whether a [DRBD](../guide/drbd.md#stale_data) replica that may be stale needs an operator's confirmation",
+        ),
         "guard": (
             _format_literals(hbcore_yaml.GUARD_CHOICES),
             "top-level `guard`",

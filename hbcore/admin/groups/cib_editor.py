@@ -192,6 +192,7 @@ def _resolve_settings(draft: CibDraft, given: GroupSettings) -> CibGroupSettings
         "--exclusive" if given.exclusive else "--no-exclusive": given.exclusive is not None,
         "--auto-exclusive": given.auto_exclusive,
         "--failback": given.failback is not None,
+        "--stale-data": given.stale_data is not None,
         "--check": bool(given.check),
         "--resource-check": bool(given.resource_check),
         "--all-fail": given.all_fail is not None,

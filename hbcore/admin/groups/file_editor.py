@@ -198,6 +198,7 @@ class GroupFileEditor:
             failback=data.get("failback", ""),
             checks={check.name: checks.describe_check(check, definitions[check.name]) for check in options.checks},
             all_fail=data.get("all_fail", ""),
+            stale_data=data.get("stale_data", ""),
         )
 
     def _describe_resource(
@@ -400,6 +401,7 @@ class GroupFileEditor:
             exclusive="auto" if given.auto_exclusive else given.exclusive,
             title=given.name,
             failback=_parse_failback(given.failback),
+            stale_data=given.stale_data,
             policies=policies,
         )
         with _refuse_unsafe_edit():

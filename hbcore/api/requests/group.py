@@ -36,6 +36,7 @@ class GroupSettings(OptionSet, frozen=True, kw_only=True):
             `CheckSettings`. An empty second item removes the check (hbcored only).
         check: Checks that a node must pass to run the group, likewise as pairs of a check's name and KEY=VALUE.
         all_fail: Whether the group keeps running or stops if no node passes its checks (hbcored only).
+        stale_data: Whether a DRBD replica that may be stale is promoted only after a confirmation (hbcored only).
     """
 
     prefer: str | None = None
@@ -51,6 +52,7 @@ class GroupSettings(OptionSet, frozen=True, kw_only=True):
     resource_check: PairList = []
     check: PairList = []
     all_fail: Literal["keep", "stop", ""] | None = None
+    stale_data: Literal["confirm", "allow", ""] | None = None
 
     @property
     def constraints(self) -> dict[str, list[str]]:

@@ -38,6 +38,12 @@ _settings_options = combine_decorators(
     option(
         "--all-fail", metavar="keep|stop", type=click.Choice(("keep", "stop", "")), help="help-health-check-all-fail"
     ),
+    option(
+        "--stale-data",
+        metavar="confirm|allow",
+        type=click.Choice(("confirm", "allow", "")),
+        help="help-group-stale-data",
+    ),
 )
 
 

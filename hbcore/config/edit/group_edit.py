@@ -47,6 +47,7 @@ class GroupEdit(Struct, frozen=True):
         exclusive: Whether the group is exclusive; "auto" removes the setting, so that its resources decide.
         title: The display name; "" removes it.
         failback: The value of that key in hbcore.yaml; "" removes the setting.
+        stale_data: Likewise.
         replaced: The new text of resources, by index.
         removed: The indexes of the resources to remove.
         added: (index of the preceding resource, new resource) pairs.
@@ -58,6 +59,7 @@ class GroupEdit(Struct, frozen=True):
     exclusive: ExclusiveOption = None
     title: str | None = None
     failback: str | None = None
+    stale_data: str | None = None
     replaced: Mapping[int, str] = field(default_factory=dict)
     removed: Sequence[int] = ()
     added: Sequence[tuple[int, str]] = ()
@@ -308,7 +310,8 @@ def _finish_edit(
 def _apply_yaml_options(yaml: str, group: GroupLine, change: GroupEdit) -> str:
     group_path = ("groups", group.name)
     exclusive = {None: None, "auto": "", True: "true", False: "false"}[change.exclusive]
-    for key, value in {"exclusive": exclusive, "name": change.title, "failback": change.failback}.items():
+    options = {"exclusive": exclusive, "name": change.title, "failback": change.failback}
+    for key, value in (options | {"stale_data": change.stale_data}).items():
         if value:
             yaml = yaml_edit.set_data(yaml, (*group_path, key), value)
         elif value == "" and yaml:

@@ -244,7 +244,7 @@ class _HaCfParser:
         if program in ha_cf_directives.BUILT_IN_PROGRAMS:
             self.report.note(line, "respawn-built-in", program=program)
         elif program == "dopd":
-            self.report.warning(line, "respawn-dopd")
+            self.report.error(line, "respawn-dopd")
         elif program in ha_cf_directives.UNNEEDED_PROGRAMS:
             self.report.note(line, "respawn-obsolete", program=program)
         elif len(self.programs) >= MAX_RESPAWN_PROGRAMS:

@@ -22,7 +22,7 @@ from hbcore.config.syntax import address, values
 from hbcore.config.syntax.lines import ConfigLine, ProblemReport, iter_lines, split_words
 from hbcore.config.syntax.paste_artifacts import BLANKS
 from hbcore.config.syntax.values import ParseFailure, make_failure
-from hbcore.model.config import Problem, Resource
+from hbcore.model.config import DRBD_AGENT, Problem, Resource
 from hbcore.model.heartbeat import MAX_GROUPS, MAX_NAME
 from hbcore.redact import is_secret_name, mask_secrets
 
@@ -38,6 +38,8 @@ _UNIT_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.\\:@-]*")  # systemd.unit(5)
 _OCF_AGENT = re.compile(r"[A-Za-z0-9_-]+:[A-Za-z0-9_][A-Za-z0-9_.-]*")
 _OCF_PARAM = re.compile(r"[A-Za-z_][A-Za-z0-9_]*=.*")
 _SCRIPT_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.+@-]*")
+# The name is the subject of an override in heartbeats. drbdadm takes "all" for every resource.
+_DRBD_RESOURCE = re.compile(rf"(?!all$)[A-Za-z0-9_][A-Za-z0-9_.+@-]{{0,{MAX_NAME - 1}}}")
 
 
 class GroupLine(Struct, frozen=True):
@@ -238,6 +240,8 @@ def _parse_resource(word: str) -> Resource | ParseFailure:
         )
     if len(word) > MAX_RESOURCE_CHARS:
         return make_failure("resource-long", limit=MAX_RESOURCE_CHARS)
+    if kind == DRBD_AGENT and (len(args) != 1 or _DRBD_RESOURCE.fullmatch(args[0]) is None):
+        return make_failure("drbddisk-argument", value=word, limit=MAX_NAME)
     return Resource(kind, "script", kind, tuple(args))
 
 

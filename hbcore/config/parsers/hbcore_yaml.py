@@ -19,6 +19,7 @@
         prefer: [node4, node2]               # takeover order after the node named in haresources
         failback: manual                     # stay when the preferred node returns; auto moves the group back
         takeover: after 5m                   # delay after the owner is lost; or auto, or manual (on command only)
+        stale_data: allow                    # promote a DRBD replica that may be stale; or confirm
         together: web                        # run on the same node as this group, or list of groups
         apart: mail                          # run on a different node than this group, if there is one
         after: ldap                          # start once this group is running
@@ -72,6 +73,7 @@ from hbcore.model.config import (
     OnFail,
     Problem,
     ResourcePolicy,
+    StaleData,
 )
 from hbcore.model.timing import PROFILES
 
@@ -97,6 +99,7 @@ GROUP_KEYS = (
     "failback",
     *RELATIONS,
     "exclusive",
+    "stale_data",
     "guard",
     "checks",
     "all_fail",
@@ -109,6 +112,7 @@ RESERVED_KEYS = ("two_node", "no_quorum", "arbiter", "links", "nodes", "ping", "
 GUARD_CHOICES = tuple(g.value for g in GuardMode)
 FAILBACK_CHOICES = ("auto", "manual", "after 10s")  # "after" accepts any duration
 ALL_FAIL_CHOICES = tuple(a.value for a in AllFail)
+STALE_DATA_CHOICES = tuple(s.value for s in StaleData)
 QUORUM_CHOICES = ("auto", "majority")
 ON_FAIL_CHOICES = tuple(o.value for o in OnFail)
 MONITOR_NEVER = "never"
@@ -152,6 +156,8 @@ class GroupOptions(Struct, frozen=True):
     checks: tuple[CheckDef, ...] = ()
     all_fail: AllFail = AllFail.KEEP
     hooks: tuple[Hook, ...] = ()
+    stale_data: StaleData = StaleData.CONFIRM
+    stale_data_line: int = 0
 
 
 class HbcoreYaml(Struct, frozen=True):
@@ -254,6 +260,7 @@ def _parse_group(
         report.error(all_fail_line or get_line(entries["checks"]), "leader-check-needs-stop", group=name)
     elif checks and all(check.leader for check in checks):
         report.warning(get_line(entries["checks"]), "leader-check-alone", group=name)
+    stale_data, stale_data_line = parse_choice(entries, "stale_data", STALE_DATA_CHOICES, report)
     group_hooks = hooks.parse(entries, report)
     lines = [
         *(entry.line for _, entry in constraint_entries),
@@ -262,6 +269,7 @@ def _parse_group(
         guard_line,
         takeover_line,
         failback_line,
+        stale_data_line,
         *(policy.line for policy in policies),
         *(entry.line for entry in prefer),
         get_line(entries["checks"]) if checks else all_fail_line,
@@ -287,6 +295,8 @@ def _parse_group(
         checks=checks,
         all_fail=AllFail(all_fail or AllFail.KEEP),
         hooks=group_hooks,
+        stale_data=StaleData(stale_data or StaleData.CONFIRM),
+        stale_data_line=stale_data_line,
     )
 
 

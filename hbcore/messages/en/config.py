@@ -190,8 +190,8 @@ HA_CF = {
     "start once the user exists",
     "respawn-no-program": "{program} is missing or not executable on this node: install it, or fix the path",
     "respawn-built-in": "{program} is built in and only needs `ping`, so this line has no effect: remove it",
-    "respawn-dopd": "dopd is not started and has no replacement, so stale DRBD data could be promoted: follow the "
-    "DRBD section of docs/guide/setups.md, then remove this line",
+    "respawn-dopd": "dopd is replaced by `hbctl drbd fence-peer`: make that DRBD's fence-peer handler, as described in "
+    "docs/guide/drbd.md, and remove this line",
     "respawn-obsolete": "{program} is an obsolete heartbeat helper and is not started: remove this line (see "
     "docs/reference/ha.cf.md for its replacement)",
     "unsupported-link-type": "{option} is not supported: use mcast or ucast",
@@ -332,6 +332,7 @@ HARESOURCES = {
     "`hbctl group edit {group} --no-exclusive`",
     "weight-known-light": "safe to run on two nodes briefly",
     "weight-unknown-agent": "{source} may be unsafe to run on two nodes, even briefly",
+    "weight-drbd": "DRBD resource {source} must be primary on one node only",
     "weight-tagged": "set in {source}",
     "too-many-resources": "more than {limit} resources across all groups",
     "resource-duplicate": "{value} appears twice in this group: remove one",

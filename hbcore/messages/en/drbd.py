@@ -17,6 +17,25 @@ MESSAGES: dict[str, str] = {
     "why-start-replica-refused": "its DRBD replica could not be promoted safely",
     "cause-start-replica-refused": "DRBD replica not current",
     "replica-not-eligible": "{group} cannot start on {node}, because its DRBD replica is not known to be current",
+    # The cluster's configuration
+    "drbddisk-argument": "`{value}` must name exactly one DRBD resource, as in drbddisk::r0, with at most {limit} "
+    "letters, digits and _.+@- characters. Write one drbddisk for each resource",
+    "drbddisk-duplicate": "DRBD resource {name} is already promoted by the group on line {other}: move everything "
+    "that uses it into one group",
+    "drbddisk-node-count": "DRBD resource {name} requires exactly two nodes that run groups, but there are more: "
+    "{nodes}. List the others under `witness` in hbcore.yaml",
+    "drbddisk-not-exclusive": "group {group} has a DRBD resource, so it is always exclusive: remove this setting",
+    "stale-data-no-drbd": "`stale_data` applies only to DRBD, and group {group} has no drbddisk: remove this setting",
+    # Why DRBD's configuration does not protect a resource
+    "drbd-config-undefined": "DRBD resource {name} is not defined for this host: check the name and the `on` sections "
+    "in /etc/drbd.d",
+    "drbd-config-unparsable": "the output of `{command} {name}` is not understood",
+    "drbd-config-option": "{name} has `{option} {value}` instead of `{required}`",
+    "drbd-config-not-adjusted": "{name} still runs with `{option} {value}`: run `drbdadm adjust {name}`",
+    "drbd-config-no-handler": "{name} has no fence-peer handler",
+    "drbd-config-other-handler": "the fence-peer handler of {name} is not exactly `/PATH/hbctl drbd fence-peer`",
+    "drbd-config-handler-unusable": "the fence-peer handler of {name} cannot run: {path} is missing or not executable",
+    "drbd-config-host-count": "{name} must be defined for exactly two hosts, not {count}",
     # Events of the engine
     "replica-outdated": "{group}: DRBD resource {resource} is disconnected, and was marked as outdated on this node",
     "replica-peer-outdated": "{group}: DRBD resource {resource} continues without {peer}, whose replica is outdated",

@@ -99,6 +99,7 @@ MESSAGES: dict[str, str] = {
     "use another group's check",
     "help-health-check-leader": "the check passes only on the leader of a service such as Patroni; needs --all-fail "
     "stop",
+    "help-group-stale-data": "promote a possibly stale DRBD replica only after a confirmation (default), or allow it",
     "help-health-check-all-fail": "if no node passes, keep the group running (default) or stop it",
     "check-no-target": "Specify what to check, with one of: {options}.",
     "check-ambiguous": "{group} has several checks: select one of {known} with --name.",

@@ -68,8 +68,8 @@ def test_respawn_helper_is_recognized_by_name_even_if_not_installed(helper: str,
     ha = BASE["ha.cf"] + f"respawn hacluster /nowhere/{helper} -x\n"
     result = run_preflight(write_config(tmp_path / "ha.d", {**BASE, "ha.cf": ha}), check_host=False)
     (line,) = [line for line in format_problems(result.problems) if line.startswith("ha.cf:10: ")]
-    severity = "warning" if helper == "dopd" else "note"  # without dopd, stale DRBD data can be promoted
-    assert line.startswith(f"ha.cf:10: {severity}: {helper} ") and result.config is not None
+    severity = "error" if helper == "dopd" else "note"  # without dopd, stale DRBD data can be promoted
+    assert line.startswith(f"ha.cf:10: {severity}: {helper} ") and (result.config is None) is (helper == "dopd")
 
 
 def test_nodeinfo_file_gives_a_warning(tmp_path: Path) -> None:
