@@ -26,6 +26,13 @@ from hbcore.model.config import SECOND, WRAPPER_PARAMETERS, Resource
 from hbcore.model.events import OperationOutcome
 
 EMPTY_METADATA = AgentMetadata()
+DRBD_METADATA = AgentMetadata(
+    "Promote a DRBD resource (built in): drbddisk::RESOURCE",
+    (
+        "Start makes the resource Primary, provided that its data is current. Stop makes it Secondary.",
+        "The resource must be defined in drbd.conf, and brought up by drbd.service. No script is used.",
+    ),
+)
 AGENT_CLASSES = ("script", "lsb", "ocf", "systemd")
 METADATA_TIMEOUT_S = 10
 MAX_HEADER_BYTES = 64 << 10  # how much of a script or unit file is searched for its description
@@ -91,6 +98,8 @@ class AgentCatalog:
             agent = await asyncio.to_thread(find_agent, resource, self._paths)
             if isinstance(agent, MissingAgent):
                 return _describe_missing(spec, agent, resource.agent)
+            if agent.kind is AgentClass.DRBD:
+                return AgentCatalogEntry(str(agent.path), agent.kind, DRBD_METADATA)
             if agent.kind is AgentClass.OCF:
                 return await self._query_metadata(agent)
             return AgentCatalogEntry(str(agent.path), agent.kind, await asyncio.to_thread(_read_header, agent.path))

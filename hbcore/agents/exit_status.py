@@ -21,6 +21,7 @@ class AgentClass(StrEnum):
     OCF = "ocf"
     SYSTEMD = "systemd"
     DIRECTOR = "director"  # not an executable, but a configuration file of the built-in load balancer
+    DRBD = "drbd"  # built into the daemon, which runs drbdadm
 
 
 # LSB 5.0, "Init Script Actions": 0 running, 1 and 2 dead with a pid or lock file left, 3 not running, 4 unknown.

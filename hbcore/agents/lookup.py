@@ -2,7 +2,7 @@
 
 A plain name is looked up as in heartbeat: an executable regular file in `resource.d` under the configuration directory,
 then in /etc/init.d. If there is none, and heartbeat shipped a wrapper of that name for an OCF agent, that agent is
-used. A plain name with a slash never matches.
+used. A plain name with a slash never matches. `drbddisk` is built in, and a script of that name is ignored.
 
 For a missing agent, the result suggests another common name of the service or else the most similar name, and a systemd
 unit. Nothing is ever executed here.
@@ -19,12 +19,13 @@ from msgspec import Struct
 from hbcore.agents import ocf
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.search_path import check_executable, check_interpreter, iter_executables
-from hbcore.model.config import Resource
+from hbcore.model.config import DRBD_AGENT, Resource
 
 INIT_DIR = Path("/etc/init.d")
 LDIRECTORD, IPVSADM = "ldirectord", "ipvsadm"
 # A heartbeat script that needs no action, because the built-in load balancer synchronizes connections itself.
 LVS_SYNC_DAEMON_SWAP, NO_DIRECTOR_FILE = "LVSSyncDaemonSwap", Path("/dev/null")
+DRBDADM = Path("/sbin/drbdadm")  # stands for the built-in agent; `hbcore.drbd` searches for the program itself
 IPVSADM_RULE_FILES = ("/etc/sysconfig/ipvsadm", "/etc/ipvsadm.rules")  # the defaults of Red Hat and Debian
 UNIT_DIRS = tuple(  # systemd.unit(5), "Unit File Load Path"
     Path(path)
@@ -118,7 +119,11 @@ class AgentPaths(Struct, frozen=True):
 def find_agent(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:
     """Return the agent for a resource, or the reason why there is none. The resource must not be an address."""
     agent = FINDERS[resource.agent](resource, paths)
-    if isinstance(agent, ResolvedAgent) and agent.kind not in (AgentClass.SYSTEMD, AgentClass.DIRECTOR):
+    if isinstance(agent, ResolvedAgent) and agent.kind not in (
+        AgentClass.SYSTEMD,
+        AgentClass.DIRECTOR,
+        AgentClass.DRBD,
+    ):
         code, interpreter = check_interpreter(agent.path)
         if code:
             return MissingAgent(code, resource.kind, str(agent.path), interpreter)
@@ -126,6 +131,8 @@ def find_agent(resource: Resource, paths: AgentPaths) -> ResolvedAgent | Missing
 
 
 def _find_script_agent(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:
+    if resource.kind == DRBD_AGENT:
+        return ResolvedAgent(AgentClass.DRBD, DRBDADM, resource.args)
     if resource.kind == LDIRECTORD:
         return _find_ldirectord_file(resource, paths)
     if resource.kind == LVS_SYNC_DAEMON_SWAP:

@@ -34,6 +34,7 @@ if TYPE_CHECKING:
 OperationResult = tuple[OperationOutcome, str, Mapping[str, str]]  # outcome, message code, arguments
 MessageFormatter = Callable[..., str]
 
+PID_DIR_NAME = "scripts"
 # Their status is parsed from text, or taken from exit codes that many init scripts get wrong.
 _UNRELIABLE_STATUS_CLASSES = (AgentClass.HEARTBEAT, AgentClass.LSB)
 _NOT_STARTED_CODES = ("resource-start-expired", "resource-hangs", "address-start-expired")
@@ -102,6 +103,7 @@ class ResourceRunner:
         logs: Mapping[str, str | None] | None = None,
         run_query: Callable[..., Awaitable[bytes | None]] | None = None,
         run_director: Callable[[Path, str, float], Awaitable[OperationResult]] | None = None,
+        run_drbd: Callable[[str, str, float], Awaitable[OperationResult]] | None = None,
         find_full_disks: Callable[[], Awaitable[list[str]]] | None = None,
         secrets: ArgumentResolver | None = None,
     ) -> None:
@@ -117,17 +119,18 @@ class ResourceRunner:
             logs: The logging settings for scripts; see `script.build_environment`.
             run_query: Runs journalctl for failed units; see `SystemdDriver`.
             run_director: Runs an operation on a load balancer, given its file, the operation and a timeout in seconds.
+            run_drbd: Likewise for `drbddisk`, given the name of the DRBD resource.
             find_full_disks: Lists this host's full file systems, which are mentioned when a start fails.
             secrets: Fills in the parameters that are read from files.
         """
         self._run_director, self._find_full_disks = run_director, find_full_disks
-        self._run_query, self._secrets = run_query, secrets
+        self._run_drbd, self._run_query, self._secrets = run_drbd, run_query, secrets
         self._addresses = addresses
         self._paths = paths
         self._now_ns = now_ns
         self._format_message = format_message
         self._output_dir = output_dir
-        self.pid_dir = output_dir.with_name("scripts")
+        self.pid_dir = output_dir.with_name(PID_DIR_NAME)
         self.pid_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
         self.scratch_dir = output_dir.with_name("rsctmp")
         self.scratch_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -163,7 +166,8 @@ class ResourceRunner:
         Returns:
             The event for the engine. The outcome of a start or stop is OK, FAILED or UNKNOWN (such as after a timeout
             or kill). That of a status is RUNNING, RUNNING_UNVERIFIED, STOPPED, FAILED, UNKNOWN or NOT_READY (the agent
-            or a secret is missing). LATE means that `not_after_ns` had passed and nothing was run.
+            or a secret is missing). LATE means that `not_after_ns` had passed and nothing was run. The start of a DRBD
+            resource gives NOT_READY if its replica must not be promoted.
 
             Nothing is run either while a process of an earlier operation on the same service hangs. A start then gives
             FAILED, and the other operations UNKNOWN.
@@ -307,6 +311,10 @@ class ResourceRunner:
             return (outcome, "resource-without-script", {"kind": resource.kind, "path": agent.path or "-"}), None
         if agent.kind is AgentClass.DIRECTOR and self._run_director is not None:
             return await self._run_director(agent.path, operation, timeout_ns / 1e9), None
+        if agent.kind is AgentClass.DRBD:
+            if self._run_drbd is None:
+                return (error_outcome, "resource-without-script", {"kind": resource.kind, "path": "-"}), None
+            return await self._run_drbd(resource.drbd_resource, operation, timeout_ns / 1e9), None
         if agent.kind is AgentClass.SYSTEMD:
             return await self._get_systemd().run(agent.name, operation, timeout_ns / 1e9), None
         if self._secrets is not None:

@@ -21,6 +21,8 @@ from hbcore.api.schema import (
     BackendCapabilities,
     ClusterEvent,
     ClusterStatus,
+    ExclusionAnswer,
+    ExclusionParams,
     HistoryParams,
     HistorySegment,
     LvsDirector,
@@ -83,6 +85,9 @@ class ClusterBackend(Protocol):
 
     async def wait_settled(self, command_id: int, timeout_s: float) -> SettleResult:
         """Wait up to `timeout_s` for the action whose `ActionResponse.command_id` is `command_id`."""
+
+    async def request_exclusion(self, params: ExclusionParams) -> ExclusionAnswer:
+        """Answer DRBD's fence-peer handler within a few seconds. A backend that does not manage DRBD refuses."""
 
     async def handle_config_request(self, method: str, params: ApiStruct) -> Any:
         """Handle one of `methods.CONFIG_METHODS`.

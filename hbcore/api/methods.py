@@ -33,6 +33,8 @@ from hbcore.api.schema import (
     DraftResult,
     EmptyPayload,
     EventsParams,
+    ExclusionAnswer,
+    ExclusionParams,
     ForecastParams,
     FullStatusParams,
     GroupConfigInfo,
@@ -95,6 +97,7 @@ METHODS: dict[str, MethodSpec] = {
     "plan": MethodSpec(Action, ActionPlan, "viewer"),
     "wait": MethodSpec(SettleParams, SettleResult, "viewer"),
     "act": MethodSpec(Action, ActionResponse, "operator"),
+    "fence-peer": MethodSpec(ExclusionParams, ExclusionAnswer, "admin"),  # it can cause the peer to be fenced
     # These require the admin role, because the configuration may contain passwords.
     "inventory": MethodSpec(InventoryParams, list[NodeInventory], "admin", is_config=True),
     "group-config": MethodSpec(GroupConfigParams, GroupConfigInfo, "admin", is_config=True),

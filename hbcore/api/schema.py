@@ -1075,6 +1075,29 @@ class SettleParams(ApiStruct, frozen=True, kw_only=True):
     timeout_s: float = 60.0
 
 
+class ExclusionParams(ApiStruct, frozen=True, kw_only=True):
+    """Parameters of "fence-peer", with which DRBD's handler asks whether a replica may continue without its peer.
+
+    Attributes:
+        resource: The name of the DRBD resource.
+        token: Up to 32 random hexadecimal digits, which are the same throughout one call of the handler.
+    """
+
+    resource: str
+    token: Annotated[str, msgspec.Meta(pattern="^[0-9a-f]+$", max_length=32)]
+
+
+class ExclusionAnswer(ApiStruct, frozen=True, kw_only=True):
+    """The result of "fence-peer".
+
+    Attributes:
+        result: "peer-outdated" or "peer-off" if the replica may continue, "refused" if it must not, and "pending" if
+            the request has to be repeated.
+    """
+
+    result: Literal["peer-outdated", "peer-off", "refused", "pending"]
+
+
 class OutputParams(ApiStruct, frozen=True, kw_only=True):
     """Parameters of "output", which returns the output of a resource's latest operations.
 
@@ -1164,7 +1187,8 @@ class AgentDetails(ApiStruct, frozen=True, kw_only=True):
     """The description of an agent.
 
     Attributes:
-        kind: The calling convention: "heartbeat", "lsb", "ocf" or "systemd"; "stonith" for a Pacemaker fence agent.
+        kind: The calling convention: "heartbeat", "lsb", "ocf" or "systemd"; "drbd" for the built-in `drbddisk`;
+            "stonith" for a Pacemaker fence agent.
         path: The path of the agent on the responding node; "" if unknown.
         summary: A one-line description.
         description: The lines of the long description.

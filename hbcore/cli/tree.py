@@ -127,6 +127,7 @@ COMMANDS = {
     "lb restore": "configure.lvs:restore",
     "lb setup-backend": "install.real_server:setup_backend",
     "drbd status": "operate.replicas:status",
+    "drbd fence-peer": "operate.fence_peer:fence_peer",
     "simulate node-loss": "operate.actions:node_loss",
     "simulate drill": "diagnose.drill:drill",
     "simulate explain": "diagnose.explain:explain",

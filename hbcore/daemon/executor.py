@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
 
@@ -43,6 +43,9 @@ from hbcore.model.events import (
     StatePersisted,
 )
 
+if TYPE_CHECKING:
+    from hbcore.daemon.drivers.drbd import DrbdDriver
+
 RUNNING_OUTCOMES = (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED)
 MAX_PROBED_NEIGHBORS = 3  # extra probe targets; a reply from any one of them is sufficient
 LATE_START_PRIORITY = 1  # the lowest real-time priority, so pulse still comes first
@@ -66,6 +69,7 @@ class EffectExecutor:
         arp: NeighborService,
         disk: StateWriter,
         fencer: Fencer,
+        drbd: DrbdDriver | None,
         step: EngineStep,
         spawn: Callable[[Coroutine[Any, Any, None]], None],
         local_ips: Callable[[], Mapping[str, tuple[str, ...]]],
@@ -84,6 +88,7 @@ class EffectExecutor:
             arp: Sends probes and announcements.
             disk: Writes the persistent state.
             fencer: Fences nodes.
+            drbd: Outdates replicas; None if no group has one.
             step: Reports results to the engine.
             spawn: Starts a background task.
             local_ips: Returns this host's own addresses by interface.
@@ -99,7 +104,7 @@ class EffectExecutor:
         self._hooks, self.cancel_hook = hooks, hooks.cancel
         self._log = log
         self._runner, self._addresses, self._gates, self._mounts = runner, addresses, gates, mounts
-        self._arp, self._disk = arp, disk
+        self._arp, self._disk, self._drbd = arp, disk, drbd
         self._step, self._spawn, self._local_ips = step, spawn, local_ips
         self._address_starts = 0  # batches in progress
         self._late_results: deque[list[OperationFinished]] = deque()  # not reported yet; one entry per group
@@ -116,7 +121,8 @@ class EffectExecutor:
         self._spawn(self._run_addresses(runs))
 
     def outdate_replica(self, outdate: OutdateReplica) -> None:
-        raise NotImplementedError
+        assert self._drbd is not None, "a node with a replica has the driver"
+        self._spawn(self._drbd.outdate(outdate))
 
     def run_hook(self, run: RunHook) -> None:
         self.active_operations += 1  # at once, so that no hot restart begins between the commands of a hook

@@ -20,7 +20,7 @@ from hbcore.agents.catalog import AgentCatalog
 from hbcore.agents.hooks import HookRunner
 from hbcore.agents.lookup import AgentPaths
 from hbcore.agents.respawn import RespawnSupervisor
-from hbcore.agents.runner import ResourceRunner
+from hbcore.agents.runner import PID_DIR_NAME, ResourceRunner
 from hbcore.agents.script import build_environment
 from hbcore.alerts.dispatcher import AlertDispatcher
 from hbcore.api.schema import HOOKS_RESOURCE, ClusterEvent, ClusterStatus
@@ -69,6 +69,7 @@ from hbcore.model.events import GroupsAbandoned, Tick
 from hbcore.model.heartbeat import AlarmFlag
 
 if TYPE_CHECKING:
+    from hbcore.daemon.drivers.drbd import DrbdDriver
     from hbcore.daemon.monitors.checks import CheckSupervisor
 
 EVENTS_FILE, ALERTS_FILE = "events.json", "alerts.json"  # in the runtime directory, for the next daemon
@@ -164,6 +165,7 @@ class DaemonLoop:
         self._directors = DirectorSupervisor(
             config, Path(hello.config_dir), self._runtime / "directors", env, self._log
         )
+        self._drbd = self._create_drbd_driver()
         self._runner = ResourceRunner(
             node=hello.node,
             paths=search_paths,
@@ -174,6 +176,7 @@ class DaemonLoop:
             logs=log_options,
             run_query=capture_output,
             run_director=self._directors.run_operation,
+            run_drbd=self._drbd.run_operation if self._drbd else None,
             find_full_disks=free_space.find_full_filesystems,
             secrets=self._create_secret_resolver(),
         )
@@ -210,6 +213,7 @@ class DaemonLoop:
             mounts=self._mounts,
             arp=arp,
             fencer=self._fencer,
+            drbd=self._drbd,
             disk=self._disk,
             step=self._step,
             spawn=self._tasks.spawn,
@@ -250,6 +254,7 @@ class DaemonLoop:
             self._config_worker,
             self._directors,
             self._history,
+            self._drbd,
         )
         self._alerts = AlertDispatcher(
             config.alerts,
@@ -284,6 +289,22 @@ class DaemonLoop:
         from hbcore.daemon.monitors.checks import CheckSupervisor  # a node without checks does not pay for it
 
         return CheckSupervisor(state, checks, self._runtime / "checks", env, self._step, self._log)
+
+    def _create_drbd_driver(self) -> DrbdDriver | None:
+        """Return the driver for DRBD, or None if no group uses it."""
+        groups = self._engine.state.groups.values()
+        if not any(definition.drbd_resources for group in groups for definition in group.definitions):
+            return None
+        from hbcore.daemon.drivers.drbd import DrbdDriver  # a node without DRBD does not pay for it
+
+        return DrbdDriver(
+            self._engine.state,
+            self._runtime / "drbd",
+            self._runtime / PID_DIR_NAME,
+            step=self._step,
+            spawn=self._tasks.spawn,
+            log=self._log,
+        )
 
     # -- Main loop -----------------------------------------------------------------------------------------------------
 
@@ -571,6 +592,8 @@ class DaemonLoop:
         dispatch_effects(self._inputs.uptimes.filter_effects(effects), self._executor)
         if self._checks:
             self._checks.sync()
+        if self._drbd:
+            self._drbd.sync()
         if self._timer is not None:
             self._timer.cancel()
         delay = max(0, self._engine.next_deadline() - clock.now_ns()) / SECOND
@@ -634,6 +657,7 @@ class DaemonLoop:
         self._inputs.disk_probed, self._inputs.fencing_probed = self._disk.probed, self._fencer.verified
         self._inputs.directors = self._directors.get_cached_statuses()
         self._inputs.checks = self._checks.list_statuses() if self._checks else []
+        self._inputs.replicas = self._drbd.list_details() if self._drbd else {}
         self._inputs.unreachable, self._inputs.addresses = self._peers.unreachable, self._peers.addresses
         self._inputs.scsi_key_error = self._scsi_key.error
         self._inputs.new_hostname = hostname if (hostname := os.uname().nodename) != self._hostname else ""

@@ -49,12 +49,8 @@ def build_command(program: str, *args: str, resource: str) -> list[str]:
     return [find_tool(program), *args, resource]
 
 
-async def query(program: str, *args: str, resource: str, failure: str = "drbd-query-failed") -> str:
-    """Run a command that changes nothing, and return its output.
-
-    Raises:
-        DrbdError: It failed or timed out. If its exit status was not 0, the error has the code `failure`.
-    """
+async def query(program: str, *args: str, resource: str) -> str:
+    """Run a command that changes nothing, and return its output. Raise DrbdError if it fails or times out."""
     argv, command = build_command(program, *args, resource=resource), " ".join((program, *args, resource))
     try:
         result = await run_process(
@@ -71,5 +67,5 @@ async def query(program: str, *args: str, resource: str, failure: str = "drbd-qu
         raise DrbdError("drbd-query-timeout", command=command, seconds=f"{QUERY_TIMEOUT_S:g}")
     if result.returncode:
         output = summarize_output(result.stderr.decode(errors="replace"))
-        raise DrbdError(failure, command=command, output=output or "-")
+        raise DrbdError("drbd-query-failed", command=command, output=output or "-")
     return result.stdout.decode(errors="replace")

@@ -210,6 +210,9 @@ class PacemakerBackend:
         """Like `wait_settled`, for a change of a group's definition that has just been written to the CIB."""
         return await self.wait_settled(self._register_action(Action(verb=GROUP_CHANGE_VERB, group=group)), timeout_s)
 
+    async def request_exclusion(self, params: schema.ExclusionParams) -> schema.ExclusionAnswer:
+        return schema.ExclusionAnswer(result="refused")  # Pacemaker has its own handler, crm-fence-peer.sh
+
     async def wait_settled(self, command_id: int, timeout_s: float) -> SettleResult:
         """Wait until the cluster has finished an action, and report whether it had the intended result.
 

@@ -47,6 +47,8 @@ from hbcore.api.schema import (
     DraftResult,
     EmptyPayload,
     EventsParams,
+    ExclusionAnswer,
+    ExclusionParams,
     ForecastParams,
     FullStatusParams,
     GroupConfigInfo,
@@ -193,6 +195,11 @@ class ApiClient:
         """Wait up to `timeout_s` for an action to finish. `command_id` is the ID that `execute_action` returned."""
         params = SettleParams(command_id=command_id, timeout_s=timeout_s)
         return await self._call("wait", params, SettleResult, timeout_s + CALL_TIMEOUT_S)
+
+    async def request_exclusion(self, resource: str, token: str) -> str:
+        """Ask on behalf of DRBD's fence-peer handler, and return `ExclusionAnswer.result`."""
+        params = ExclusionParams(resource=resource, token=token)
+        return (await self._call("fence-peer", params, ExclusionAnswer, CONFIG_TIMEOUT_S)).result
 
     async def get_group_config(self, group: str) -> GroupConfigInfo:
         """Return a group's definition as it is written in the configuration."""

@@ -43,6 +43,7 @@ from hbcore.api.schema import (
     DirectorsParams,
     EmptyPayload,
     EventsParams,
+    ExclusionParams,
     FullStatusParams,
     HelloParams,
     HistoryParams,
@@ -94,7 +95,7 @@ _REFUSED, _NOT_PERMITTED, _BUSY = -32000, -32001, -32002
 MAX_EVENTS = 1000
 # Methods that may wait. Each request runs in its own task.
 _QUERY_METHODS = ("full-status", "output", "checks", "directors", "history", "agents", "agent")
-ASYNC_METHODS = ("plan", "act", "wait", *_QUERY_METHODS, *CONFIG_METHODS)
+ASYNC_METHODS = ("plan", "act", "wait", "fence-peer", *_QUERY_METHODS, *CONFIG_METHODS)
 MAX_WAIT_S = 3600.0
 FLUSH_TIMEOUT_S = 2.0
 
@@ -373,6 +374,8 @@ class ClientConnection:
                 case HistoryParams():
                     history_params = msgspec.structs.replace(params, node="") if self.from_node else params
                     result = await self._backend.get_history(history_params)
+                case ExclusionParams():
+                    result = await self._backend.request_exclusion(params)
                 case AgentsParams():
                     result = await self._backend.list_agents(params)
                 case AgentParams(name=name):

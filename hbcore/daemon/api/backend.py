@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 from msgspec.structs import replace
@@ -38,6 +38,9 @@ from hbcore.messages.time_format import format_duration
 from hbcore.model import events
 from hbcore.model.commands import PREVIEW_ONLY, Command, CommandPlan, CommandVerb, PlanStep
 from hbcore.model.effects import LogEvent
+
+if TYPE_CHECKING:
+    from hbcore.daemon.drivers.drbd import DrbdDriver
 
 POLL_INTERVAL_S = 0.05
 FULL_RATE_WAITERS = 20  # up to this many waiting clients poll every POLL_INTERVAL_S; more poll less often
@@ -72,7 +75,9 @@ class DaemonBackend:
         config_worker: ConfigWorkerClient,
         directors: DirectorSupervisor,
         history: HistoryStore,
+        drbd: DrbdDriver | None = None,
     ) -> None:
+        self._drbd = drbd
         self._directors = directors
         self._history = history
         self._engine = engine
@@ -244,6 +249,12 @@ class DaemonBackend:
             return SettleResult(done=True, ok=False, messages=[unknown])
         messages = [self._make_message(condition.code, condition.args) for condition in unmet]
         return SettleResult(done=done, ok=ok, messages=messages, elapsed_ms=elapsed_ns / 1e6)
+
+    async def request_exclusion(self, params: schema.ExclusionParams) -> schema.ExclusionAnswer:
+        if self._drbd is None:
+            return schema.ExclusionAnswer(result="refused")
+        result = await self._drbd.request_exclusion(params.resource, params.token)
+        return msgspec.convert({"result": result.value if result else "pending"}, schema.ExclusionAnswer)
 
     async def handle_config_request(self, method: str, params: schema.ApiStruct) -> Any:
         if isinstance(params, schema.ForecastParams):

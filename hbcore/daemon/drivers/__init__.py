@@ -1,4 +1,4 @@
-"""Drivers that execute effects: addresses, the guard, TCP tickles, fencing and load balancers.
+"""Drivers that execute effects: addresses, the guard, TCP tickles, fencing, DRBD and load balancers.
 
 `hbcore.daemon.loop` creates the drivers, and `hbcore.daemon.executor` calls them, directly or through the resource
 runner. They act on the host, and leave it to the engine to decide where groups run.
@@ -7,5 +7,6 @@ runner. They act on the host, and leave it to the engine to decide where groups 
   `connection_reset`, which resets stale client connections after a takeover.
 - `fencing` runs fence agents against other nodes. `scsi_fencing` registers this node's key on shared disks, and reboots
   the node if it has been fenced from them.
+- `drbd` reports the state of DRBD, runs `drbddisk` resources and answers the fence-peer handler.
 - `lvs` supervises the load balancer processes and runs their resource operations.
 """

@@ -54,7 +54,9 @@ class Replica(Struct):
     @property
     def state(self) -> ReplicaState:
         """The state on which decisions are based."""
-        return replace(self.reported, disk=DiskState.CONSISTENT) if self.unverified else self.reported
+        if self.unverified and self.reported.disk is DiskState.UP_TO_DATE:
+            return replace(self.reported, disk=DiskState.CONSISTENT)
+        return self.reported
 
     @property
     def is_handler_waiting(self) -> bool:
@@ -74,12 +76,13 @@ class Replica(Struct):
             self.resumed_ns = now_ns
         # DRBD 8.4 upgrades a Consistent or Outdated disk on any connection, even if the peer has no data to compare.
         has_no_reference = new.peer_disk is DiskState.DISKLESS if new.connected else self.unverified
-        self.unverified = (
-            new.disk is DiskState.UP_TO_DATE
-            and previous.disk is not DiskState.UP_TO_DATE
-            and has_no_reference
-            and not (new.primary or new.peer_primary)
-        )
+        if new.disk is not DiskState.UNKNOWN:  # a failed reading verifies nothing
+            self.unverified = (
+                new.disk is DiskState.UP_TO_DATE
+                and previous.disk is not DiskState.UP_TO_DATE
+                and has_no_reference
+                and not (new.primary or new.peer_primary)
+            )
         self.reported = new
 
     def was_suspended_since(self, since_ns: int) -> bool:

@@ -36,6 +36,34 @@ MESSAGES: dict[str, str] = {
     "drbd-config-other-handler": "the fence-peer handler of {name} is not exactly `/PATH/hbctl drbd fence-peer`",
     "drbd-config-handler-unusable": "the fence-peer handler of {name} cannot run: {path} is missing or not executable",
     "drbd-config-host-count": "{name} must be defined for exactly two hosts, not {count}",
+    # The driver
+    "drbd-tool-missing": "{program} is not installed: install the package drbd-utils",
+    "drbd-name-invalid": "`{name}` is not the name of a DRBD resource: correct drbddisk::NAME in haresources",
+    "drbd-query-failed": "`{command}` failed: {output}. Check that drbd-utils matches the kernel's DRBD module",
+    "drbd-query-timeout": "`{command}` did not finish within {seconds} s: check the kernel log",
+    "drbd-output-unexpected": "the output of `drbdsetup events2 --now {name}` is not understood: {output}. Install "
+    "drbd-utils 9 and DRBD 8.4.6 or later",
+    "drbd-several-peers": "DRBD resource {name} has several peers: configure it with exactly two nodes",
+    "drbd-role": "DRBD resource {name} is {role}",
+    "drbd-state-unknown": "the state of DRBD resource {name} is unknown: {reason}",
+    "drbd-promotion-refused": "DRBD resource {name} was not promoted ({disk}, {connection}): see `hbctl drbd status`",
+    "drbd-promotion-reverted": "DRBD resource {name} was demoted again, because it lost its connection during the "
+    "promotion",
+    "drbd-command-failed": "`{command}` failed: {output}",
+    "drbd-command-ineffective": "`{command}` succeeded, but the role is still {role}",
+    "drbd-command-pending": "a role change of DRBD resource {name} has timed out, and is still waiting in the kernel",
+    # hbctl drbd fence-peer
+    "help-drbd-fence-peer": "Act as DRBD's fence-peer handler. DRBD runs this command, with DRBD_RESOURCE set, before "
+    "it continues without its peer. The exit status is 4 once the peer's replica is outdated, 5 once the peer is off, "
+    "and otherwise 1.",
+    "example-drbd-fence-peer": "hbctl drbd fence-peer",
+    "fence-peer-no-resource": "DRBD_RESOURCE is not set: this command is run by DRBD, as its fence-peer handler",
+    "fence-peer-called": "DRBD resource {name} is disconnected: waiting until its peer is outdated or off",
+    "fence-peer-retrying": "DRBD resource {name}: no answer from hbcored, retrying: {reason}",
+    "fence-peer-peer-outdated": "DRBD resource {name} may continue: the peer's replica is outdated",
+    "fence-peer-peer-off": "DRBD resource {name} may continue: the peer is off",
+    "fence-peer-refused": "DRBD resource {name} must not continue without its peer: see `hbctl drbd status`",
+    "fence-peer-failed": "DRBD resource {name} must not continue without its peer: {reason}",
     # Events of the engine
     "replica-outdated": "{group}: DRBD resource {resource} is disconnected, and was marked as outdated on this node",
     "replica-peer-outdated": "{group}: DRBD resource {resource} continues without {peer}, whose replica is outdated",

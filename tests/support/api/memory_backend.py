@@ -185,6 +185,9 @@ class FakeBackend:
         self.actors.append(actor)
         return schema.ActionResponse(accepted=True, plan=plan, command_id=len(self.actions))
 
+    async def request_exclusion(self, params: schema.ExclusionParams) -> schema.ExclusionAnswer:
+        return schema.ExclusionAnswer(result="refused")
+
     async def wait_settled(self, command_id: int, timeout_s: float) -> schema.SettleResult:
         if self.hang:
             await asyncio.sleep(timeout_s)

@@ -31,6 +31,8 @@ from hbcore.api.schema import (
     ClusterEvent,
     ClusterStatus,
     EffectiveSetting,
+    ExclusionAnswer,
+    ExclusionParams,
     GroupStatus,
     HistoryParams,
     HistoryRecord,
@@ -234,6 +236,9 @@ class FakeCluster:
     async def get_history(self, params: HistoryParams) -> HistorySegment:
         """Return all of `records` as one segment."""
         return HistorySegment(node=params.node or self.current_status.node, records=self.records)
+
+    async def request_exclusion(self, params: ExclusionParams) -> ExclusionAnswer:
+        return ExclusionAnswer(result="refused")
 
     async def wait_settled(self, command_id: int, timeout_s: float) -> SettleResult:
         start = time.monotonic()

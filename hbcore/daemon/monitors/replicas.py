@@ -1,0 +1,201 @@
+"""Keep the state of one DRBD resource current.
+
+Readings never overlap, and each is reported as soon as it is complete, so an older one cannot follow a newer one. A
+notification from DRBD causes a new reading. A connection that began between two readings is reported too, because it
+voids any earlier proof that the peer is off.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from hbcore.drbd.config import examine_resource
+from hbcore.drbd.details import ReplicaDetails
+from hbcore.drbd.kernel_log import read_split_brain
+from hbcore.drbd.state import DOWN, StateChange, read_state
+from hbcore.drbd.tools import DrbdError
+from hbcore.messages.coded_text import coded
+from hbcore.model.replication import DiskState, ReplicaState
+
+IDLE_INTERVAL_S = 30.0  # between readings of the state, and of the configuration, while nothing changes
+POLL_INTERVAL_S = 2.0  # during a resync, after an error, and while there are no notifications
+CONFIG_RETRY_S = 5.0
+BURST_S = 0.02  # one state change causes several notifications
+
+
+class ReplicaMonitor:
+    """The state of one DRBD resource on this node.
+
+    Attributes:
+        name: The name of the resource.
+        details: The latest reading; None before the first. If only drbd.conf is at fault, it still has the `role`.
+    """
+
+    def __init__(self, name: str, marker: Path, report: Callable[[str, Sequence[ReplicaState]], None]) -> None:
+        """Create the monitor. Nothing is read yet.
+
+        Args:
+            name: The name of the resource.
+            marker: A file that exists during a split brain, which the kernel log may no longer show to the next daemon.
+            report: Takes the name and the states that the resource has gone through, the current one last.
+        """
+        self.name = name
+        self.details: ReplicaDetails | None = None
+        self._marker, self._report = marker, report
+        self._split_brain = marker.exists()
+        self._reading = ReplicaDetails()  # without what is known from the configuration
+        self._protected, self._config_error = False, ""
+        self._config_problems: tuple[str, ...] | None = None  # None until the configuration has been examined
+        self._state_lock, self._config_lock = asyncio.Lock(), asyncio.Lock()
+        self._state_due, self._config_due = asyncio.Event(), asyncio.Event()
+        self._last_started = self._last_finished = 0  # serial numbers of readings
+        self._changes, self._changes_read = 1, 0  # the number of notifications, and how many the reading includes
+        self._followed = False
+        self._notified_connected = False
+        self._new_peer_disk: DiskState | None = None  # of a connection that may not have been reported yet
+        self._has_gap = False  # notifications may have been lost
+
+    # -- Notifications -------------------------------------------------------------------------------------------------
+
+    def invalidate(self) -> None:
+        """Have the state read again soon."""
+        self._changes += 1
+        self._state_due.set()
+
+    def set_followed(self, followed: bool) -> None:
+        """Record whether `record_change` is called for every change from now on."""
+        if followed != self._followed:
+            self._followed, self._has_gap, self._notified_connected = followed, True, False
+            self.invalidate()
+
+    def record_change(self, change: StateChange) -> None:
+        if change.connected and not self._notified_connected:
+            self._new_peer_disk = change.peer_disk
+        if change.connected is not None:
+            self._notified_connected = change.connected
+        if change.connected or change.split_brain:
+            self._set_split_brain(change.split_brain)
+        self.invalidate()
+
+    # -- The state -----------------------------------------------------------------------------------------------------
+
+    async def watch_state(self) -> None:
+        """Read the state after each notification, and periodically, until canceled."""
+        while True:
+            self._state_due.clear()
+            await self.read_if_stale()
+            while not await _wait(self._state_due, POLL_INTERVAL_S if self._needs_polling else IDLE_INTERVAL_S):
+                await self.read()
+            await asyncio.sleep(BURST_S)
+
+    @property
+    def _needs_polling(self) -> bool:
+        return not self._followed or bool(self._reading.error) or self._reading.resync_percent is not None
+
+    async def read_if_stale(self) -> ReplicaDetails:
+        """Like `read`, unless the notifications show that nothing has changed since the latest reading."""
+        async with self._state_lock:
+            if self.details is None or self._changes_read != self._changes or self._needs_polling:
+                return await self._read()
+            return self._publish()
+
+    async def read(self) -> ReplicaDetails:
+        """Return a reading that began after this call and has been reported. A failure gives the unknown state."""
+        earlier = self._last_started
+        async with self._state_lock:
+            return self.details if self.details is not None and self._last_finished > earlier else await self._read()
+
+    async def _read(self) -> ReplicaDetails:
+        if self._config_problems is None:  # otherwise the resource would briefly appear to be unprotected
+            await self.examine_config(only_once=True)
+        self._last_started += 1
+        changes, previous = self._changes, self._reading
+        try:
+            reading = await read_state(self.name)
+            self._reading = replace(reading, state=replace(reading.state, split_brain=await self._is_split(reading)))
+        except DrbdError as error:
+            self._reading = ReplicaDetails(error=self.describe_error(error))
+        self._last_finished, self._changes_read = self._last_started, changes
+        if self.details is not None and self._reading.state.connected != previous.state.connected:
+            self._config_due.set()
+        if self._needs_polling and self._followed and not previous.error and previous.resync_percent is None:
+            self._state_due.set()  # `watch_state` may be in its long wait
+        missed = self._list_missed_states(previous.state, self._reading.state)
+        if changes == self._changes:
+            self._new_peer_disk, self._has_gap = None, False
+        return self._publish(missed)
+
+    def _list_missed_states(self, previous: ReplicaState, new: ReplicaState) -> list[ReplicaState]:
+        """Return the states that the engine must see between two readings, in order to notice a new connection."""
+        missed = [ReplicaState()] if self._has_gap else []
+        if self._new_peer_disk is not None and new.disk is not DiskState.UNKNOWN:
+            if previous.connected:
+                missed.append(replace(previous, connected=False))
+            if not new.connected:
+                missed.append(replace(new, connected=True, peer_disk=self._new_peer_disk))
+        return missed
+
+    def _publish(self, missed: Sequence[ReplicaState] = ()) -> ReplicaDetails:
+        reading, problems = self._reading, self._config_problems or ()
+        if error := reading.error or self._config_error:
+            self.details = ReplicaDetails(role=reading.role, error=error, config_problems=problems)
+            missed = ()
+        else:
+            state = replace(reading.state, protected=self._protected)
+            self.details = replace(reading, state=state, config_problems=problems)
+        self._report(self.name, [*missed, self.details.state])
+        return self.details
+
+    async def _is_split(self, reading: ReplicaDetails) -> bool:
+        logged = False if reading.state.connected or reading == DOWN else await read_split_brain(reading.devices)
+        if logged is not None:
+            self._set_split_brain(logged)
+        return self._split_brain
+
+    def _set_split_brain(self, split_brain: bool) -> None:
+        if split_brain != self._split_brain:
+            self._split_brain = split_brain
+            with contextlib.suppress(OSError):
+                if split_brain:
+                    self._marker.touch()
+                else:
+                    self._marker.unlink()
+
+    def describe_error(self, error: DrbdError) -> str:
+        """Return the error as a coded message."""
+        return coded(error.code, name=self.name, **error.arguments)
+
+    # -- The configuration ---------------------------------------------------------------------------------------------
+
+    async def watch_config(self) -> None:
+        """Examine the configuration after each change of the connection, and periodically, until canceled."""
+        await self.examine_config(only_once=True)
+        while True:
+            await _wait(self._config_due, CONFIG_RETRY_S if self._config_error else IDLE_INTERVAL_S)
+            await self.examine_config()
+
+    async def examine_config(self, *, only_once: bool = False) -> None:
+        """Examine DRBD's configuration, and report the result. With `only_once`, an earlier result is sufficient."""
+        async with self._config_lock:
+            if only_once and self._config_problems is not None:
+                return
+            self._config_due.clear()
+            report = await examine_resource(self.name)
+            problems = tuple(coded(problem.code, **problem.arguments) for problem in report.problems)
+            self._protected, self._config_problems = report.protected, problems
+            self._config_error = "" if report.readable else problems[0]
+        if self.details is not None:
+            self._publish()
+
+
+async def _wait(event: asyncio.Event, timeout_s: float) -> bool:
+    """Wait for an event. Return False after a timeout."""
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(timeout_s):
+            await event.wait()
+    return event.is_set()
