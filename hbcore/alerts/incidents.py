@@ -319,12 +319,14 @@ def _assign_subjects(
     lost = [node.name for node in status.nodes if node.contact == "lost"]
     contact_lost = any(alarm.code in CONTACT_LOST_CODES for alarm in status.alarms)
     loss_planned = bool(lost) and set(lost) <= set(planned)
+    lost_replicas = {replica.group for replica in status.replicas if replica.node in lost}
     # Each node sends its own alarms, with details that its heartbeats omit. A failing disk may keep it from doing so.
     peer_disks = [alarm for node in status.nodes for alarm in node.alarms if alarm.code == "alarm-disk"]
     for alarm in (*status.alarms, *peer_disks, *takeovers):
         is_contact_alarm = alarm.code in CONTACT_LOST_CODES or (
             alarm.code in CONSEQUENCE_CODES and (contact_lost or alarm.code == TAKEN_OVER)
         )
+        is_contact_alarm |= alarm.code == "alarm-drbd-disconnected" and alarm.subject in lost_replicas
         if is_contact_alarm and (loss_planned or alarm.subject in planned):
             continue
         if alarm.code in (*SUPPRESSED_CODES, *MAINTENANCE_CODES) or (alarm.severity == "warning" and planned):

@@ -36,7 +36,7 @@ NodeState = Literal["online", "standby", "maintenance", "offline", "joining", "u
 LinkState = Literal["up", "late", "one-way", "down"]
 CheckState = Literal["passing", "failing", "unknown", "follower"]
 ReplicationState = Literal[
-    "in-sync", "resyncing", "degraded", "disconnected", "down", "suspended", "split-brain", "unknown"
+    "in-sync", "resyncing", "degraded", "disconnected", "down", "io-suspended", "split-brain", "unknown"
 ]
 GroupState = Literal["started", "starting", "stopped", "stopping", "failed", "blocked", "unknown", "maintenance"]
 ProtectionLevel = Literal["full", "address", "two-node", "none"]
@@ -358,7 +358,7 @@ class ReplicaStatus(TextStruct, frozen=True, kw_only=True):
             "degraded": Connected, but a disk is missing or not current, and no resync is running.
             "disconnected": Nothing is replicated.
             "down": The resource is not up.
-            "suspended": DRBD has suspended I/O.
+            "io-suspended": DRBD has suspended I/O.
             "split-brain": DRBD has disconnected because both copies were modified independently.
             "unknown": The state has not been read, cannot be read, or is not visible from `reported_by`.
         role: "Primary", "Secondary", "Down" or "Unknown".

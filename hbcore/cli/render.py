@@ -53,7 +53,7 @@ _COLOR_CLASSES = {
             "none",
             "lost",
             "critical",
-            "suspended",
+            "io-suspended",
             "split-brain",
         },
     ),

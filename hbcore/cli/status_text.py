@@ -432,7 +432,8 @@ def _list_group_reasons(status: ClusterStatus, group: GroupStatus) -> Iterator[s
     if group.target_state == "stopped" and not any("stopped-by-operator" in reason.code for reason in group.reasons):
         yield format_message("show-stopped-by-operator")
     alarms = {alarm.text for alarm in status.alarms if alarm.subject == group.name}
-    yield from (format_message("show-why", text=reason.text) for reason in group.reasons if reason.text not in alarms)
+    reasons = (reason.text for reason in group.reasons if not any(reason.text in alarm for alarm in alarms))
+    yield from (format_message("show-why", text=text) for text in reasons)
     yield from (f"{item.name}: {_format_reasons(item.reasons)}" for item in group.resources if item.reasons)
 
 

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, LOCAL_CHECK_BLOCKERS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.policy import replication
 from hbcore.engine.policy.maintenance import ADOPTED
 from hbcore.engine.state import EngineState
 from hbcore.model.effects import HeldLease, PublishReport, SetLeases
@@ -119,6 +120,7 @@ def urgent_fields(report: NodeReport) -> object:
             entry.health,
             entry.frozen,
             entry.replicas_protected,
+            entry.replicas_blocked,
         )
         for entry in report.groups
     ]
@@ -147,6 +149,7 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         unchecked=group.checks.health in (CheckHealth.FOLLOWER, CheckHealth.UNKNOWN),
         frozen=state.reports_frozen(group),
         replicas_protected=bool(group.replicas) and all(replica.reported.protected for replica in group.replicas),
+        replicas_blocked=bool(replication.find_local_blocker(state, group, now_ns)),
     )
 
 

@@ -137,7 +137,7 @@ class GroupReport(Struct, frozen=True):
 
     Attributes:
         group: The group's ID, which is the CRC-32 of its name.
-        epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 43 bits of it.
+        epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 42 bits of it.
         digest: `GroupDef.digest()`, by which nodes compare definitions.
         failed: A start failed on the sender, and that has not expired. See also `failed_earlier`.
         ready: The sender has probed the group and is allowed and able to run it, apart from its health checks.
@@ -151,6 +151,7 @@ class GroupReport(Struct, frozen=True):
         unchecked: The sender is `unhealthy` only because a check has no result. Without `unhealthy`, it means that the
             sender is a follower.
         replicas_protected: The group has DRBD resources, and all are `ReplicaState.protected` on the sender.
+        replicas_blocked: The sender must not promote one of its DRBD replicas, and is therefore not `ready`.
     """
 
     group: int
@@ -168,6 +169,7 @@ class GroupReport(Struct, frozen=True):
     frozen: bool = False
     unchecked: bool = False
     replicas_protected: bool = False
+    replicas_blocked: bool = False
 
     @property
     def health(self) -> CheckHealth:

@@ -51,6 +51,16 @@ class ReplicaState(Struct, frozen=True):
         return self.connected and self.peer_disk is DiskState.UP_TO_DATE
 
     @property
+    def is_in_sync(self) -> bool:
+        """True if the replicas are connected, and both have current data."""
+        return self.is_peer_in_sync and self.disk is DiskState.UP_TO_DATE
+
+    @property
+    def is_resyncing(self) -> bool:
+        """True if one replica is being updated from the other."""
+        return self.connected and {self.disk, self.peer_disk} == {DiskState.UP_TO_DATE, DiskState.INCONSISTENT}
+
+    @property
     def is_peer_excluded(self) -> bool:
         """True if the local metadata records that the peer's data is not current, so that it cannot be promoted."""
         return self.peer_disk in (DiskState.OUTDATED, DiskState.INCONSISTENT)

@@ -9,7 +9,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from itertools import islice
 
-from hbcore.api.client.public import Failover, get_fencing_state
+from hbcore.api.client.public import (
+    Failover,
+    format_progress,
+    get_fencing_state,
+    list_replica_notes,
+    list_resource_replicas,
+)
 from hbcore.api.schema import (
     CheckStatus,
     ClusterEvent,
@@ -19,6 +25,7 @@ from hbcore.api.schema import (
     Message,
     NodeStatus,
     OperationOutput,
+    ReplicaStatus,
     ResourceStatus,
 )
 from hbcore.messages import format_exclusivity, format_message
@@ -35,6 +42,7 @@ from hbtui.views.glyphs import (
     FENCING_STYLES,
     GROUP_STYLES,
     LINK_STYLES,
+    REPLICA_STYLES,
     SEVERITY_STYLES,
     SEVERITY_TONES,
     StateStyle,
@@ -194,7 +202,8 @@ def _render_node(status: ClusterStatus, node: NodeStatus, view: ViewContext) -> 
         reason = (f"  {link.reason}" if link.reason else "", "warn")
         glyph = (view.glyphs[link_style.glyph] + " ", link_style.tone)
         links.append((glyph, (f"{link.name}  ", "text"), (link_style.label, link_style.tone), reason))
-    return lines + _render_section("LINKS", links)
+    replicas = [replica for replica in status.replicas if replica.node == node.name]
+    return lines + _render_replicas(replicas, view) + _render_section("LINKS", links)
 
 
 def _can_shut_down(status: ClusterStatus, node: NodeStatus) -> bool:
@@ -249,9 +258,23 @@ def _render_group(status: ClusterStatus, group: GroupStatus, view: ViewContext) 
             (glyph, (pad(resource.name, name_width), "text"), (f"  {resource_style.label}", resource_style.tone))
         )
         resources += [(("  ", "text"), (reason.text, "warn")) for reason in resource.reasons]
+    lines += _render_replicas(status.list_group_replicas(group), view)
     return (
         lines + _render_section("RESOURCES", resources) + _render_checks(status, status.list_group_checks(group), view)
     )
+
+
+def _render_replicas(replicas: Sequence[ReplicaStatus], view: ViewContext) -> Lines:
+    lines: Lines = []
+    for replica in replicas:
+        style, progress = get_state_style(REPLICA_STYLES, replica.state), format_progress(replica)
+        glyph, name = view.glyphs[style.glyph] + " ", f"{replica.resource}  {replica.node}  "
+        lines.append(((glyph, style.tone), (name, "text"), (f"{style.label} {progress}".rstrip(), style.tone)))
+        if replica.reported_by:
+            lines.append(((f"  {replica.role}  {replica.disk}  {replica.connection}".rstrip(), "text"),))
+        tone = "warn" if replica.is_own_report else "muted"
+        lines += [(("  ", "text"), (note, tone)) for note in list_replica_notes(replica, with_config=True)]
+    return _render_section("DRBD REPLICAS", lines)
 
 
 def _render_checks(status: ClusterStatus, checks: Sequence[CheckStatus], view: ViewContext) -> Lines:
@@ -294,6 +317,7 @@ def _render_resource(status: ClusterStatus, group: GroupStatus, resource: Resour
     lines.append(labeled_line("detail", (resource.detail or "-", "text")))
     lines.append(labeled_line("failures", (str(resource.failcount), "warn" if resource.failcount else "text")))
     checks = [check for check in status.list_group_checks(group) if check.resource == resource.name]
+    lines += _render_replicas(list_resource_replicas(status, group, resource.name), view)
     return lines + _render_checks(status, checks, view)
 
 

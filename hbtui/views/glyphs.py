@@ -138,6 +138,16 @@ CHECK_STYLES = {
     "follower": StateStyle("off", "muted", "follower"),
     "unknown": StateStyle("unknown", "warn", "unknown"),
 }
+REPLICA_STYLES = {
+    "in-sync": StateStyle("ok", "ok", "in-sync"),
+    "resyncing": StateStyle("busy", "warn", "resyncing"),
+    "degraded": StateStyle("warn", "warn", "degraded"),
+    "disconnected": StateStyle("warn", "warn", "disconnected"),
+    "down": StateStyle("bad", "bad", "DOWN"),
+    "io-suspended": StateStyle("bad", "bad", "io-suspended"),
+    "split-brain": StateStyle("bad", "bad", "split-brain"),
+    "unknown": StateStyle("unknown", "warn", "unknown"),
+}
 FENCING_STYLES = {
     "ok": StateStyle("ok", "ok", "ok"),
     "failed": StateStyle("bad", "bad", "FAILED"),

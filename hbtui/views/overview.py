@@ -12,6 +12,8 @@ from rich.cells import cell_len
 
 from hbcore.api.client.public import (
     count_links,
+    find_worst_replica,
+    format_progress,
     get_address,
     get_check_state,
     get_fencing_state,
@@ -23,7 +25,15 @@ from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.data.filter import RowFilter
 from hbtui.views import formatting
-from hbtui.views.glyphs import CHECK_STYLES, FENCING_STYLES, GROUP_STYLES, StateStyle, get_node_style, get_state_style
+from hbtui.views.glyphs import (
+    CHECK_STYLES,
+    FENCING_STYLES,
+    GROUP_STYLES,
+    REPLICA_STYLES,
+    StateStyle,
+    get_node_style,
+    get_state_style,
+)
 from hbtui.views.rows import (
     EMPTY_CELL,
     Cell,
@@ -211,6 +221,7 @@ class GroupTable:
         self._update_layout(status, view)
         overrides = {override.group: override.kind for override in status.location_overrides}
         checked = {check.group for check in status.checks}
+        replicated = {replica.group for replica in status.replicas}
         rows: list[Row] = []
         for group in status.groups:
             if group.name not in matches:
@@ -223,10 +234,11 @@ class GroupTable:
                 (item, get_check_state(status, group, item.name) if check else "", _format_uptime(status, view, item))
                 for item in resources
             ]
-            inputs = (group, check, uptime, override, members)
+            sync = _build_sync_cell(status, group) if group.name in replicated else EMPTY_CELL
+            inputs = (group, check, uptime, override, sync, members)
             cached = self._cache.get(group.name)
             if cached is None or cached[0] != inputs:
-                built = [self._build_group_row(view, group, check, uptime, override, expanded=bool(members))]
+                built = [self._build_group_row(view, group, check, uptime, override, sync, expanded=bool(members))]
                 built += [self._build_resource_row(view, group, *item, last=item is members[-1]) for item in members]
                 cached = self._cache[group.name] = inputs, built
             rows += cached[1]
@@ -270,14 +282,22 @@ class GroupTable:
         self._kept = range(len(self._columns))
 
     def _build_group_row(
-        self, view: ViewContext, group: GroupStatus, check: str, uptime: str, override: str, *, expanded: bool
+        self,
+        view: ViewContext,
+        group: GroupStatus,
+        check: str,
+        uptime: str,
+        override: str,
+        sync: Cell,
+        *,
+        expanded: bool,
     ) -> Row:
         nodes, addresses = group.nodes, _format_addresses(group)
         if len(nodes) > 1:
             location = cell(format_message("tui-nodes", count=len(nodes)))
         else:
             location = cell(self._short_names.get(nodes[0], nodes[0])) if nodes else NO_VALUE
-        note = _build_failures_cell(sum(resource.failcount for resource in group.resources))
+        note = sync or _build_failures_cell(sum(resource.failcount for resource in group.resources))
         if not note and override:
             note = cell(_("pinned") if override == "pin" else _("banned"), "calm")
         elif not note and is_displaced(group):
@@ -311,6 +331,17 @@ class GroupTable:
             _build_failures_cell(resource.failcount),
         )
         return Row(f"resource:{group.name}/{resource.name}", tuple(cells[index] for index in self._kept))
+
+
+def _build_sync_cell(status: ClusterStatus, group: GroupStatus) -> Cell:
+    """Return a short note if the group's DRBD replicas are not known to be in sync."""
+    worst = find_worst_replica(status.list_group_replicas(group))
+    if worst is None or worst.state == "in-sync":
+        return EMPTY_CELL
+    tone = REPLICA_STYLES[worst.state].tone
+    if worst.state in ("resyncing", "unknown"):
+        return cell(format_message("tui-sync-progress", progress=format_progress(worst) or "?"), tone)
+    return cell(format_message("tui-no-sync"), tone)
 
 
 def _build_failures_cell(count: int) -> Cell:

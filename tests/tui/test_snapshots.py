@@ -30,13 +30,13 @@ def iter_subclasses(base: type) -> Iterator[type]:
         yield from iter_subclasses(subclass)
 
 
-@pytest.mark.parametrize(
-    "tour",
-    [
-        pytest.param(tour, id=tour.path.stem, marks=() if tour.path.stem in FIRST_TIER else pytest.mark.system)
-        for tour in TOURS
-    ],
-)
+def select_marks(tour: Tour) -> list[pytest.MarkDecorator]:
+    if tour.path.stem in FIRST_TIER:
+        return []
+    return [pytest.mark.slow if tour.name == "resyncing" else pytest.mark.system]
+
+
+@pytest.mark.parametrize("tour", [pytest.param(tour, id=tour.path.stem, marks=select_marks(tour)) for tour in TOURS])
 def test_screens_match_their_snapshots(tour: Tour) -> None:
     expected, actual = tour.path.read_text(encoding="utf-8"), format_file(record(tour))
     if actual != expected:

@@ -23,9 +23,11 @@ from hbcore.api.schema import (
     LvsDirector,
     NodeState,
     ProtectionLevel,
+    ReplicationState,
 )
 from hbcore.config.parsers.ha_cf import DEFAULT_CLUSTER
 from hbcore.messages import format_message
+from hbcore.model.replication import DiskState
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 DEFAULT_CLUSTER_NAMES = (DEFAULT_CLUSTER, "debian", "hacluster", "")  # defaults, which do not identify a cluster
@@ -62,6 +64,7 @@ def build_metrics(status: ClusterStatus, directors: Sequence[LvsDirector] = ()) 
         *_build_link_metrics(status),
         *_build_group_metrics(status),
         *_build_check_metrics(status),
+        *_build_replica_metrics(status),
         *_build_director_metrics(directors),
     ]
     unlabeled = ("hbcore_up", "hbcore_data_timestamp_seconds")  # same series as in build_down_metrics
@@ -229,6 +232,33 @@ def _build_check_metrics(status: ClusterStatus) -> Iterator[Metric]:
     yield Metric(
         "hbcore_check_failure",
         [Sample({**labels, "output": c.output}, 1) for labels, c in checks if c.state == "failing"],
+    )
+
+
+def _build_replica_metrics(status: ClusterStatus) -> Iterator[Metric]:
+    """Yield the metrics of the reporting node's own DRBD replicas. Values that it could not read are omitted."""
+    names, disk_states = status.display_names, [disk.value for disk in DiskState]
+    replicas = [
+        ({"group": names.get(r.group, r.group), "resource": r.resource, "node": r.node}, r)
+        for r in status.replicas
+        if r.node == status.node
+    ]
+    yield Metric(
+        "hbcore_drbd_state",
+        [s for labels, r in replicas for s in _make_state_samples(r.state, get_args(ReplicationState), **labels)],
+    )
+    yield Metric(
+        "hbcore_drbd_disk_state",
+        [s for labels, r in replicas for s in _make_state_samples(r.disk, disk_states, **labels)],
+    )
+    known = [(labels, r) for labels, r in replicas if r.state != "unknown"]
+    yield Metric("hbcore_drbd_primary", [Sample(labels, r.role == "Primary") for labels, r in known])
+    yield Metric("hbcore_drbd_connection", [Sample({**labels, "state": r.connection}, 1) for labels, r in known])
+    yield Metric("hbcore_drbd_protected", [Sample(labels, r.protected) for labels, r in known])
+    yield Metric("hbcore_drbd_out_of_sync_bytes", [Sample(labels, r.out_of_sync_bytes) for labels, r in known])
+    yield Metric(
+        "hbcore_drbd_resync_ratio",
+        [Sample(labels, r.resync_percent / 100) for labels, r in known if r.resync_percent is not None],
     )
 
 

@@ -18,6 +18,7 @@ from msgspec import Struct
 from hbcore.api.schema import Alarm, ClusterStatus, GroupStatus
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
+from hbcore.messages.i18n import _
 
 HealthState = Literal["ok", "warning", "critical", "unknown"]
 WORST_FIRST: tuple[HealthState, ...] = ("critical", "warning", "unknown", "ok")
@@ -81,7 +82,8 @@ def evaluate_health(status: ClusterStatus, *, stale: bool = False) -> ClusterHea
     explained = {(problem.subject, problem.state) for problem in problems}
     problems += [
         problem
-        for problem in (*find_group_problems(status), *_find_cluster_problems(status), *_find_failover_problems(status))
+        for find in (find_group_problems, _find_cluster_problems, _find_replica_problems, _find_failover_problems)
+        for problem in find(status)
         if explained.isdisjoint({(problem.subject, problem.state), (problem.subject, "critical")})
     ]
     problems.sort(key=lambda problem: WORST_FIRST.index(problem.state))
@@ -141,6 +143,15 @@ def _find_cluster_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
         if group.target_state == "started" and (first := next((r for r in group.resources if r.disabled), None)):
             text = format_message("health-resource-disabled", resource=first.name, group=group.display_name)
             yield HealthProblem("warning", "health-resource-disabled", group.name, text)
+
+
+def _find_replica_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
+    """Yield the DRBD replicas that are not in sync. A peer's own report says more than its alarm flags."""
+    for replica in status.replicas:
+        if replica.is_own_report and replica.state not in ("in-sync", "unknown"):  # "unknown" is an unverified check
+            state: HealthState = "critical" if replica.state in ("split-brain", "io-suspended") else "warning"
+            text = format_message("health-drbd", resource=replica.resource, node=replica.node, state=_(replica.state))
+            yield HealthProblem(state, "health-drbd", replica.group, text)
 
 
 def _find_failover_problems(status: ClusterStatus) -> Iterator[HealthProblem]:

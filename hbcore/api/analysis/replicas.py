@@ -9,7 +9,7 @@ from hbcore.messages import format_message
 
 _WORST_FIRST: tuple[ReplicationState, ...] = (
     "split-brain",
-    "suspended",
+    "io-suspended",
     "down",
     "disconnected",
     "degraded",

@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from typing import Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hbcore.api.schema import ClusterStatus, GroupStatus, Message, RiskAcceptance
 from hbcore.messages import CATALOG, format_message
@@ -123,12 +124,19 @@ def _find_exposures(status: ClusterStatus) -> Iterator[_Exposure]:
         for gap in group.protection.gaps:
             groups_by_gap.setdefault(gap.code, []).append(group)
     unfenced = _list_unfenced_nodes(status)
+    exposures: dict[str, _Exposure] = {}
     for gap in status.protection.gaps:
         name, nodes = RISK_BY_GAP.get(gap.code, gap.code), _list_gap_nodes(gap, status)
+        groups = groups_by_gap.get(gap.code, [])
         if name == UNFENCED_NODE:
             unfenced = nodes or unfenced
+        elif first := exposures.get(name):  # several gaps can be one risk, which has one acceptance
+            exposures[name] = replace(
+                first, explanation=f"{first.explanation}; {gap.text}", groups=first.groups + groups
+            )
         else:
-            yield _Exposure(name, gap.text, groups_by_gap.get(gap.code, []), nodes, gap.code)
+            exposures[name] = _Exposure(name, gap.text, groups, nodes, gap.code)
+    yield from exposures.values()
     if unfenced:
         explanation = format_message("risk-explanation-unfenced-node", nodes=", ".join(unfenced))
         yield _Exposure(UNFENCED_NODE, explanation, [group for group in status.groups if group.exclusive], unfenced)

@@ -6,6 +6,7 @@
 from hbcore.api.action_commands import format_action
 from hbcore.api.analysis.failover import Failover, FailoverStep, FailoverTracker
 from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.analysis.replicas import find_worst_replica, format_progress, list_replica_notes, list_resource_replicas
 from hbcore.api.analysis.risks import Risk, describe_acceptance, describe_risk, list_open_risks, list_risks
 from hbcore.api.analysis.split_brain import Contradiction, NodeView, build_node_view, find_contradictions
 from hbcore.api.analysis.split_brain_advice import (
@@ -88,8 +89,10 @@ __all__ = [
     "find_contradictions",
     "find_partitions",
     "find_secrets",
+    "find_worst_replica",
     "format_acknowledgment",
     "format_action",
+    "format_progress",
     "format_quorum",
     "get_address",
     "get_check_state",
@@ -100,6 +103,8 @@ __all__ = [
     "list_links",
     "list_open_risks",
     "list_recovery_options",
+    "list_replica_notes",
+    "list_resource_replicas",
     "list_risks",
     "list_ssh_hosts",
     "list_ssh_routes",

@@ -1,15 +1,25 @@
-"""Describe the DRBD replicas for the cluster status."""
+"""Describe the DRBD replicas for the cluster status, and raise the alarms about them.
+
+A node raises alarms only about what its own DRBD reports. The other nodes learn of them from `alarm_summary`. No alarm
+includes the progress of a resync, so that its text is stable.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 
 from msgspec.structs import replace
 
 from hbcore.api.schema import Message, ReplicaStatus, ReplicationState
 from hbcore.drbd.details import ReplicaDetails
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
+from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.groups.replicas import Replica
-from hbcore.engine.state import EngineState
+from hbcore.engine.policy import replication
+from hbcore.engine.policy.replication_rules import ExclusionStep, decide_exclusion
+from hbcore.engine.state import ACTIVE_STATES, EngineState
+from hbcore.messages.coded_text import coded
 from hbcore.model.replication import DiskState
 
 # The connection states of a resync, including its preparation, each with the state that the other node then has.
@@ -22,6 +32,7 @@ _RESYNC_PAIRS = {
 _RESYNC_STATES = frozenset({*_RESYNC_PAIRS, *_RESYNC_PAIRS.values(), "WFSyncUUID"})
 _PAIRS = {**_RESYNC_PAIRS, "VerifyS": "VerifyT", "Ahead": "Behind"}
 _PEER_CONNECTIONS = {**_PAIRS, **{target: source for source, target in _PAIRS.items()}, "WFSyncUUID": "WFBitMapS"}
+_DISK_RANKS = {disk: rank for rank, disk in enumerate(DiskState)}  # 0 is the best
 
 
 def classify_replica(details: ReplicaDetails) -> ReplicationState:
@@ -32,12 +43,16 @@ def classify_replica(details: ReplicaDetails) -> ReplicationState:
     if replica.split_brain:
         return "split-brain"
     if replica.suspended:
-        return "suspended"
+        return "io-suspended"
     if not replica.connected:
         return "down" if details.role == "Down" else "disconnected"
-    if details.connection in _RESYNC_STATES:
-        return "resyncing"
-    return "in-sync" if replica.disk is replica.peer_disk is DiskState.UP_TO_DATE else "degraded"
+    if replica.is_in_sync:
+        return "in-sync"
+    return "resyncing" if _is_resyncing(details) else "degraded"
+
+
+def _is_resyncing(details: ReplicaDetails) -> bool:
+    return details.state.is_resyncing or details.connection in _RESYNC_STATES
 
 
 def build_replicas(state: EngineState, details: Mapping[str, ReplicaDetails]) -> Iterator[ReplicaStatus]:
@@ -90,3 +105,98 @@ def _describe_peer_replica(unknown: ReplicaStatus, observer: str, local: Replica
         connection=_PEER_CONNECTIONS.get(local.connection, local.connection) if seen.connected else "",
         resync_percent=local.resync_percent,
     )
+
+
+def list_unread_resources(state: EngineState, group: Group, details: Mapping[str, ReplicaDetails]) -> list[str]:
+    """Return the group's DRBD resources for which this node has neither a state nor an error."""
+    local = {replica.name: details.get(replica.name) for replica in group.replicas if not state.is_witness}
+    return [
+        name
+        for name, item in local.items()
+        if item is None or (item.state.disk is DiskState.UNKNOWN and not item.error)
+    ]
+
+
+def find_start_obstacle(state: EngineState, group: Group, now_ns: int) -> tuple[str, str] | None:
+    """Return (blocker, node) if no node can start the group, and that node's replica is the reason; otherwise None.
+
+    This node's own reason comes first, because it is more precise than what a peer's heartbeats say.
+    """
+    if not group.replicas or not state.is_enabled(group.name) or state.maintenance_of(group.name) is not None:
+        return None
+    nodes, live = group.definition.prefer, state.live_peers(now_ns)
+    run_states = [report.state for node, report in state.peer_reports(group).items() if node in live]
+    if any(run_state in ACTIVE_STATES for run_state in (group.lifecycle.run_state, *run_states)):
+        return None
+    if not all(state.find_blocker(node, group, now_ns, CONSTRAINT_BLOCKERS) for node in nodes):
+        return None
+    if code := replication.find_local_blocker(state, group, now_ns):
+        return code, state.node_name
+    blocked = (node for node in nodes if node in live and replication.is_blocked_on(state, group, node, now_ns))
+    return next(((Blocker.PEER_REPLICA_NOT_IN_SYNC, node) for node in blocked), None)
+
+
+# -- Alarms ------------------------------------------------------------------------------------------------------------
+
+
+def add_replica_alarms(
+    state: EngineState, group: Group, details: Mapping[str, ReplicaDetails], now_ns: int, alarm: Callable[..., None]
+) -> None:
+    """Raise the alarms about the group's replicas. Resources with the same problem share one alarm."""
+    problems: dict[str, tuple[str, dict[str, str], list[str]]] = {}
+    for replica in group.replicas:
+        if replica.name in details:
+            for code, severity, args in _find_problems(state, group, replica, details[replica.name], now_ns):
+                problems.setdefault(code, (severity, args, []))[2].append(replica.name)
+    for code, (severity, args, names) in problems.items():
+        nodes = {"node": state.node_name, "peer": replication.find_peer(state, group).name}
+        subject = {"group": group.definition.display_name, "resource": abbreviate_names(names)}
+        alarm(code, group.name, severity, **subject | nodes | args)
+
+
+def _find_problems(
+    state: EngineState, group: Group, replica: Replica, details: ReplicaDetails, now_ns: int
+) -> Iterator[tuple[str, str, dict[str, str]]]:
+    """Yield the code, severity and further arguments of each alarm about one replica."""
+    local, peer = details.state, replication.find_peer(state, group).name
+    if local.suspended or replica.is_handler_waiting:
+        code = "alarm-drbd-suspended" if local.suspended else "alarm-drbd-promotion-waits"
+        yield code, "critical", {"reason": coded(_explain_wait(state, group, replica, now_ns), peer=peer)}
+    if local.disk is DiskState.UNKNOWN:
+        if details.error:
+            yield "alarm-drbd-unknown", "warning", {"error": details.error}
+    elif local.split_brain:
+        yield "alarm-drbd-split-brain", "critical", {}
+    elif details.role == "Down":
+        yield "alarm-drbd-down", "warning", {}
+    elif not local.connected:
+        yield (
+            "alarm-drbd-standalone" if details.connection == "StandAlone" else "alarm-drbd-disconnected",
+            "warning",
+            {},
+        )
+    elif not local.is_in_sync:
+        # Both nodes name the one with the worse disk.
+        worse = state.node_name if _DISK_RANKS[local.disk] >= _DISK_RANKS[local.peer_disk] else peer
+        disk = local.disk if worse == state.node_name else local.peer_disk
+        if disk is DiskState.DISKLESS:
+            yield "alarm-drbd-diskless", "warning", {"node": worse}
+        elif _is_resyncing(details):
+            yield "alarm-drbd-resync", "warning", {"node": worse}
+        else:
+            yield "alarm-drbd-not-in-sync", "warning", {"node": worse, "disk": disk.value}
+
+
+def _explain_wait(state: EngineState, group: Group, replica: Replica, now_ns: int) -> str:
+    """Return the code of the message that says what the fence-peer handler is waiting for."""
+    if not replica.is_handler_waiting:
+        return "drbd-wait-no-handler"
+    inputs = replication.collect_inputs(state, group, replica, now_ns)
+    step = decide_exclusion(inputs)
+    if step is ExclusionStep.ASK_PEER:
+        return "drbd-wait-answer"
+    if step is ExclusionStep.FENCE:
+        return "drbd-wait-fencing" if state.maintenance_of(group.name) is None else "drbd-wait-maintenance"
+    if inputs.replica.disk is DiskState.UNKNOWN:
+        return "drbd-wait-state"
+    return "drbd-wait-silence" if inputs.allow_stale else "drbd-wait-confirmation"

@@ -22,8 +22,7 @@ from hbcore.api.errors import make_message
 from hbcore.api.local_settings import build_local_settings
 from hbcore.api.schema import API_VERSION, Alarm, ClusterEvent, LvsDirector, Message, Protection
 from hbcore.config.mounts import Mount
-from hbcore.daemon.api import alarm_summary
-from hbcore.daemon.api.replicas import build_replicas
+from hbcore.daemon.api import alarm_summary, replicas
 from hbcore.daemon.drivers.fencing import FenceResult
 from hbcore.daemon.monitors.link_state import find_silent_links, find_unrelated_links, format_remaining_links
 from hbcore.daemon.uptime import RemoteState, Uptimes
@@ -39,7 +38,7 @@ from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.operator.planner import locate_group
-from hbcore.engine.policy import delayed_takeover, health, maintenance
+from hbcore.engine.policy import delayed_takeover, health, maintenance, replication
 from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.policy.protection_gaps import find_protection_gaps, protection_level
 from hbcore.engine.policy.two_node_table import PeerState
@@ -57,6 +56,9 @@ CONNECTIVITY_LABELS = {
     Connectivity.SUSPENDED: "suspended",
 }
 PROTECTION_LEVELS = ("none", "two-node", "address", "full")
+STILL_SERVED_CODES = ("vip-answers", Blocker.STILL_ANSWERS)  # the group's owner is lost, but has not stopped it
+# These announce a takeover or a start, which does not happen while no node may promote its DRBD replica.
+TAKEOVER_PROGRESS_CODES = ("why-fencing", "why-grace-period", "why-initdead", "why-vote-pending", "why-probing")
 
 
 class StatusInputs(Struct):
@@ -147,7 +149,7 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.Cl
         "settings": _build_settings(state),
         "fence_devices": _build_fence_devices(inputs),
         "checks": inputs.checks,
-        "replicas": list(build_replicas(state, inputs.replicas)),
+        "replicas": list(replicas.build_replicas(state, inputs.replicas)),
         "counters": dict(inputs.counters),
         "pending": sum(1 for t in engine.pending_commands.values() if not t.finished_ns),
         "local_settings": build_local_settings(replace(state.config, accepted_risks=inputs.accepted_risks)),
@@ -232,6 +234,8 @@ def _unverified_checks(state: EngineState, inputs: StatusInputs) -> Iterator[Mes
         if names := _list_checks_without_result(state, group):
             args = {"group": group.definition.display_name, "checks": abbreviate_names(names)}
             yield make_message("unverified-check", node=state.node_name, **args)
+        if names := replicas.list_unread_resources(state, group, inputs.replicas):
+            yield make_message("unverified-drbd", node=state.node_name, resource=abbreviate_names(names))
     for file, director in inputs.directors.items() if not state.is_witness else ():
         if director is None or any(
             server.state == "unknown" for service in director.services for server in service.servers
@@ -242,7 +246,7 @@ def _unverified_checks(state: EngineState, inputs: StatusInputs) -> Iterator[Mes
 def _has_optional_checks(state: EngineState, inputs: StatusInputs) -> bool:
     """True if `_unverified_checks` can wait for anything besides the state disk."""
     return bool(state.config.fencing or inputs.directors) or any(
-        group.checks or any(resource.check for resource in group.resources) for group in state.config.groups
+        group.all_checks or group.drbd_resources for group in state.config.groups
     )
 
 
@@ -349,7 +353,7 @@ def _build_group(
         "node": (holder or None) if run_state != "stopped" else None,
         "prefer": list(definition.prefer),
         "protection": protection,
-        "reasons": [*_explain_group(state, group, holder, inputs, now_ns), *_explain_leader_checks(group)],
+        "reasons": [*_list_reasons(state, group, holder, inputs, now_ns), *_explain_leader_checks(group)],
         "resources": resources,
         "exclusive": definition.exclusive,
         "exclusive_reason": make_message(definition.exclusive_reason, source=definition.exclusive_source),
@@ -426,10 +430,12 @@ def _find_possible_holder(state: EngineState, group: Group, now_ns: int) -> str:
 
 def _needs_operator(state: EngineState, group: Group, owner: str) -> bool:
     """True if, by configuration, the group does not fail over automatically when its owner is lost."""
-    config = state.config
-    provable = bool(config.watchdog) or (owner or state.preferred_node(group)) in config.fenceable_nodes
-    return group.definition.takeover_delay_ns == MANUAL_TAKEOVER or (
-        state.uses_majority and group.exclusive and not provable
+    config, owner = state.config, owner or state.preferred_node(group)
+    provable = bool(config.watchdog) or owner in config.fenceable_nodes
+    return (
+        group.definition.takeover_delay_ns == MANUAL_TAKEOVER
+        or (state.uses_majority and group.exclusive and not provable)
+        or bool(replication.forecast_takeover_blocker(state, group, owner))
     )
 
 
@@ -563,6 +569,24 @@ def group_message_args(
 def _format_groups(state: EngineState, ids: Iterable[str]) -> str:
     names = [state.groups[name].definition.display_name if name in state.groups else name for name in ids]
     return abbreviate_names(names) or "-"
+
+
+def _list_reasons(state: EngineState, group: Group, location: str, inputs: StatusInputs, now_ns: int) -> list[Message]:
+    """Return the value for `GroupStatus.reasons`. A lack of current data comes first, as it outlasts the others."""
+    reasons = _explain_group(state, group, location, inputs, now_ns)
+    if (obstacle := _explain_missing_replica(state, group, inputs, now_ns)) is None:
+        return reasons
+    return [obstacle, *(reason for reason in reasons if reason.code not in (obstacle.code, *TAKEOVER_PROGRESS_CODES))]
+
+
+def _explain_missing_replica(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int) -> Message | None:
+    """Return why no reachable node has a DRBD replica on which the stopped group may start; None if one has."""
+    obstacle = replicas.find_start_obstacle(state, group, now_ns)
+    if obstacle is None or (not group.is_owner and _explain_not_running(state, group, now_ns) in STILL_SERVED_CODES):
+        return None
+    code, node = obstacle
+    peer = node if node in state.peers else ""
+    return make_message(f"why-{code}", **group_message_args(state, group, inputs.failures, now_ns, peer))
 
 
 def _explain_group(state: EngineState, group: Group, location: str, inputs: StatusInputs, now_ns: int) -> list[Message]:
@@ -891,6 +915,8 @@ def _add_group_alarms(
     if state.maintenance_of(name) is not None:
         code, severity, args = _describe_maintenance(state, group, now_ns)
         alarm(code, name, severity, **args)
+    if group.replicas and not state.is_witness:
+        _add_replication_alarms(state, group, inputs, now_ns, alarm)
     if group.frozen:
         if len(nodes := _running_nodes(state, group, now_ns)) > 1:
             severity = "critical" if group.exclusive else "warning"
@@ -975,6 +1001,17 @@ def _add_group_alarms(
     if group.conflict.at_ns and now_ns - group.conflict.at_ns < CONFLICT_EXPIRY_NS:
         code, args = group.conflict_message
         alarm(code, name, "critical", group.conflict.at_ns, group=display_name, mac=group.conflict.mac, **args)
+
+
+def _add_replication_alarms(
+    state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: Callable[..., None]
+) -> None:
+    replicas.add_replica_alarms(state, group, inputs.replicas, now_ns, alarm)
+    if replicas.list_unread_resources(state, group, inputs.replicas):
+        return
+    if reason := _explain_missing_replica(state, group, inputs, now_ns):
+        display_name = group.definition.display_name
+        alarm("alarm-drbd-no-eligible-node", group.name, "critical", group=display_name, reason=reason.coded)
 
 
 def _add_check_alarms(state: EngineState, group: Group, now_ns: int, alarm: Callable[..., None]) -> None:

@@ -637,7 +637,9 @@ def _choose_start_node(state: EngineState, group: Group, location: str, now_ns: 
     """
     if location or not state.quorum_forced:
         live = (node for node in health.list_live_nodes(state, group, now_ns) if not state.is_standby(node))
-        return health.select_healthy(state, group, (location or state.failback_node(group), *live))[0]
+        nodes = (location or state.failback_node(group), *live)
+        promotable = [node for node in nodes if not replication.is_blocked_on(state, group, node, now_ns)]
+        return health.select_healthy(state, group, promotable or nodes)[0]
     if group.exclusive and state.unfenced_nodes(now_ns):
         raise CommandRefusedError("cannot-move", group=group.name, node=state.node_name, reason=Blocker.UNFENCED)
     return state.node_name
@@ -937,7 +939,7 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
     if state.running_node(group.name, now_ns) == other or not state.find_blocker(other, group, now_ns):
         raise CommandRefusedError("promote-peer-current", group=group.name, other=other)
     if reason := state.find_local_blocker(group, now_ns, ignore={*STALE_DATA_BLOCKERS, *NOT_STOPPED_BLOCKERS}):
-        raise CommandRefusedError("cannot-move", group=group.name, node=node, other=other, reason=reason)
+        raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=reason)
     args = (("node", node), ("other", other))
     loss = "promote-loses-writes" if blocker == Blocker.REPLICA_STALE else "promote-may-lose-writes"
     return CommandPlan(

@@ -5,7 +5,7 @@ A forecast does not change the engine's state.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 
 from hbcore.engine.groups.blockers import FOLLOWER_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
@@ -13,7 +13,7 @@ from hbcore.engine.membership import quorum
 from hbcore.engine.policy import constraints, health, replication
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandPlan, MessageArgs, PlanStep
-from hbcore.model.config import MANUAL_TAKEOVER
+from hbcore.model.config import MANUAL_TAKEOVER, StaleData
 from hbcore.model.timing import WATCHDOG_RESET_NS, unfenced_takeover_ns
 
 # Maps (group, node) to the code of the blocker that prevents the group from running there; "" if there is none.
@@ -51,19 +51,11 @@ def forecast_node_loss(
         lost_nodes,
         lambda name, node: node in list_targets(state, state.groups[name], survivors, find_blocker),
     )
-    steps = [
-        step
-        for name, group in state.groups.items()
-        for step in _forecast_group(
-            state,
-            group,
-            locations[name],
-            predicted[name],
-            survivors,
-            can_decide and quorum.can_elect(state, group, survivors),
-            find_blocker,
-        )
-    ]
+    steps: list[PlanStep] = []
+    for name, group in state.groups.items():
+        source, can_elect = locations[name], can_decide and quorum.can_elect(state, group, survivors)
+        own_steps = list(_forecast_group(state, group, source, predicted[name], survivors, can_elect, find_blocker))
+        steps += own_steps or _forecast_replica_loss(state, group, source, lost_nodes, can_elect, now_ns)
     warnings = (_build_redundancy_warning(state, survivors, can_decide), *warn_of_unhealthy_targets(state, steps))
     return CommandPlan(command, tuple(steps), warnings, level=0)
 
@@ -157,6 +149,23 @@ def _forecast_group(
         yield PlanStep(
             "blocked", group.name, source, target, code="waits-for-fencing", args=(("previous_owner", source),)
         )
+
+
+def _forecast_replica_loss(
+    state: EngineState, group: Group, source: str, lost_nodes: Container[str], can_decide: bool, now_ns: int
+) -> list[PlanStep]:
+    """Return the forecast for a DRBD group that stays on `source`; nothing unless its writes would be suspended."""
+    partner = next((node for node in group.definition.prefer if node != source and node in lost_nodes), "")
+    if not (source and partner and replication.would_suspend_io(state, group, source, partner, now_ns)):
+        return []
+    if state.config.has_power_fencing(partner):
+        resumes = can_decide and state.maintenance_of(group.name) is None
+    else:
+        resumes = group.definition.stale_data is StaleData.ALLOW
+    args = (("partner_node", partner),)
+    if resumes:
+        return [PlanStep("keep", group.name, source, code="plan-replica-pauses", args=args)]
+    return [PlanStep("blocked", group.name, source, code="replica-loss-suspends", args=args)]
 
 
 def _is_watchdog_armed(state: EngineState, node: str, group: Group) -> bool:

@@ -23,7 +23,7 @@ from hbcore.model.config import SECOND, StaleData
 from hbcore.model.effects import OutdateReplica
 from hbcore.model.events import ExclusionRequested, OutdateFinished, ReplicaChanged
 from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
-from hbcore.model.replication import DiskState, ExclusionResult, PromotionMode
+from hbcore.model.replication import DiskState, ExclusionResult, PromotionMode, ReplicaState
 
 if TYPE_CHECKING:
     from hbcore.engine.groups.group import Group
@@ -151,9 +151,17 @@ def is_peer_out_of_sync(state: EngineState, group: Group, report: GroupReport) -
 
     A primary relies on its own view, since the peer may notice a broken connection later. Otherwise the peer decides.
     """
-    if all(replica.state.is_peer_in_sync for replica in group.replicas) or state.is_witness:
+    if not state.is_witness and all(replica.state.is_peer_in_sync for replica in group.replicas):
         return False
-    return not report.ready or any(replica.state.primary for replica in group.replicas)
+    return report.replicas_blocked or any(replica.state.primary for replica in group.replicas)
+
+
+def is_blocked_on(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
+    """True if `node` must not promote one of the group's replicas, according to its last report."""
+    if node == state.node_name:
+        return bool(find_local_blocker(state, group, now_ns))
+    report = state.peers[node].group_report(group.wire_id)
+    return report is not None and report.replicas_blocked
 
 
 def has_only_current_copy(group: Group) -> bool:
@@ -194,6 +202,14 @@ def forecast_takeover_blocker(state: EngineState, group: Group, lost_node: str) 
     if is_unprotected(state, group):
         return Blocker.REPLICA_UNCONFIRMED
     return "" if state.config.has_power_fencing(lost_node) else Blocker.REPLICA_PEER_UNFENCED
+
+
+def would_suspend_io(state: EngineState, group: Group, primary: str, secondary: str, now_ns: int) -> bool:
+    """True if DRBD on `primary` is known to suspend I/O when `secondary` loses power, until that node is excluded."""
+    if primary == state.node_name:
+        return any(replica.state.protected and replica.state.is_peer_in_sync for replica in group.replicas)
+    report = state.peers[primary].group_report(group.wire_id)
+    return report is not None and report.replicas_protected and not is_blocked_on(state, group, secondary, now_ns)
 
 
 def is_handover_pending(state: EngineState, group: Group, now_ns: int) -> bool:
@@ -242,6 +258,7 @@ def apply_event(state: EngineState, event: ReplicaChanged | ExclusionRequested |
             replica.request = ExclusionRequest(event.token, now_ns, now_ns)
         replica.request.renewed_ns = now_ns
         return
+    _log_state_change(group, replica, event.state, find_peer(state, group).name)
     replica.record_state(event.state, find_off_proof(state, find_peer(state, group), now_ns), now_ns)
     if isinstance(event, OutdateFinished):
         replica.outdating, replica.next_outdate_ns = False, now_ns + OUTDATE_RETRY_NS
@@ -251,6 +268,28 @@ def apply_event(state: EngineState, event: ReplicaChanged | ExclusionRequested |
         replica.next_outdate_ns = 0
         if event.token and state.overrides.value(OUTDATE_OVERRIDE, replica.name) == ASK + event.token:
             _put_override(state, replica, DONE + event.token, now_ns)
+
+
+def _log_state_change(group: Group, replica: Replica, new: ReplicaState, peer: str) -> None:
+    """Log how the state `new` differs from the one last read. A state that could not be read is not a change."""
+    old, args = replica.reported, {"resource": replica.name, "peer": peer}
+    if new.split_brain and not old.split_brain:
+        group.log.add("replica-split-brain", "error", "failure", **args)
+    if DiskState.UNKNOWN in (old.disk, new.disk):
+        return
+    if new.connected and not old.connected:
+        group.log.add("replica-connected", "info", "link", **args)
+    elif old.connected and not new.connected:
+        group.log.add("replica-disconnected", "warning", "link", **args)
+    if new.suspended and not old.suspended:
+        group.log.add("replica-suspended", "warning", "failure", **args)
+    elif old.suspended and not new.suspended:
+        group.log.add("replica-resumed", "info", "other", **args)
+    if new.is_resyncing and not old.is_resyncing:
+        code = "replica-resync-to-peer" if new.disk is DiskState.UP_TO_DATE else "replica-resync-from-peer"
+        group.log.add(code, "info", "other", **args)
+    elif new.is_in_sync and not old.is_in_sync:  # a short resync may begin and end between two readings
+        group.log.add("replica-in-sync", "info", "other", **args)
 
 
 def advance(state: EngineState, now_ns: int) -> Iterator[OutdateReplica]:

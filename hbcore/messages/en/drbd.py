@@ -66,23 +66,83 @@ MESSAGES: dict[str, str] = {
     "fence-peer-failed": "DRBD resource {name} must not continue without its peer: {reason}",
     # Events of the engine
     "replica-outdated": "{group}: DRBD resource {resource} is disconnected, and was marked as outdated on this node",
+    "replica-connected": "{group}: DRBD resource {resource} has connected to {peer}",
+    "replica-disconnected": "{group}: DRBD resource {resource} has lost its connection to {peer}",
+    "replica-resync-to-peer": "{group}: DRBD resource {resource} has begun a resync to {peer}",
+    "replica-resync-from-peer": "{group}: DRBD resource {resource} has begun a resync from {peer}",
+    "replica-in-sync": "{group}: DRBD resource {resource} is in sync with {peer}",
+    "replica-suspended": "{group}: DRBD resource {resource} has suspended I/O",
+    "replica-resumed": "{group}: DRBD resource {resource} has resumed I/O",
+    "replica-split-brain": "{group}: DRBD resource {resource} has detected a split brain with {peer}",
     "replica-peer-outdated": "{group}: DRBD resource {resource} continues without {peer}, whose replica is outdated",
     "replica-peer-off": "{group}: DRBD resource {resource} continues without {peer}, which is off",
     "fencing-replica": "fencing {node}: DRBD has lost its connection to it, and cannot continue until it is off",
     "gap-H8": "DRBD is not configured to rule out stale data on both nodes, so every failover needs a confirmation: "
     "`hbctl check` prints the lines to add",
-    "gap-H8-allowed": "`stale_data: allow` permits promoting a DRBD replica that may lack acknowledged writes",
+    "gap-H8-allowed": "`stale_data: allow` permits promoting a DRBD replica that may lack acknowledged writes. "
+    "Remove it from hbcore.yaml to require a confirmation",
+    "risk-title-stale-data": "DRBD may serve stale data",
+    # Alarms, health and forecasts
+    "alarm-drbd-disconnected": "{group}: DRBD resource {resource} on {node} is not connected to {peer}, so nothing is "
+    "replicated. Check the replication link, and DRBD on {peer}",
+    "alarm-drbd-standalone": "{group}: DRBD resource {resource} on {node} is StandAlone, and will not reconnect by "
+    "itself. Find the cause in the kernel log, then run `drbdadm connect` for it on {node}",
+    "alarm-drbd-down": "{group}: DRBD resource {resource} is down on {node}, so nothing is replicated. Run `drbdadm "
+    "up` for it there, and check drbd.service",
+    "alarm-drbd-resync": "{group}: DRBD resource {resource} is resyncing to {node}, so there is only one current copy. "
+    "Follow its progress with `hbctl drbd status`",
+    "alarm-drbd-diskless": "{group}: DRBD resource {resource} has no disk on {node}. Find the cause in the kernel log "
+    "there, then run `drbdadm attach` for it",
+    "alarm-drbd-not-in-sync": "{group}: DRBD resource {resource} is {disk} on {node}, and no resync is running. See "
+    "`hbctl drbd status` and the kernel log",
+    "alarm-drbd-unknown": "{group}: the state of DRBD resource {resource} on {node} cannot be read: {error}",
+    "alarm-drbd-split-brain": "{group}: DRBD resource {resource} has a split brain, with different changes on {node} "
+    "and {peer}. Choose the copy to keep with `hbctl drbd recover {group}`",
+    "alarm-drbd-suspended": "{group}: DRBD resource {resource} has suspended I/O on {node}, so its services hang. "
+    "{reason}",
+    "alarm-drbd-promotion-waits": "{group}: DRBD resource {resource} cannot be promoted on {node} yet. {reason}",
+    "alarm-drbd-no-eligible-node": "{group} cannot start on any reachable node: {reason}",
+    "drbd-wait-answer": "It waits for {peer} to mark its replica as outdated. If that takes long, run `hbctl status` "
+    "on {peer}",
+    "drbd-wait-fencing": "It waits until {peer} has been fenced. If fencing fails, verify that {peer} is off, then run "
+    "`hbctl fence confirm {peer}`",
+    "drbd-wait-maintenance": "{peer} is unreachable, and is not fenced during maintenance. End the maintenance, or "
+    "verify that it is off and run `hbctl fence confirm {peer}`",
+    "drbd-wait-confirmation": "{peer} is unreachable and has no power fence device. Verify that it is off, then run "
+    "`hbctl fence confirm {peer}`",
+    "drbd-wait-silence": "It continues once {peer} has been silent for the grace period. If its host still answers, "
+    "restore the replication link or power it off",
+    "drbd-wait-state": "It waits until the state of DRBD can be read",
+    "drbd-wait-no-handler": "No fence-peer handler is running. Restore the replication link to {peer}, and check the "
+    "kernel log and `hbctl check`",
+    "unverified-drbd": "The state of DRBD resource {resource} has not been read on {node} yet.",
+    "health-drbd": "DRBD resource {resource} on {node}: {state}. See `hbctl drbd status`.",
+    "plan-replica-pauses": "DRBD suspends writes until {partner_node} is known to be off, then continues without a "
+    "replica",
+    "why-replica-loss-suspends": "DRBD suspends writes until {partner_node} returns, or is confirmed to be off with "
+    "`hbctl fence confirm {partner_node}`",
+    # Metrics
+    "metric-hbcore_drbd_state": "Replication state of a DRBD resource on this node: 1 for the current state.",
+    "metric-hbcore_drbd_disk_state": "Disk state of a DRBD resource on this node: 1 for the current state.",
+    "metric-hbcore_drbd_primary": "Whether a DRBD resource has the Primary role on this node.",
+    "metric-hbcore_drbd_connection": "The current connection state of a DRBD resource on this node.",
+    "metric-hbcore_drbd_protected": "Whether DRBD on this node is configured so that no acknowledged write is lost.",
+    "metric-hbcore_drbd_out_of_sync_bytes": "Data that this node has marked as different from the other replica.",
+    "metric-hbcore_drbd_resync_ratio": "Progress of a running resync, from 0 to 1.",
     # hbctl drbd status
     "help-drbd": "Show DRBD replication, and recover from its failures.",
     "help-drbd-status": "Show the DRBD replicas. Each node reports its role, disk state, connection and resync "
     "progress.",
     "example-drbd-status": "hbctl drbd status\nhbctl drbd status db",
     "help-replicated-group": "show only the replicas of this group",
-    "show-replicas": "DRBD replicas:",
+    "show-replicas": "DRBD replicas",
     "show-no-replicas": "No group has a DRBD resource (drbddisk::NAME).",
     "show-group-no-replicas": "{group} has no DRBD resource.",
     "replica-seen-from": "as DRBD on {node} sees it",
     "replica-no-report": "{node} has not reported its state",
+    # The overview of the TUI, in at most 8 columns
+    "tui-sync-progress": "sync {progress}",
+    "tui-no-sync": "no sync",
     # Promotion of stale data
     "asked-drbd-promote": "promotion of possibly stale DRBD data confirmed for {about}",
     "promote-no-drbd": "{group} has no DRBD resource",

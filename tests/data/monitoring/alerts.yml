@@ -100,3 +100,29 @@ tests:
             exp_annotations:
               summary: No node of cluster shop is responding
               description: All its services may be down. If the cluster was removed or renamed, this alert clears after a day.
+
+  - name: one DRBD resource is disconnected, one resync advances, and another stalls
+    interval: 1m
+    input_series:
+      - {series: 'hbcore_drbd_state{instance="a",cluster="shop",group="db",resource="r0",state="in-sync"}', values: 0x40}
+      - {series: 'hbcore_drbd_state{instance="a",cluster="shop",group="db",resource="r0",state="resyncing"}', values: 0x40}
+      - {series: 'hbcore_drbd_state{instance="a",cluster="shop",group="db",resource="r1",state="in-sync"}', values: 0x40}
+      - {series: 'hbcore_drbd_state{instance="a",cluster="shop",group="db",resource="r1",state="resyncing"}', values: 1x40}
+      - {series: 'hbcore_drbd_resync_ratio{instance="a",cluster="shop",group="db",resource="r1"}', values: 0+0.01x40}
+      - {series: 'hbcore_drbd_resync_ratio{instance="a",cluster="shop",group="db",resource="r2"}', values: 0.5x40}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: HbtuiReplicationDown}
+      - eval_time: 20m
+        alertname: HbtuiReplicationDown
+        exp_alerts:
+          - exp_labels: {cluster: shop, group: db, resource: r0, severity: critical}
+            exp_annotations:
+              summary: DRBD resource r0 of group db has not replicated for 15 minutes
+              description: New data exists on one node only, and the group cannot fail over. Run hbctl drbd status.
+      - eval_time: 35m
+        alertname: HbtuiResyncStalled
+        exp_alerts:
+          - exp_labels: {cluster: shop, group: db, resource: r2, severity: warning}
+            exp_annotations:
+              summary: The resync of DRBD resource r2 of group db makes no progress
+              description: The group cannot fail over until it has finished. Run hbctl drbd status, and check the replication link.

@@ -76,6 +76,19 @@ yielded                 error    failure  group peer
 peer-answers            error    failure  group peer ip
 both-hold               error    failure  group peer
 contest-over            info     other    group
+replica-connected       info     link     group resource peer
+replica-disconnected    warning  link     group resource peer
+replica-suspended       warning  failure  group resource peer
+replica-resumed         info     other    group resource peer
+replica-resync-to-peer  info     other    group resource peer
+replica-resync-from-peer info    other    group resource peer
+replica-in-sync         info     other    group resource peer
+replica-split-brain     error    failure  group resource peer
+replica-outdated        warning  failure  group resource
+replica-peer-outdated   warning  failure  group resource peer
+replica-peer-off        warning  failure  group resource peer
+fencing-replica         warning  fence    node
+asked-drbd-promote      info     other    verb about scope
 asked-standby           info     standby  verb about scope
 asked-online            info     node     verb about scope
 asked-fence             info     fence    verb about scope
@@ -119,7 +132,9 @@ def assert_valid_event(event: LogEvent, node_name: str, config: ClusterConfig) -
         "verb": {event.code.removeprefix("asked-")},
         "scope": {"all", "foreign", "local", "failback", ""},
         "about": {*groups, *config.nodes, config.cluster},
-        "resource": {resource.name for group in config.groups for resource in group.resources},
+        "resource": {
+            name for group in config.groups for item in group.resources for name in (item.name, item.drbd_resource)
+        },
         "why": {code.removeprefix("cause-") for code in CATALOG if code.startswith("cause-")},
     }
     for name, value in args.items():

@@ -90,3 +90,20 @@ groups:
         annotations:
           summary: "Real server {{ $labels.server }} of {{ $labels.service }} is failing its health checks"
           description: "It receives no new connections. Run hbctl lb status for the last check result."
+
+      # HbtuiAlarm reports each DRBD problem at once. These two rules are for those that do not end.
+      - alert: HbtuiReplicationDown
+        expr: min by (cluster, group, resource) (sum without (state) (hbcore_drbd_state{state=~"in-sync|resyncing"})) == 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "DRBD resource {{ $labels.resource }} of group {{ $labels.group }} has not replicated for 15 minutes"
+          description: "New data exists on one node only, and the group cannot fail over. Run hbctl drbd status."
+
+      - alert: HbtuiResyncStalled
+        expr: max by (cluster, group, resource) (changes(hbcore_drbd_resync_ratio[15m])) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The resync of DRBD resource {{ $labels.resource }} of group {{ $labels.group }} makes no progress"
+          description: "The group cannot fail over until it has finished. Run hbctl drbd status, and check the replication link."

@@ -22,7 +22,7 @@ from hbcore.api.schema import ClusterStatus, GroupStatus, Message
 from hbcore.messages.coded_text import coded
 from tests.support.tui.memory_cluster import FakeCluster
 
-State = Literal["healthy", "degraded", "partitioned"]
+State = Literal["healthy", "degraded", "partitioned", "resyncing"]
 
 NOW = 1_795_339_800.0  # 2026-11-22 09:30:00 UTC
 STARTED_AT, FAULT_AT = NOW - 12 * 86400, NOW - 44
@@ -36,8 +36,8 @@ GROUPS = {
     PROXY: ("proxy", "node3", {"ldirectord": "ldirectord"}),
     MAIL: ("mail", "node2", {"postfix": "systemd:postfix"}),
 }
-LOST_NODE = {"healthy": "", "degraded": "node3", "partitioned": "node1"}
-FAILED_OVER = {"healthy": "", "degraded": PROXY, "partitioned": WEB}  # to node2
+LOST_NODE = {"healthy": "", "resyncing": "", "degraded": "node3", "partitioned": "node1"}
+FAILED_OVER = {"healthy": "", "resyncing": "", "degraded": PROXY, "partitioned": WEB}  # to node2
 FENCE_ERROR = "Connection timed out"
 FILES = {
     "ha.cf": b"node node1 node2 node3\nmcast eth0 225.0.0.1\nbcast eth1\nping 192.168.100.254\ndeadtime 3\n",
@@ -63,6 +63,8 @@ def _list_lost_peers(state: State, node: str) -> list[str]:
 def _build_group(state: State, node: str, address: str) -> GroupStatus:
     title, owner, agents = GROUPS[address]
     prefer, since, lost = [owner, *(name for name in NODES if name != owner)], STARTED_AT, _list_lost_peers(state, node)
+    if (state, address) == ("resyncing", DB):
+        prefer, agents = prefer[:2], {"drbddisk": "script:drbddisk", **agents}
     fields: dict[str, Any] = {"state": "started", "node": owner, "reasons": []}
     if node == LOST_NODE[state] and address == FAILED_OVER[state]:
         fields = {"state": "stopped", "node": None, "reasons": [build_message("why-no-majority", node=node)]}
@@ -125,8 +127,22 @@ def _iter_alarms(state: State, node: str) -> Iterator[schema.Alarm]:
         if state == "partitioned":
             yield build("alarm-fence-failed", lost, node=lost, error=FENCE_ERROR)
         yield build("alarm-lost-node-quorum", lost, node=lost, votes=2, needed=2)
+    if state == "resyncing" and node != "node3":
+        yield build("alarm-drbd-resync", DB, "warning", group="db", resource="r0", node="node2")
     if (state, node) == ("degraded", "node2"):
         yield build("alarm-real-server", PROXY, "warning", service=f"{PROXY}:80", node=node, servers="10.0.1.12:80")
+
+
+def _list_replicas(node: str) -> list[schema.ReplicaStatus]:
+    """Return the replicas during a resync from node1 to node2. node3 has none, and cannot see them."""
+    source = schema.ReplicaStatus(node="node1", group=DB, resource="r0", promoted_by="drbddisk")
+    if node == "node3":
+        return [source, replace(source, node="node2")]
+    source = replace(source, reported_by=node, state="resyncing", resync_percent=42.5)
+    return [
+        replace(source, role="Primary", disk="UpToDate", connection="SyncSource"),
+        replace(source, node="node2", role="Secondary", disk="Inconsistent", connection="SyncTarget"),
+    ]
 
 
 def build_status(state: State, node: str) -> ClusterStatus:
@@ -181,6 +197,7 @@ def build_status(state: State, node: str) -> ClusterStatus:
             for name in NODES
         ],
         checks=[replace(check, output="HTTP 200"), replace(check, group=CACHE, name="redis", kind="tcp")],
+        replicas=_list_replicas(node) if state == "resyncing" else [],
         local_settings=schema.LocalSettings(
             links=[
                 schema.ConfiguredLink(name="eth0", directive="mcast eth0 225.0.0.1", port=694),

@@ -163,6 +163,13 @@ async def visit_cluster(tui: Recorder) -> None:
     await visit_demo(tui)
 
 
+async def visit_replicas(tui: Recorder) -> None:
+    await tui.select(f"group:{DB}")
+    await tui.capture("overview")
+    await tui.press("enter")
+    await tui.capture("group details")
+
+
 async def visit_first_run(tui: Recorder) -> None:
     await tui.capture("welcome")
     for key, name in (("c", "connect"), ("n", "create cluster"), ("i", "import keepalived")):
@@ -184,6 +191,7 @@ TOURS = [
         Tour("degraded", size, visit_cluster, "degraded", NODES[:2]),
         Tour("partitioned", size, visit_cluster, "partitioned"),
         Tour("minority", size, visit_tabs, "partitioned", NODES[:1]),  # the TUI is cut off together with node1
+        Tour("resyncing", size, visit_replicas, "resyncing", NODES[:1]),
         Tour("first-run", size, visit_first_run),
     )
 ]

@@ -69,7 +69,7 @@ def with_groups(*groups: GroupReport) -> Heartbeat:
 def test_encoding_matches_hand_computed_bytes() -> None:
     report = [
         *(1, 0xABCDEF12, 0xABCDEF01, "0.1.0", 500, 0),  # mode, two digests, release, deadtime, grace period
-        bytes.fromhex("deadbeef cafebabe 0125 0000 000000e0"),  # epoch 7, then five flags
+        bytes.fromhex("deadbeef cafebabe 0125 0000 000001c0"),  # epoch 7, then six flags
         bytes.fromhex("020000000001 0a000001"),
         [],
         0,  # alarm flags
@@ -323,7 +323,7 @@ def test_ages_and_epochs_are_capped() -> None:
     decoded = receive(encode(replace(heartbeat, header=replace(SAMPLE_HEARTBEAT.header, echoes=(echo,))), SHA1))
     assert isinstance(decoded, Heartbeat)
     assert decoded.header.echoes[0].age_us == 65_504_000
-    assert decoded.report.groups[0].epoch == 2**43 - 1
+    assert decoded.report.groups[0].epoch == 2**42 - 1
 
 
 def test_free_text_is_sanitized_and_truncated_when_encoding() -> None:
@@ -384,7 +384,7 @@ def test_largest_heartbeat_omits_overrides() -> None:
 
 # -- round trips -------------------------------------------------------------------------------------------------------
 
-u16, u32, u43, u63 = (st.integers(0, 2**bits - 1) for bits in (16, 32, 43, 63))
+u16, u32, u42, u63 = (st.integers(0, 2**bits - 1) for bits in (16, 32, 42, 63))
 nonces = st.integers(1, 2**64 - 1)
 printable = st.characters(codec="utf-8", exclude_categories=("Cc", "Cf", "Cs", "Zl", "Zp"))
 names = st.text(st.characters(codec="ascii", min_codepoint=33, max_codepoint=126), min_size=1, max_size=MAX_NAME)
@@ -408,7 +408,7 @@ group_reports = st.builds(
     GroupReport,
     u32,
     st.sampled_from(OwnershipState),
-    u43,
+    u42,
     u32,
     st.booleans(),
     st.sampled_from(GroupRunState),
@@ -419,6 +419,7 @@ group_reports = st.builds(
     frozen=st.booleans(),
     unchecked=st.booleans(),
     replicas_protected=st.booleans(),
+    replicas_blocked=st.booleans(),
 )
 macs = st.binary(min_size=6, max_size=6).filter(lambda mac: not mac[0] & 1)
 ipv4_interfaces = st.builds(
