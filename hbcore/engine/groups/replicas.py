@@ -32,6 +32,8 @@ class Replica(Struct):
         reported: The state as last read from DRBD.
         unverified: DRBD considers the disk UpToDate only because it has connected to a peer without a disk.
         connected_ns: When the current or last connection was first seen.
+        disconnected_ns: Since when DRBD has been seen to have no connection.
+        connected_while_fencing: DRBD has connected since the current attempt to fence the peer began.
         resumed_ns: When I/O was last seen to resume.
         spent_proof: The proof that the peer is off which no longer counts (see `replication.find_off_proof`).
         confirmed_until_ns: Until when an operator permits a promotion although the data may be stale.
@@ -44,6 +46,8 @@ class Replica(Struct):
     reported: ReplicaState = ReplicaState()
     unverified: bool = False
     connected_ns: int = 0
+    disconnected_ns: int = 0
+    connected_while_fencing: bool = False
     resumed_ns: int = 0
     spent_proof: int = 0
     confirmed_until_ns: int = 0
@@ -84,6 +88,9 @@ class Replica(Struct):
                 and not (new.primary or new.peer_primary)
             )
         self.reported = new
+
+    def record_fencing(self, is_fencing: bool, off_proof: int, now_ns: int) -> None:
+        pass
 
     def was_suspended_since(self, since_ns: int) -> bool:
         """True if I/O is suspended, or has been at some time after `since_ns`."""

@@ -101,6 +101,11 @@ def select_promotion_mode(inputs: ReplicaInputs) -> PromotionMode | None:
     return PromotionMode.ALONE if inputs.is_protected or inputs.allow_stale else PromotionMode.CONNECTED
 
 
+def is_promotion_valid(mode: PromotionMode, replica: ReplicaState) -> bool:
+    """True if the state, read back after a promotion, meets the conditions of its mode. If not, it must be reverted."""
+    return mode is not PromotionMode.CONNECTED or replica.connected
+
+
 def decide_exclusion(inputs: ReplicaInputs) -> ExclusionStep:
     """Return the next step for the fence-peer handler. I/O, or the promotion, waits until it has an answer (R3).
 
@@ -111,7 +116,9 @@ def decide_exclusion(inputs: ReplicaInputs) -> ExclusionStep:
         return ExclusionStep.WAIT
     if replica.disk is not DiskState.UP_TO_DATE:  # R6
         return ExclusionStep.REFUSE
-    if not (replica.primary or inputs.is_owner or inputs.in_maintenance):
+    # R6 again: if the peer is not protected, it may have written without a connection although this disk is UpToDate.
+    is_promotable = inputs.is_owner and (inputs.is_protected or inputs.allow_stale or inputs.confirmed)
+    if not (replica.primary or is_promotable or inputs.in_maintenance):
         return ExclusionStep.REFUSE
     if inputs.peer_outdated:
         return ExclusionStep.REPORT_OUTDATED

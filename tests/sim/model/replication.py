@@ -12,8 +12,8 @@ results also hold if both nodes own it.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterator
-from enum import IntEnum
+from collections.abc import Callable, Iterable, Iterator
+from enum import IntEnum, StrEnum
 from functools import cache
 from typing import NamedTuple
 
@@ -32,14 +32,27 @@ NAMES = "AB"
 STALE_DATA_SERVED, WRITES_OVERWRITTEN = "stale data is served", "a resync overwrites acknowledged writes"
 
 
+class Fault(StrEnum):
+    """The steps whose number a search limits."""
+
+    POWER = "loses power"
+    LINK = "loses the replication link"
+    HEARTBEATS = "misses heartbeats"
+    SHUTDOWN = "shuts down"
+    RESTART = "restarts its daemon"
+    LATE_FENCE = "fences the peer, but the result is delayed"
+    DISK = "boots without its disk"
+    CONFIRMATION = "is told to promote"  # `hbctl drbd promote`
+
+
 class Setup(Struct, frozen=True):
     """The configuration, rules and faults of one search. The defaults are the recommended configuration.
 
     Attributes:
         protected: For A and B, whether DRBD has the fencing policy and the handler, or else its default policy.
         can_fence: Both nodes have a power fence device. Otherwise an operator truthfully confirms that a node is off.
-        confirmations: An operator may run `hbctl drbd promote`, which counts as a fault.
-        disk_failures: A node may boot without its disk.
+        faults: The kinds of faults that occur.
+        late_readings: The daemon may learn of DRBD's state arbitrarily late. This multiplies the number of states.
         synchronous: DRBD uses protocol C.
         suspends: DRBD suspends I/O while the handler runs (`resource-and-stonith`, not `resource-only`).
         verifies_after_boot: A disk is attached as Consistent, unless its metadata says that the peer is outdated.
@@ -50,8 +63,8 @@ class Setup(Struct, frozen=True):
 
     protected: tuple[bool, bool] = (True, True)
     can_fence: bool = True
-    confirmations: bool = False
-    disk_failures: bool = False
+    faults: frozenset[Fault] = frozenset(Fault)
+    late_readings: bool = False
     synchronous: bool = True
     suspends: bool = True
     verifies_after_boot: bool = True
@@ -81,14 +94,6 @@ class Outdate(IntEnum):
     ASKED = 2
 
 
-class Fence(IntEnum):
-    """The progress of fencing the peer."""
-
-    NONE = 0
-    STARTED = 1
-    POWERED_OFF = 2  # the daemon does not have the result yet, and the peer may be booting
-
-
 class Tracker(NamedTuple):
     """The fields of a `Replica`, without times."""
 
@@ -110,6 +115,7 @@ class Node(NamedTuple):
         promotion: The mode of the promotion that is under way. On a primary, the driver has yet to verify it.
         unread_connection: DRBD has connected since the daemon's last reading.
         in_contact: The daemon considers itself in contact with its peer.
+        fencing: The daemon has had the peer powered off, and does not have the result yet.
         proof: The daemon has a confirmation that the peer is off, and has not heard it since.
     """
 
@@ -130,7 +136,7 @@ class Node(NamedTuple):
     unread_connection: bool = False
     in_contact: bool = False
     owner: bool = False
-    fence: Fence = Fence.NONE
+    fencing: bool = False
     proof: bool = False
 
     @property
@@ -200,7 +206,7 @@ def _power_off(node: Node) -> Node:
 
 def _cut_power(s: State) -> State:
     """Power `node` off. An answer that it has sent may still arrive."""
-    return s._replace(node=_power_off(s.node), link=False)
+    return _end_call(s)._replace(node=_power_off(s.node), link=False)
 
 
 def _end_call(s: State) -> State:
@@ -215,6 +221,7 @@ class NodeModel:
     def __init__(self, setup: Setup, index: int) -> None:
         self.setup = setup
         self.protected, self.peer_protected = setup.protected[index], setup.protected[1 - index]
+        self._read, self.inform = cache(self._compute_reading), cache(self._inform)
 
     # -- The kernel ----------------------------------------------------------------------------------------------------
 
@@ -327,7 +334,14 @@ class NodeModel:
 
     def read(self, s: State) -> Node:
         """Return `node` after a reading. Intermediate states are skipped, except that every connection is noticed."""
-        node, peer = s.node, s.peer
+        return self._read(s.node, s.peer.diskless)
+
+    def _inform(self, node: Node, peer_diskless: bool) -> Node:
+        """Return the node after a reading and, if the handler has been called, after its request."""
+        node = self._read(node, peer_diskless) if node.powered else node
+        return node._replace(call=Call.WAITING) if node.call is Call.STARTED else node
+
+    def _compute_reading(self, node: Node, peer_diskless: bool) -> Node:
         disk, peer_disk = (DISKLESS, UNKNOWN) if node.diskless else (node.disk, node.peer_disk)
         reading = ReplicaState(
             disk,
@@ -338,16 +352,14 @@ class NodeModel:
             split_brain=node.split_brain,
             protected=self.protected,
         )
-        tracker, fencing = node.tracker, bool(node.fence)
+        tracker, fencing = node.tracker, node.fencing
         if node.unread_connection:
             if tracker.reported.connected:
                 tracker = _track(tracker, replace(tracker.reported, connected=False), node.proof, fencing)
             if not node.connected:
-                connected = replace(reading, connected=True, peer_disk=DISKLESS if peer.diskless else UP_TO_DATE)
+                connected = replace(reading, connected=True, peer_disk=DISKLESS if peer_diskless else UP_TO_DATE)
                 tracker = _track(tracker, connected, node.proof, fencing)
         tracker = _track(tracker, reading, node.proof, fencing)
-        if tracker == node.tracker and not node.unread_connection:
-            return node
         return node._replace(tracker=tracker, unread_connection=False)
 
     def collect_inputs(self, node: Node, peer: Node) -> ReplicaInputs:
@@ -378,9 +390,6 @@ class NodeModel:
             case ExclusionStep.ASK_PEER:
                 if not peer.outdate and rules.must_outdate(other.collect_inputs(peer, node), asked=True):
                     yield "has the peer outdate its disk", s._replace(peer=peer._replace(outdate=Outdate.ASKED))
-            case ExclusionStep.FENCE:
-                if node.owner and not node.fence:
-                    yield "begins fencing for the handler", s.with_node(node._replace(fence=Fence.STARTED))
 
     def run_outdate(self, s: State) -> State:
         """Run `drbdadm outdate`, which has no effect on a connected or primary disk, and read the state back."""
@@ -396,26 +405,34 @@ class NodeModel:
         """Record a new confirmation that the peer is off. It is discarded if the peer is in contact again."""
         proof = not node.in_contact
         tracker = _track(node.tracker._replace(proof_spent=False), None, proof, False)
-        return node._replace(fence=Fence.NONE, proof=proof, tracker=tracker)
+        return node._replace(fencing=False, proof=proof, tracker=tracker)
+
+    def must_fence(self, node: Node, inputs: ReplicaInputs) -> bool:
+        """True if the handler waits for the peer to be fenced, or a takeover does."""
+        if node.in_contact or node.fencing or not self.setup.can_fence:
+            return False
+        if node.owner:
+            return node.call is Call.WAITING and rules.decide_exclusion(inputs) is ExclusionStep.FENCE
+        return not node.proof and not rules.find_promotion_blocker(inputs)
 
     def daemon_steps(self, s: State, other: NodeModel) -> Steps:
         node, peer = s.node, s.peer
         informed, inputs = self.read(s), self.collect_inputs(node, peer)
-        if informed is not node:
+        if informed != node:
             yield "reads DRBD's state", s.with_node(informed)
         if node.call is Call.STARTED:
-            yield "receives the handler's request", s.with_node(informed._replace(call=Call.WAITING))
+            yield "receives the handler's request", s.with_node(self.inform(node, peer.diskless))
         elif node.call in (Call.WAITING, Call.PEER_ANSWERED):
             yield from self.answer_handler(s, inputs, other)
         if node.outdate:
             yield "runs outdate", self.run_outdate(s)
         elif rules.must_outdate(inputs, asked=False):
             yield "decides to outdate its disk", s.with_node(node._replace(outdate=Outdate.UNASKED))
-        if node.fence is Fence.STARTED:
-            fenced = _cut_power(s.mirror()).mirror()
-            yield "powers the peer off", fenced.with_node(node._replace(fence=Fence.POWERED_OFF))
-        elif node.fence:
+        if node.fencing:
             yield "gets the fence result", s.with_node(self.record_proof(node))
+        elif self.must_fence(node, inputs):
+            fenced = _cut_power(s.mirror()).mirror()
+            yield "fences the peer", fenced.with_node(self.record_proof(fenced.node))
         if node.in_contact and not peer.in_contact:
             yield "loses contact", s.with_node(node._replace(in_contact=False))
         if node.primary and node.promotion is not None:
@@ -424,13 +441,11 @@ class NodeModel:
             elif not self.is_suspended(node) and (s.link or not node.connected):
                 reverted = self.set_role(s, informed._replace(promotion=None), primary=False)
                 yield "reverts the promotion", _end_call(reverted)
-        elif node.owner and not node.primary and node.promotion is None and informed is node:
+        elif node.owner and not node.primary and node.promotion is None and informed == node:
             if mode := self.setup.select_promotion_mode(inputs):
                 yield f"begins a promotion ({mode})", s.with_node(node._replace(promotion=mode))
         elif not node.owner and not (node.in_contact and peer.owner) and not rules.find_promotion_blocker(inputs):
             yield "takes the group", s.with_node(node._replace(owner=True))
-            if self.setup.can_fence and not (node.in_contact or node.fence or node.proof):
-                yield "begins fencing for a takeover", s.with_node(node._replace(fence=Fence.STARTED))
 
     # -- The environment -----------------------------------------------------------------------------------------------
 
@@ -460,33 +475,40 @@ class NodeModel:
             yield "is told that the peer is off", s.with_node(self.record_proof(node))
 
     def fault_steps(self, s: State, other: NodeModel) -> Steps:
+        return (step for step in self._all_fault_steps(s, other) if step[0] in self.setup.faults)
+
+    def _all_fault_steps(self, s: State, other: NodeModel) -> Steps:
         node, peer = s.node, s.peer
         if not node.powered:
-            if self.setup.disk_failures:
-                yield "boots without its disk", s.with_node(node._replace(powered=True, diskless=True))
+            yield Fault.DISK, s.with_node(node._replace(powered=True, diskless=True))
             return
-        yield "loses power", _cut_power(_end_call(s))
+        yield Fault.POWER, _cut_power(s)
         if s.link:
-            yield "loses the replication link", s._replace(link=False)
+            yield Fault.LINK, s._replace(link=False)
         if node.in_contact and peer.in_contact:
-            yield "misses heartbeats", s.with_node(node._replace(in_contact=False))
+            yield Fault.HEARTBEATS, s.with_node(node._replace(in_contact=False))
         if s.link and not node.owner:  # a primary with a fencing policy consents only if the disk becomes Outdated
             outdated = peer.primary and other.protected and node.disk is UP_TO_DATE and not node.diskless
             leaver = node._replace(disk=OUTDATED) if outdated else node
             survivor = other.disconnect(peer._replace(peer_disk=OUTDATED) if outdated else peer)
-            yield "shuts down", s._replace(node=_power_off(leaver), peer=survivor, link=False)
-        if node.promotion is None and not node.fence and not node.tracker.unverified:
+            yield Fault.SHUTDOWN, s._replace(node=_power_off(leaver), peer=survivor, link=False)
+        if node.promotion is None and not node.fencing and not node.tracker.unverified:
             call = Call.STARTED if node.call in (Call.WAITING, Call.PEER_ANSWERED) else node.call
             restarted = node._replace(tracker=Tracker(), unread_connection=False, call=call)
-            yield "restarts its daemon", s.with_node(restarted)
-        if self.setup.confirmations and rules.find_promotion_blocker(self.collect_inputs(node, peer)) in STALE_DATA_BLOCKERS:
-            yield "is told to promote", s.with_node(node._replace(tracker=node.tracker._replace(confirmed=True)))
+            yield Fault.RESTART, s.with_node(restarted)
+        inputs = self.collect_inputs(node, peer)
+        if self.must_fence(node, inputs):
+            fenced = _cut_power(s.mirror()).mirror()
+            yield Fault.LATE_FENCE, fenced.with_node(fenced.node._replace(fencing=True))
+        if rules.find_promotion_blocker(inputs) in STALE_DATA_BLOCKERS:
+            yield Fault.CONFIRMATION, s.with_node(node._replace(tracker=node.tracker._replace(confirmed=True)))
 
 
 class Model:
     """The transitions of both nodes, and the properties that are checked. `State.node` is A."""
 
     def __init__(self, setup: Setup) -> None:
+        self.setup = setup
         self.a, self.b = NodeModel(setup, 0), NodeModel(setup, 1)
 
     def initial_state(self) -> State:
@@ -497,9 +519,14 @@ class Model:
 
     def _for_both(self, s: State, steps: Callable[[NodeModel, State, NodeModel], Steps]) -> Iterator[tuple[str, str, State]]:
         for name, successor in steps(self.a, s, self.b):
-            yield "A", name, successor
+            yield "A", name, self._inform_daemons(successor)
         for name, successor in steps(self.b, s.mirror(), self.a):
-            yield "B", name, successor.mirror()
+            yield "B", name, self._inform_daemons(successor.mirror())
+
+    def _inform_daemons(self, s: State) -> State:
+        if self.setup.late_readings:
+            return s
+        return State(self.a.inform(s.node, s.peer.diskless), self.b.inform(s.peer, s.node.diskless), *s[2:])
 
     def find_violation(self, s: State) -> str:
         if s.overwritten:
@@ -510,23 +537,24 @@ class Model:
     def search(self, faults: int) -> Result:
         """Visit every state that can be reached with at most `faults` faults, or stop at the first violation."""
         parents: dict[State, tuple[State, str, str] | None] = {self.initial_state(): None}
-        layer, queue = list(parents), deque(parents)
-        for fault in range(faults + 1):
-            if fault:
-                for s in layer:
-                    for node, name, successor in self._for_both(s, NodeModel.fault_steps):
-                        if successor not in parents:
-                            parents[successor] = (s, node, name)
-                            queue.append(successor)
+        queue, is_symmetric = deque(parents), len(set(self.setup.protected)) == 1
+
+        def expand(s: State, steps: Callable[[NodeModel, State, NodeModel], Steps]) -> None:
+            for node, name, successor in self._for_both(s, steps):
+                if successor not in parents and not (is_symmetric and successor.mirror() in parents):
+                    parents[successor] = (s, node, name)
+                    queue.append(successor)
+
+        layer: list[State] = []
+        for _ in range(faults + 1):
+            for s in layer:
+                expand(s, NodeModel.fault_steps)
             layer = []
             while queue:
                 layer.append(s := queue.popleft())
                 if violation := self.find_violation(s):
                     return Result(list(parents), violation, _trace_path(parents, s))
-                for node, name, successor in self._for_both(s, _steps_without_fault):
-                    if successor not in parents:
-                        parents[successor] = (s, node, name)
-                        queue.append(successor)
+                expand(s, _steps_without_fault)
         return Result(list(parents))
 
     def is_in_sync(self, s: State) -> bool:
@@ -534,14 +562,16 @@ class Model:
         return s.link and all(
             view.node.tracker.reported.is_peer_in_sync
             and view.node.in_contact
-            and not (view.node.outdate or view.node.fence)
-            and model.read(view) is view.node
+            and not (view.node.outdate or view.node.fencing)
+            and model.read(view) == view.node
             for model, view in ((self.a, s), (self.b, s.mirror()))
         )
 
-    def find_outages(self, s: State) -> list[State]:
+    def find_outages(self, states: Iterable[State]) -> list[State]:
         """Return the states after a power loss of either node from which no primary can write without an operator."""
-        predecessors: dict[State, list[State]] = {_cut_power(s): [], _cut_power(s.mirror()).mirror(): []}
+        predecessors: dict[State, list[State]] = {}
+        for s in states:
+            predecessors |= {_cut_power(s): [], _cut_power(s.mirror()).mirror(): []}
         queue = deque(predecessors)
         while queue:
             for _, _, successor in self._for_both(current := queue.popleft(), NodeModel.progress_steps):
