@@ -61,6 +61,11 @@ class ReplicaState(Struct, frozen=True):
         return self.connected and {self.disk, self.peer_disk} == {DiskState.UP_TO_DATE, DiskState.INCONSISTENT}
 
     @property
+    def is_compared(self) -> bool:
+        """True if DRBD is connected and has compared both disks, which it cannot do if the peer has none."""
+        return self.connected and self.peer_disk not in (DiskState.DISKLESS, DiskState.UNKNOWN)
+
+    @property
     def is_peer_excluded(self) -> bool:
         """True if the local metadata records that the peer's data is not current, so that it cannot be promoted."""
         return self.peer_disk in (DiskState.OUTDATED, DiskState.INCONSISTENT)

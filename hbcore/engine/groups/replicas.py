@@ -74,6 +74,7 @@ class Replica(Struct):
             self.spent_proof = off_proof  # the peer may have been up, and in sync, since that proof
         if is_new_connection:
             self.connected_ns = now_ns
+        self.disconnected_ns = 0 if new.connected else self.disconnected_ns or now_ns
         if is_new_connection or new.primary:
             self.confirmed_until_ns = 0
         if previous.suspended and not new.suspended:
@@ -90,7 +91,13 @@ class Replica(Struct):
         self.reported = new
 
     def record_fencing(self, is_fencing: bool, off_proof: int, now_ns: int) -> None:
-        pass
+        """Record whether the peer is being fenced. Call this in every step, after `record_state`.
+
+        If DRBD connects during an attempt, its result proves nothing: the peer may have booted before it arrived.
+        """
+        if self.connected_while_fencing:
+            self.spent_proof = off_proof
+        self.connected_while_fencing = is_fencing and (self.connected_while_fencing or self.connected_ns == now_ns)
 
     def was_suspended_since(self, since_ns: int) -> bool:
         """True if I/O is suspended, or has been at some time after `since_ns`."""

@@ -100,13 +100,14 @@ def collect_inputs(state: EngineState, group: Group, replica: Replica, now_ns: i
     host_answers = group.address_probe.peer_host_answered and not (can_fence and _is_proved_by_device(state, peer))
     return ReplicaInputs(
         replica.state,
+        unverified=replica.unverified,
         is_owner=group.is_owner,
         in_maintenance=group.frozen,
         allow_stale=group.definition.stale_data is StaleData.ALLOW,
         confirmed=now_ns < replica.confirmed_until_ns,
         peer_protected=report is not None and report.replicas_protected,
         peer_in_contact=in_contact,
-        peer_runs_group=in_contact and _is_running(report),
+        peer_runs_group=in_contact and _is_running(report) and _has_outlived_connection(state, replica, peer),
         peer_outdated=request is not None
         and answer is not None
         and (answer.value, answer.by) == (DONE + request.token, peer.name),
@@ -119,6 +120,14 @@ def collect_inputs(state: EngineState, group: Group, replica: Replica, now_ns: i
 def _is_proved_by_device(state: EngineState, peer: PeerView) -> bool:
     off = state.overrides.get("off", peer.name)
     return off is not None and off.by in state.config.nodes if state.uses_majority else peer.fenced_by_device
+
+
+def _has_outlived_connection(state: EngineState, replica: Replica, peer: PeerView) -> bool:
+    """True unless the peer's last report may predate the loss of DRBD's connection.
+
+    With a long deadtime, DRBD notices a dead peer first. The margin covers heartbeats that were only assumed.
+    """
+    return not replica.disconnected_ns or peer.report_as_of_ns > replica.disconnected_ns + 2 * state.lease.keepalive_ns
 
 
 def _is_running(report: GroupReport | None) -> bool:
@@ -297,6 +306,8 @@ def advance(state: EngineState, now_ns: int) -> Iterator[OutdateReplica]:
     for group, replica in iter_replicas(state):
         if replica.request is not None and now_ns - replica.request.renewed_ns > REQUEST_TTL_NS:
             replica.request = None
+        peer = find_peer(state, group)
+        replica.record_fencing(state.is_being_fenced(peer.name), find_off_proof(state, peer, now_ns), now_ns)
         inputs = collect_inputs(state, group, replica, now_ns)
         if inputs.peer_runs_group or now_ns >= replica.confirmed_until_ns:
             replica.confirmed_until_ns = 0

@@ -19,13 +19,15 @@ class ReplicaInputs(Struct, frozen=True):
 
     Attributes:
         replica: The local state of DRBD.
+        unverified: The disk counts as Consistent here, although DRBD's metadata says that it is UpToDate.
         is_owner: This node owns the group.
         in_maintenance: The group is in maintenance, so an operator promotes and demotes it.
         allow_stale: The group has `stale_data: allow`.
         confirmed: An operator has permitted a promotion although the data may be stale.
         peer_protected: The peer has reported that its DRBD configuration is protected too.
         peer_in_contact: The peer's daemon and this one hear each other.
-        peer_runs_group: The peer is in contact, and reports that it runs the group.
+        peer_runs_group: The peer is in contact, and reports that it runs the group. If DRBD has no connection, the
+            report is newer than its loss.
         peer_outdated: The peer has answered the current call of the handler: it has read back that it is outdated.
         peer_off: A power fence device or an operator has confirmed, since the last connection, that the peer is off.
         peer_silent: The peer has left, or has been unreachable for the grace period, and its host does not answer.
@@ -33,6 +35,7 @@ class ReplicaInputs(Struct, frozen=True):
     """
 
     replica: ReplicaState
+    unverified: bool = False
     is_owner: bool = False
     in_maintenance: bool = False
     allow_stale: bool = False
@@ -47,8 +50,8 @@ class ReplicaInputs(Struct, frozen=True):
 
     @property
     def is_connected(self) -> bool:
-        """True if DRBD is connected, unless it has merely not noticed yet that the primary is gone."""
-        return self.replica.connected and (self.peer_in_contact or not self.replica.peer_primary)
+        """True if DRBD is connected to the peer's disk, unless it has merely not noticed that the primary is gone."""
+        return self.replica.is_compared and (self.peer_in_contact or not self.replica.peer_primary)
 
     @property
     def is_protected(self) -> bool:
@@ -103,7 +106,7 @@ def select_promotion_mode(inputs: ReplicaInputs) -> PromotionMode | None:
 
 def is_promotion_valid(mode: PromotionMode, replica: ReplicaState) -> bool:
     """True if the state, read back after a promotion, meets the conditions of its mode. If not, it must be reverted."""
-    return mode is not PromotionMode.CONNECTED or replica.connected
+    return mode is not PromotionMode.CONNECTED or replica.is_compared
 
 
 def decide_exclusion(inputs: ReplicaInputs) -> ExclusionStep:
@@ -138,10 +141,14 @@ def must_outdate(inputs: ReplicaInputs, *, asked: bool) -> bool:
     """True if this node must mark its disk as outdated. `asked` means that the peer's handler waits for that.
 
     A replica that is disconnected while its peer runs the group does so unasked, because it is missing writes even if
-    the peer has no handler.
+    the peer has no handler. So does an unverified one, because a restarted daemon would take it for UpToDate.
     """
     replica = inputs.replica
-    if replica.primary or replica.connected or inputs.is_owner or not inputs.peer_in_contact:
+    if replica.primary or replica.connected:
+        return False
+    if inputs.unverified and not (inputs.confirmed or inputs.in_maintenance):
+        return True
+    if inputs.is_owner or not inputs.peer_in_contact:
         return False
     return asked or (inputs.peer_runs_group and not inputs.in_maintenance and replica.disk is DiskState.UP_TO_DATE)
 

@@ -366,6 +366,7 @@ class NodeModel:
         tracker = node.tracker
         inputs = ReplicaInputs(
             Replica("r0", tracker.reported, tracker.unverified).state,
+            unverified=tracker.unverified,
             is_owner=node.owner,
             confirmed=tracker.confirmed,
             peer_protected=self.peer_protected,
