@@ -1,10 +1,13 @@
 """Run the model check, an exhaustive search of two-node fault sequences, and write its report.
 
-    python -m tests.sim.model [--only TEXT] [--fresh] [--table] [--jobs N]
+    python -m tests.sim.model [--only TEXT] [--fresh] [--table] [--jobs N] [--drbd]
 
 Results go to build/measurements/model.jsonl. A search that was completed with the current code is not repeated, so the
 check can be interrupted. docs/internals/model.md is replaced only when every search is complete; a partial report goes
 to build/measurements/model.md. Each family of searches runs in its own process; the largest needs 6 GB.
+
+The searches of the DRBD model run first, unless `--only` or `--table` is given. They replace
+docs/internals/model-drbd.md.
 """
 
 from __future__ import annotations
@@ -14,7 +17,7 @@ import multiprocessing
 import sys
 from concurrent.futures import ProcessPoolExecutor, as_completed
 
-from tests.sim.model import report, result_store
+from tests.sim.model import replication_runs, report, result_store
 from tests.sim.model.runs import FULL_SEARCHES, source_digest
 from tests.sim.model.search_batch import group_by_family, search_family
 from tests.tools.digest import current_commit
@@ -26,7 +29,12 @@ def main() -> int:
     parser.add_argument("--fresh", action="store_true", help="repeat searches even if the code is unchanged")
     parser.add_argument("--table", action="store_true", help="only regenerate the report")
     parser.add_argument("--jobs", type=int, default=2, help="number of parallel processes (default %(default)s)")
+    parser.add_argument("--drbd", action="store_true", help="run only the searches of the DRBD model")
     options = parser.parse_args()
+    if options.drbd or not (options.only or options.table):
+        passed = replication_runs.write_report()
+        if options.drbd or not passed:
+            return 0 if passed else 1
     runs = [run for run in FULL_SEARCHES if options.only in run.name]
     digest = source_digest()
     if not options.table:

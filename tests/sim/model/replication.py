@@ -2,8 +2,8 @@
 
 Two nodes share one DRBD 8.4 volume. The kernel's behavior is modeled here. The decisions are those of
 `hbcore.engine.policy.replication_rules`, and `Replica` tracks what the daemon has read. The model has no time: every
-reading, request, answer, command and fence result can be delayed indefinitely. docs/internals/model.md lists the
-assumptions.
+reading, request, answer, command and fence result can be delayed indefinitely. docs/internals/model-drbd.md lists
+the assumptions.
 
 Ownership is weaker than in the product. A node may take the group whenever it has no contact with its peer, so the
 results also hold if both nodes own it.
@@ -59,6 +59,7 @@ class Setup(Struct, frozen=True):
         ignores_late_answers: DRBD ignores the exit code of a handler if it has reconnected since the call.
         keeps_split_brain: No `after-sb-*` policy discards one of the copies.
         distort: Changes the inputs of every rule, to simulate a rule that is missing.
+        is_excluded: Decides from the state after `drbdadm outdate` whether the peer gets its answer.
     """
 
     protected: tuple[bool, bool] = (True, True)
@@ -71,7 +72,6 @@ class Setup(Struct, frozen=True):
     ignores_late_answers: bool = True
     keeps_split_brain: bool = True
     distort: Callable[[ReplicaInputs, Node], ReplicaInputs] | None = None
-    select_promotion_mode: Callable[[ReplicaInputs], PromotionMode | None] = rules.select_promotion_mode
     is_excluded: Callable[[ReplicaState], bool] = rules.is_excluded
 
 
@@ -149,7 +149,7 @@ class State(NamedTuple):
 
     Attributes:
         link: The replication connection really works.
-        excused: An operator has accepted that stale data is served.
+        excused: An operator's permission to promote stale data has been used.
         overwritten: A resync has begun to overwrite the only copy of acknowledged writes.
     """
 
@@ -303,15 +303,13 @@ class NodeModel:
             yield "calls the handler before promoting", s.with_node(node._replace(call=Call.STARTED))
         else:
             mode = node.promotion if node.promotion is PromotionMode.CONNECTED else None
-            promoted = self.set_role(s, node._replace(disk=UP_TO_DATE, promotion=mode), primary=True)
-            yield "is promoted", promoted._replace(excused=s.excused or force)
+            yield "is promoted", self.set_role(s, node._replace(disk=UP_TO_DATE, promotion=mode), primary=True)
 
     def apply_exit_code(self, s: State) -> State:
         node = s.node._replace(call=Call.NONE)
         if s.node.call is Call.SUCCEEDED or node.promotion is PromotionMode.FORCE:
             disk = UP_TO_DATE if node.disk is CONSISTENT else node.disk
-            node = node._replace(disk=disk, peer_disk=OUTDATED, ahead=node.ahead or node.primary)
-            return s._replace(node=node, excused=s.excused or node.promotion is PromotionMode.FORCE)
+            return s.with_node(node._replace(disk=disk, peer_disk=OUTDATED, ahead=node.ahead or node.primary))
         return s.with_node(node if node.primary else node._replace(promotion=None))
 
     def kernel_steps(self, s: State) -> Steps:
@@ -384,8 +382,8 @@ class NodeModel:
         match step := rules.decide_exclusion(inputs):
             case ExclusionStep.REPORT_OUTDATED | ExclusionStep.REPORT_OFF:
                 tracker = node.tracker._replace(proof_spent=node.proof)
-                node = _end_call(s).node._replace(call=Call.SUCCEEDED, tracker=tracker)
-                yield f"answers the handler: {step}", _end_call(s).with_node(node)
+                node, excused = node._replace(call=Call.SUCCEEDED, tracker=tracker), s.excused or tracker.confirmed
+                yield f"answers the handler: {step}", _end_call(s)._replace(node=node, excused=excused)
             case ExclusionStep.REFUSE:
                 yield "refuses the handler", _end_call(s).with_node(node._replace(call=Call.REFUSED))
             case ExclusionStep.ASK_PEER:
@@ -443,8 +441,9 @@ class NodeModel:
                 reverted = self.set_role(s, informed._replace(promotion=None), primary=False)
                 yield "reverts the promotion", _end_call(reverted)
         elif node.owner and not node.primary and node.promotion is None and informed == node:
-            if mode := self.setup.select_promotion_mode(inputs):
-                yield f"begins a promotion ({mode})", s.with_node(node._replace(promotion=mode))
+            if mode := rules.select_promotion_mode(inputs):
+                excused = s.excused or node.tracker.confirmed
+                yield f"begins a promotion ({mode})", s._replace(node=node._replace(promotion=mode), excused=excused)
         elif not node.owner and not (node.in_contact and peer.owner) and not rules.find_promotion_blocker(inputs):
             yield "takes the group", s.with_node(node._replace(owner=True))
 
@@ -493,6 +492,7 @@ class NodeModel:
             leaver = node._replace(disk=OUTDATED) if outdated else node
             survivor = other.disconnect(peer._replace(peer_disk=OUTDATED) if outdated else peer)
             yield Fault.SHUTDOWN, s._replace(node=_power_off(leaver), peer=survivor, link=False)
+        # An unverified disk is known only to the daemon until DRBD disconnects; see docs/internals/model-drbd.md.
         if node.promotion is None and not node.fencing and not node.tracker.unverified:
             call = Call.STARTED if node.call in (Call.WAITING, Call.PEER_ANSWERED) else node.call
             restarted = node._replace(tracker=Tracker(), unread_connection=False, call=call)
