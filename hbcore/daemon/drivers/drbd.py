@@ -26,6 +26,7 @@ from hbcore.drbd.state import DOWN, StateChange, follow_changes
 from hbcore.drbd.tools import DrbdError
 from hbcore.engine.groups.replicas import Replica
 from hbcore.engine.policy import replication
+from hbcore.engine.policy.replication_rules import is_promotion_valid
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
 from hbcore.model.config import DRBD_AGENT
@@ -193,7 +194,7 @@ class DrbdDriver:
     ) -> OperationResult:
         if result.exit_code:  # only some of the volumes are primary
             return _describe_failure(OperationOutcome.FAILED, result, after)
-        if mode is not PromotionMode.CONNECTED or after.state.connected:
+        if is_promotion_valid(mode, after.state):
             return _describe_role(OperationOutcome.OK, after)
         outcome, code, args = await self._stop(monitor, max(deadline, time.monotonic() + COMMAND_TIMEOUT_S))
         if outcome is OperationOutcome.OK:

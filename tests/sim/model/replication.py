@@ -518,7 +518,9 @@ class Model:
         s = State(node._replace(primary=True, owner=True), node._replace(peer_primary=True), link=True)
         return State(self.a.read(s), self.b.read(s.mirror()), link=True)
 
-    def _for_both(self, s: State, steps: Callable[[NodeModel, State, NodeModel], Steps]) -> Iterator[tuple[str, str, State]]:
+    def _for_both(
+        self, s: State, steps: Callable[[NodeModel, State, NodeModel], Steps]
+    ) -> Iterator[tuple[str, str, State]]:
         for name, successor in steps(self.a, s, self.b):
             yield "A", name, self._inform_daemons(successor)
         for name, successor in steps(self.b, s.mirror(), self.a):

@@ -43,7 +43,7 @@ def _limit(setup: Setup, *faults: Fault) -> Setup:
 
 
 QUICK_RUNS = (
-    *(ReplicationRun(name, setup, 1 if setup is MIXED else 2) for name, setup in CONFIGURATIONS.items()),
+    *(ReplicationRun(name, setup, 2 if setup is FENCED else 1) for name, setup in CONFIGURATIONS.items()),
     ReplicationRun("late fence result", _limit(FENCED, Fault.HEARTBEATS, Fault.LINK, Fault.LATE_FENCE), 3),
     ReplicationRun("peer without a disk", _limit(replace(DEFAULT_POLICY, can_fence=False), Fault.POWER, Fault.DISK), 3),
 )
@@ -87,7 +87,9 @@ _CUT_AND_POWER = _limit(UNFENCED, Fault.LINK, Fault.POWER)
 _PARTITION = _limit(FENCED, Fault.LINK, Fault.HEARTBEATS)
 MUTATIONS = (
     ReplicationRun("asynchronous replication", replace(_CUT_AND_POWER, synchronous=False), 2, "R1"),
-    ReplicationRun("silence proves that the peer is off", replace(_PARTITION, distort=_take_silence_for_proof), 2, "R2"),
+    ReplicationRun(
+        "silence proves that the peer is off", replace(_PARTITION, distort=_take_silence_for_proof), 2, "R2"
+    ),
     ReplicationRun("an old power-off proof is reused", replace(_PARTITION, distort=_reuse_proof), 2, "R2"),
     ReplicationRun("I/O is not suspended", replace(_CUT_AND_POWER, suspends=False), 2, "R3"),
     ReplicationRun("the handler does not wait for the peer", replace(_CUT, distort=_answer_without_asking), 1, "R3"),
@@ -107,7 +109,9 @@ MUTATIONS = (
         "R4",
     ),
     ReplicationRun("a disk is UpToDate after a boot", replace(_POWER, verifies_after_boot=False), 2, "R5"),
-    ReplicationRun("an unverified disk excludes its peer", replace(_POWER, distort=_take_proof_for_current_data), 2, "R6"),
+    ReplicationRun(
+        "an unverified disk excludes its peer", replace(_POWER, distort=_take_proof_for_current_data), 2, "R6"
+    ),
     ReplicationRun("an exit code counts after a reconnection", replace(_CUT, ignores_late_answers=False), 2, "R7"),
     ReplicationRun(
         "a split brain is resolved automatically",
@@ -139,7 +143,9 @@ def write_report() -> bool:
             passed &= not outages
         passed &= not result.violation
         seconds = time.process_time() - started
-        searches.append(f"| {run.name} | {run.faults} | {len(result.states):,} | {seconds:.0f} | {outcome} | {failover} |")
+        searches.append(
+            f"| {run.name} | {run.faults} | {len(result.states):,} | {seconds:.0f} | {outcome} | {failover} |"
+        )
         print(searches[-1], flush=True)
     for run in MUTATIONS:
         result = run.search()
