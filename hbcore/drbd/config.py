@@ -259,5 +259,4 @@ def _convert_error(name: str, error: DrbdError) -> ConfigProblem:
     output = error.arguments.get("output", "")
     if "not defined in your config" in output or "no resources defined" in output:
         return _make_problem("drbd-config-undefined", name)
-    # A syntax error quotes the unexpected word, which may be the shared secret.
-    return _make_problem(error.code, name, **error.arguments | {"output": output.partition("but got")[0]})
+    return _make_problem(error.code, name, **error.arguments)

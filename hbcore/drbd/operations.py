@@ -11,7 +11,6 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore.agents.orphans import HungOperation
-from hbcore.agents.output import summarize_output
 from hbcore.agents.script import ScriptRun
 from hbcore.drbd import tools
 
@@ -57,5 +56,5 @@ async def run_drbdadm(
     argv = tools.build_command("drbdadm", *args, resource=resource)
     run = ScriptRun.for_command(argv, tools.build_environment(), None)
     result = await run.execute(int(timeout_s * 1e9), None, pid_dir, labels)
-    output = summarize_output(result.output) or result.reason or "-"
+    output = tools.summarize_error(result.output) or result.reason or "-"
     return CommandResult(" ".join(("drbdadm", *args, resource)), result.exit_code, output, result.hung)

@@ -49,6 +49,11 @@ def build_command(program: str, *args: str, resource: str) -> list[str]:
     return [find_tool(program), *args, resource]
 
 
+def summarize_error(output: str) -> str:
+    """Condense a tool's error output to one line, without the word that a syntax error quotes: it may be a secret."""
+    return summarize_output(output.partition("but got")[0])
+
+
 async def query(program: str, *args: str, resource: str) -> str:
     """Run a command that changes nothing, and return its output. Raise DrbdError if it fails or times out."""
     argv, command = build_command(program, *args, resource=resource), " ".join((program, *args, resource))
@@ -66,6 +71,6 @@ async def query(program: str, *args: str, resource: str) -> str:
     if result.returncode is None:
         raise DrbdError("drbd-query-timeout", command=command, seconds=f"{QUERY_TIMEOUT_S:g}")
     if result.returncode:
-        output = summarize_output(result.stderr.decode(errors="replace"))
+        output = summarize_error(result.stderr.decode(errors="replace"))
         raise DrbdError("drbd-query-failed", command=command, output=output or "-")
     return result.stdout.decode(errors="replace")

@@ -39,7 +39,7 @@ MESSAGES: dict[str, str] = {
     # The driver
     "drbd-tool-missing": "{program} is not installed: install the package drbd-utils",
     "drbd-name-invalid": "`{name}` is not the name of a DRBD resource: correct drbddisk::NAME in haresources",
-    "drbd-query-failed": "`{command}` failed: {output}. Check that drbd-utils matches the kernel's DRBD module",
+    "drbd-query-failed": "`{command}` failed: {output}. Check /etc/drbd.d and the version of drbd-utils",
     "drbd-query-timeout": "`{command}` did not finish within {seconds} s: check the kernel log",
     "drbd-output-unexpected": "the output of `drbdsetup events2 --now {name}` is not understood: {output}. Install "
     "drbd-utils 9 and DRBD 8.4.6 or later",

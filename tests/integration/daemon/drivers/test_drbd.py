@@ -1,0 +1,285 @@
+"""The DRBD driver, with a real engine that owns the group, and stand-ins for DRBD's tools."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shutil
+import signal
+from collections.abc import AsyncIterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from hbcore.agents.orphans import HungOperation
+from hbcore.agents.script import ScriptRun
+from hbcore.daemon.drivers import drbd as driver_module
+from hbcore.daemon.drivers.drbd import DrbdDriver
+from hbcore.daemon.tasks import DaemonTasks
+from hbcore.drbd import tools
+from hbcore.drbd.details import ReplicaDetails
+from hbcore.engine.groups.replicas import Replica
+from hbcore.host import clock
+from hbcore.messages.coded_text import ref_of
+from hbcore.model.config import Resource
+from hbcore.model.effects import OutdateReplica
+from hbcore.model.events import Event, OperationOutcome, OutdateFinished, ReplicaChanged
+from hbcore.model.heartbeat import OwnershipState
+from hbcore.model.replication import DiskState, ExclusionResult, ReplicaState
+from tests.support.drbd_stand_in import CAPTURED, StandInDrbd
+from tests.support.engine.single_node import SingleNode
+from tests.support.wait import async_until
+
+IN_SYNC = ReplicaState(DiskState.UP_TO_DATE, DiskState.UP_TO_DATE, connected=True)
+IN_USE = "echo '0: State change failed: (-12) Device is held open by someone' >&2; exit 11"
+
+
+class Host:
+    """The driver and its surroundings. The engine's effects are not executed."""
+
+    def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.drbd = StandInDrbd(directory, monkeypatch)
+        self.node = SingleNode(True, extra_resources=(Resource("drbddisk", "script", "drbddisk", ("r0",)),))
+        self.node.step(ReplicaChanged("r0", IN_SYNC))
+        self.node.run(200, self.node.heartbeat(OwnershipState.RELEASED, 4))
+        self.node.run(1000, self.node.heartbeat(epoch=4))
+        assert self.node.group.is_owner
+        self.node.slow = True
+        monkeypatch.setattr(clock, "now_ns", lambda: self.node.now)
+        monkeypatch.setattr(driver_module, "RETRY_INTERVAL_S", 0.01)
+        monkeypatch.setattr(driver_module, "FOLLOWER_RETRY_S", 0.01)
+        self.events: list[Event] = []
+        self.tasks = DaemonTasks()
+        self.is_watching = False
+        self.restart_driver()
+
+    def restart_driver(self) -> None:
+        state, directory = self.node.engine.state, self.drbd.directory
+        self.driver = DrbdDriver(
+            state, directory / "drbd", directory, step=self.step, spawn=self.tasks.spawn, log=print
+        )
+
+    def step(self, *events: Event) -> None:
+        self.events += events
+        self.node.step(*events)
+        if self.is_watching:
+            self.driver.sync()
+
+    async def watch(self) -> None:
+        """Start monitoring, and wait until notifications are followed."""
+        self.is_watching = True
+        self.driver.sync()
+        await async_until(lambda: self.driver._followed)
+        await self.run("status")
+        self.events.clear()
+
+    async def run(self, operation: str, timeout_s: float = 30) -> tuple[OperationOutcome, str]:
+        return (await self.driver.run_operation("r0", operation, timeout_s))[:2]
+
+    @property
+    def replica(self) -> Replica:
+        return self.node.group.replicas[0]
+
+    @property
+    def details(self) -> ReplicaDetails:
+        return self.driver.list_details()["r0"]
+
+    @property
+    def reported(self) -> list[ReplicaState]:
+        return [event.state for event in self.events if isinstance(event, ReplicaChanged)]
+
+
+@pytest.fixture
+async def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Host]:
+    host = Host(tmp_path, monkeypatch)
+    yield host
+    await host.tasks.cancel()
+    host.drbd.close()
+    assert not host.tasks.exit_status.done(), host.tasks.exit_status.exception()
+
+
+async def test_start_promotes_and_stop_waits_for_the_device(host: Host) -> None:
+    assert await host.run("status") == (OperationOutcome.STOPPED, "drbd-role")
+    assert await host.run("start") == (OperationOutcome.OK, "drbd-role") and host.replica.reported.primary
+    assert await host.run("status") == (OperationOutcome.RUNNING, "drbd-role")
+    host.drbd.on(secondary=f"echo 'become connected' >next; /bin/mv next on-secondary; {IN_USE}")
+    assert await host.run("stop") == (OperationOutcome.OK, "drbd-role")
+    assert host.drbd.commands == ["primary r0", "secondary r0", "secondary r0"]
+
+
+@pytest.mark.parametrize(
+    ("fault", "code", "status"),
+    [
+        ("tools", "drbd-tool-missing", OperationOutcome.UNKNOWN),
+        ("undefined", "drbd-config-undefined", OperationOutcome.STOPPED),
+        ("garbage", "drbd-output-unexpected", OperationOutcome.UNKNOWN),
+        ("failure", "drbd-query-failed", OperationOutcome.UNKNOWN),
+    ],
+)
+async def test_fault_gives_an_error_and_no_promotion(
+    host: Host, fault: str, code: str, status: OperationOutcome
+) -> None:
+    if fault == "tools":
+        (host.drbd.directory / "drbdsetup").unlink()
+    elif fault == "undefined":
+        host.drbd.on(dump="echo \"'r0' not defined in your config (for this host).\" >&2; exit 1")
+    else:
+        host.drbd.on(read="echo '0: cs:Connected'; exit 0" if fault == "garbage" else "exit 20")
+    assert (await host.run("status"))[0] is status
+    assert host.replica.reported == host.details.state == ReplicaState()
+    ref = ref_of(host.details.error)
+    assert ref is not None and ref["code"] == code
+    assert (await host.run("start"))[0] is not OperationOutcome.OK and not host.drbd.commands
+
+
+async def test_reading_that_hangs_is_unknown(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    await host.run("status")
+    monkeypatch.setattr(tools, "QUERY_TIMEOUT_S", 0.05)
+    host.drbd.on(read="exec /bin/sleep 60")
+    assert await host.run("status") == (OperationOutcome.UNKNOWN, "drbd-state-unknown")
+    assert host.replica.reported == ReplicaState()
+
+
+async def test_resource_is_stopped_without_the_module(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(tools, "MODULE_DIR", host.drbd.directory / "missing")
+    host.drbd.become("primary")
+    assert (await host.run("status"))[0] is OperationOutcome.STOPPED and host.details.role == "Down"
+    assert await host.run("start") == (OperationOutcome.NOT_READY, "drbd-promotion-refused")
+
+
+async def test_start_reads_the_state_anew(host: Host) -> None:
+    await host.watch()
+    host.drbd.become("outdated")
+    assert await host.run("start") == (OperationOutcome.NOT_READY, "drbd-promotion-refused")
+    assert not host.drbd.commands
+
+
+@pytest.mark.parametrize(
+    ("script", "outcome", "code"),
+    [
+        ("exit 11", OperationOutcome.FAILED, "drbd-command-failed"),
+        ("exit 0", OperationOutcome.FAILED, "drbd-command-ineffective"),
+        ("become primary; exit 11", OperationOutcome.FAILED, "drbd-command-failed"),
+        ("become outdated; exit 17", OperationOutcome.NOT_READY, "drbd-promotion-refused"),
+        ("become peer-outdated", OperationOutcome.NOT_READY, "drbd-promotion-reverted"),
+    ],
+)
+async def test_promotion_is_judged_by_the_state_read_back(
+    host: Host, script: str, outcome: OperationOutcome, code: str
+) -> None:
+    host.drbd.on(primary=script, secondary="become connecting")
+    assert await host.run("start") == (outcome, code)
+    assert host.drbd.commands == ["primary r0", *["secondary r0"] * (code == "drbd-promotion-reverted")]
+
+
+async def test_promotion_is_retried_while_the_peer_appears_primary(host: Host) -> None:
+    state = host.drbd.directory / "state"
+    state.write_text(state.read_text().replace("Connected role:Secondary", "Connected role:Primary"))
+    host.drbd.on(primary="echo 'become primary' >next; /bin/mv next on-primary; exit 11")
+    assert (await host.run("start"))[0] is OperationOutcome.OK
+    assert host.drbd.commands == ["primary r0"] * 2
+
+
+async def test_stop_waits_for_a_promotion_that_timed_out(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    survivor = await asyncio.create_subprocess_exec("sleep", "60")  # only a real kernel can make a process unkillable
+    kill_session = ScriptRun._kill_session
+
+    async def leave_survivor(*args: Any) -> HungOperation:
+        await kill_session(*args)
+        return HungOperation("start", [survivor.pid])
+
+    monkeypatch.setattr(ScriptRun, "_kill_session", leave_survivor)
+    host.drbd.on(primary="exec /bin/sleep 60")
+    try:
+        for operation in ("start", "status", "stop"):
+            assert await host.run(operation, 0.05) == (OperationOutcome.UNKNOWN, "drbd-command-pending")
+        host.drbd.become("promoting")
+        assert await host.driver.request_exclusion("r0", "a1") is ExclusionResult.REFUSED
+        assert host.replica.request is None, "the peer must not be excluded for an abandoned promotion"
+        stop = asyncio.create_task(host.run("stop"))
+        host.drbd.become("peer-outdated")
+    finally:
+        survivor.kill()
+        await survivor.wait()
+    assert (await stop)[0] is OperationOutcome.OK and host.drbd.commands[-1] == "secondary r0"
+
+
+async def test_connection_between_two_readings_is_reported(host: Host) -> None:
+    host.drbd.become("connecting")
+    await host.watch()
+    host.drbd.notify("WFBitMapT", "Off")
+    await async_until(lambda: host.reported)
+    assert [state.connected for state in host.reported] == [True, False]
+
+
+async def test_follower_is_restarted_and_the_gap_is_reported(host: Host) -> None:
+    await host.watch()
+    pid_file = host.drbd.directory / "follower"
+    os.kill(first := int(pid_file.read_text()), signal.SIGKILL)
+    await async_until(lambda: ReplicaState() in host.reported and pid_file.read_text().strip() not in ("", str(first)))
+    host.drbd.become("outdated")
+    host.drbd.notify("Off")
+    await async_until(lambda: host.replica.reported.disk is DiskState.OUTDATED, 20)
+    await host.tasks.cancel()
+    with pytest.raises(ProcessLookupError):
+        os.kill(int(pid_file.read_text()), 0)
+
+
+async def test_new_replica_gets_the_state_again(host: Host) -> None:
+    await host.watch()
+    host.node.group.replicas = (Replica("r0"),)
+    host.driver.sync()
+    await async_until(lambda: host.replica.reported == IN_SYNC, 20)
+
+
+async def test_split_brain_outlasts_the_log_and_the_daemon(host: Host) -> None:
+    host.drbd.become("connecting")
+    shutil.copy(CAPTURED / "kmsg-split-brain.txt", log := host.drbd.directory / "kmsg")
+    assert (await host.run("start"))[0] is OperationOutcome.NOT_READY and host.replica.reported.split_brain
+    log.write_text("")
+    host.restart_driver()
+    await host.run("status")
+    assert host.details.state.split_brain
+    for state in ("connected", "connecting"):
+        host.drbd.become(state)
+        host.restart_driver()
+        await host.run("status")
+        assert not host.details.state.split_brain
+
+
+@pytest.mark.parametrize(
+    ("state", "script", "runs", "disk"),
+    [
+        ("connecting", "become outdated", True, DiskState.OUTDATED),
+        ("connecting", "exit 0", True, DiskState.UP_TO_DATE),
+        ("outdated", "", False, DiskState.OUTDATED),
+        ("suspended", "", False, DiskState.UP_TO_DATE),
+    ],
+)
+async def test_outdate_reports_the_state_read_back(
+    host: Host, state: str, script: str, runs: bool, disk: DiskState
+) -> None:
+    host.drbd.become(state)
+    host.drbd.on(outdate=script)
+    await host.driver.outdate(OutdateReplica("r0", "a1"))
+    event = host.events[-1]
+    assert isinstance(event, OutdateFinished) and (event.token, event.state.disk) == ("a1", disk)
+    assert host.drbd.commands == ["outdate r0"] * runs
+
+
+async def test_handler_gets_only_the_answer_to_its_own_call(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    await host.watch()
+    host.drbd.become("suspended")
+    assert await host.driver.request_exclusion("r9", "a1") is ExclusionResult.REFUSED
+    first = asyncio.create_task(host.driver.request_exclusion("r0", "a1"))
+    await async_until(lambda: host.replica.request)
+    assert host.replica.reported.suspended, "the state is read before the request is made"
+    monkeypatch.setattr(driver_module, "EXCLUSION_POLL_S", 0.02)
+    assert await host.driver.request_exclusion("r0", "b2") is None
+    request = host.replica.request
+    assert request is not None and request.token == "a1"
+    request.result = ExclusionResult.PEER_OFF
+    host.driver.sync()
+    assert (await first or await host.driver.request_exclusion("r0", "a1")) is ExclusionResult.PEER_OFF
+    assert await host.driver.request_exclusion("r0", "b2") is None
