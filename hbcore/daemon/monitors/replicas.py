@@ -56,7 +56,8 @@ class ReplicaMonitor:
         self._last_started = self._last_finished = 0  # serial numbers of readings
         self._changes, self._changes_read = 1, 0  # the number of notifications, and how many the reading includes
         self._followed = False
-        self._notified_connected = False
+        self._notified_connected = False  # according to the latest notification
+        self._lost_connection = False  # the connection of the latest reading has ended
         self._new_peer_disk: DiskState | None = None  # of a connection that may not have been reported yet
         self._has_gap = False  # notifications may have been lost
 
@@ -76,6 +77,8 @@ class ReplicaMonitor:
     def record_change(self, change: StateChange) -> None:
         if change.connected and not self._notified_connected:
             self._new_peer_disk = change.peer_disk
+        if change.connected is False and self._reading.state.connected:
+            self._lost_connection = True
         if change.connected is not None:
             self._notified_connected = change.connected
         if change.connected or change.split_brain:
@@ -125,19 +128,23 @@ class ReplicaMonitor:
             self._config_due.set()
         if self._needs_polling and self._followed and not previous.error and previous.resync_percent is None:
             self._state_due.set()  # `watch_state` may be in its long wait
-        missed = self._list_missed_states(previous.state, self._reading.state)
-        if changes == self._changes:
-            self._new_peer_disk, self._has_gap = None, False
-        return self._publish(missed)
+        return self._publish(self._take_missed_states(previous.state, self._reading.state))
 
-    def _list_missed_states(self, previous: ReplicaState, new: ReplicaState) -> list[ReplicaState]:
+    def _take_missed_states(self, previous: ReplicaState, new: ReplicaState) -> list[ReplicaState]:
         """Return the states that the engine must see between two readings, in order to notice a new connection."""
         missed = [ReplicaState()] if self._has_gap else []
+        is_latest = self._changes_read == self._changes
+        self._has_gap &= not is_latest
         if self._new_peer_disk is not None and new.disk is not DiskState.UNKNOWN:
-            if previous.connected:
+            if self._lost_connection:
                 missed.append(replace(previous, connected=False))
-            if not new.connected:
+                self._lost_connection = False
+            has_ended = not (new.connected or self._notified_connected)
+            if has_ended:
                 missed.append(replace(new, connected=True, peer_disk=self._new_peer_disk))
+            if new.connected or (has_ended and is_latest):
+                self._new_peer_disk = None
+        self._lost_connection &= new.connected
         return missed
 
     def _publish(self, missed: Sequence[ReplicaState] = ()) -> ReplicaDetails:

@@ -213,6 +213,16 @@ async def test_connection_between_two_readings_is_reported(host: Host) -> None:
     assert [state.connected for state in host.reported] == [True, False]
 
 
+async def test_reconnection_is_reported_but_the_end_of_a_resync_is_none(host: Host) -> None:
+    await host.watch()
+    host.drbd.notify("Off", "WFBitMapT")
+    await async_until(lambda: host.reported)
+    host.drbd.become("primary")
+    host.drbd.notify("Established")
+    await async_until(lambda: host.replica.reported.primary)
+    assert [state.connected for state in host.reported] == [False, True, True]
+
+
 async def test_follower_is_restarted_and_the_gap_is_reported(host: Host) -> None:
     await host.watch()
     pid_file = host.drbd.directory / "follower"
