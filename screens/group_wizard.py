@@ -38,7 +38,16 @@ from hbtui.wizard import fields, templates
 from hbtui.wizard.catalog import ResourceCatalog
 from hbtui.wizard.draft import GroupDraft
 from hbtui.wizard.findings import assign_findings
-from hbtui.wizard.resources import ADDRESS_KEY, ARGUMENT, SERVERS_KEY, SERVICE_KEY, Problems, WizardResource, parse_spec
+from hbtui.wizard.resources import (
+    ADDRESS_KEY,
+    ARGUMENT,
+    DRBD_KEY,
+    SERVERS_KEY,
+    SERVICE_KEY,
+    Problems,
+    WizardResource,
+    parse_spec,
+)
 from screens.base import BaseApp
 from screens.dialogs.search import SearchDialog
 
@@ -254,10 +263,20 @@ class GroupWizard(ModalScreen[None]):
             if servers := self.catalog.list_web_servers(used):  # if none, the inventory may still arrive
                 web_server.values[SERVICE_KEY] = servers[0]
 
+    def suggest_drbd_resource(self, volume: WizardResource) -> None:
+        """Fill in the DRBD resource and its device if there is exactly one that no group uses."""
+        used = {replica.resource for replica in self.model.status.replicas} if self.model.status else set()
+        used |= {resource.values.get(DRBD_KEY, "") for resource in self.draft.resources}
+        if len(unused := self.catalog.drbd_devices.keys() - used) == 1:
+            volume.values[DRBD_KEY] = unused.pop()
+            self.draft.fill_drbd_device(volume, self.catalog.drbd_devices)
+
     async def load_metadata(self, resource: WizardResource) -> None:
         """Fetch what the resource's page needs. Without it, the page has only the parameters that are set."""
-        if resource.kind in ("service", "disk") and resource.original is None:
+        if resource.kind in ("service", "disk", "drbd") and resource.original is None:
             await self.wait_for_inventory()
+        if resource.kind == "drbd" and resource in self.draft.resources and not resource.values.get(DRBD_KEY):
+            self.suggest_drbd_resource(resource)
         if resource.kind != "agent" or resource.agent in self.catalog.agents:
             return
         try:
@@ -345,6 +364,8 @@ class GroupWizard(ModalScreen[None]):
             stored |= changed
         else:
             self.draft.update_resource(resource, changed)
+            if DRBD_KEY in changed and resource.kind == "drbd":
+                self.draft.fill_drbd_device(resource, self.catalog.drbd_devices)
             self.form.set_values({key: stored[key] for key in fields.find_edits(stored, values)})
             resource.problems = None
         self.note_edit()

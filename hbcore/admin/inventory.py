@@ -13,13 +13,16 @@ from pathlib import Path
 from typing import Any
 
 from hbcore.admin.check.promotable import requires_promotion
-from hbcore.admin.doctor.collect import capture_output, is_enabled_at_boot
+from hbcore.admin.doctor.collect import capture_output
 from hbcore.agents import metadata, ocf
 from hbcore.agents.lookup import INIT_DIR, UNIT_DIRS
 from hbcore.agents.search_path import MAX_DIR_ENTRIES, iter_executables
-from hbcore.api.schema import DiskInfo, NodeInventory, ServiceInfo
+from hbcore.api.schema import DiskInfo, DrbdResourceInfo, NodeInventory, ServiceInfo
 from hbcore.config.parsers.haresources import OCF_ADDRESS_AGENTS
+from hbcore.drbd import tools as drbd_tools
+from hbcore.drbd.config import list_resources
 from hbcore.host.procfs import ROOT, list_directory
+from hbcore.host.services import is_enabled_at_boot
 
 LSBLK_COLUMNS = ("path", "fstype", "label", "uuid", "size", "mountpoint")  # see lsblk(8)
 MAX_DISKS = 500
@@ -38,7 +41,9 @@ UNMOUNTABLE_FSTYPES = (
 def survey_node(node: str, config_dir: Path, root: Path = ROOT) -> NodeInventory:
     """Return the services, disks and OCF agents of this host, labeled with the name `node`."""
     services, agents = list(list_services(config_dir, root)), list(list_ocf_agents(root))
-    return NodeInventory(node=node, services=services, disks=list(list_disks(root)), agents=agents)
+    return NodeInventory(
+        node=node, services=services, disks=list(list_disks(root)), agents=agents, drbd_resources=list_drbd_resources()
+    )
 
 
 def list_ocf_agents(root: Path = ROOT) -> Iterator[ServiceInfo]:
@@ -72,6 +77,16 @@ def list_services(config_dir: Path, root: Path = ROOT) -> Iterator[ServiceInfo]:
 
 def _is_valid_in_haresources(name: str) -> bool:
     return name.isascii() and name.isprintable() and " " not in name
+
+
+def list_drbd_resources() -> list[DrbdResourceInfo]:
+    """Return the DRBD resources that are defined for this host; none if DRBD is not installed."""
+    try:
+        dump = capture_output([drbd_tools.find_tool("drbdadm"), "--dry-run", "dump", "all"])
+    except drbd_tools.DrbdError:
+        return []
+    resources = itertools.islice(list_resources(dump).items(), MAX_DISKS)
+    return [DrbdResourceInfo(name=name, devices=list(devices)) for name, devices in resources]
 
 
 def list_disks(root: Path = ROOT) -> Iterator[DiskInfo]:

@@ -24,13 +24,13 @@ class ClockReply(msgspec.Struct, frozen=True):
 
 
 class ConfigProblemFact(msgspec.Struct, frozen=True):
-    """An error or warning from `hbctl check`.
+    """An error, warning or suggestion from `hbctl check`.
 
     `location` is "file" or "file:line". `kind` is the problem's argument of that name, such as a missing agent, or "".
     """
 
     location: BoundedText
-    severity: Literal["error", "warning"]
+    severity: Literal["error", "warning", "note"]
     code: BoundedText
     text: BoundedText
     kind: BoundedText = ""

@@ -1465,13 +1465,21 @@ class DiskInfo(ApiStruct, frozen=True, kw_only=True):
     mount_point: str = ""
 
 
+class DrbdResourceInfo(ApiStruct, frozen=True, kw_only=True):
+    """A DRBD resource that is defined for a node, with the block device of each volume."""
+
+    name: str
+    devices: list[str]
+
+
 class NodeInventory(ApiStruct, frozen=True, kw_only=True):
-    """The services, disks and OCF agents on one node that could be added to a group."""
+    """The services, disks, OCF agents and DRBD resources on one node that could be added to a group."""
 
     node: str
     services: list[ServiceInfo]
     disks: list[DiskInfo]
     agents: list[ServiceInfo] = []
+    drbd_resources: list[DrbdResourceInfo] = []
 
 
 class LvsServer(TextStruct, frozen=True, kw_only=True):

@@ -128,7 +128,7 @@ async def examine_resource(name: str) -> ConfigReport:
 
 def examine_output(name: str, dump: str, running: str) -> ConfigReport:
     """Examine the output of `drbdadm --dry-run dump` and of `drbdsetup show`, which is "" if the resource is down."""
-    resource = _parse_resource(name, dump)
+    resource = _parse_resources(dump).get(name)
     if resource is None:
         return ConfigReport((_make_problem("drbd-config-unparsable", name, command="drbdadm dump"),))
     fencing_section = "net" if resource.collect("node-id") else "disk"  # it moved in DRBD 9
@@ -143,7 +143,7 @@ def examine_output(name: str, dump: str, running: str) -> ConfigReport:
         missing.append(Setting("handlers", "fence-peer", ""))
     if (count := len(resource.select(*_HOST_SECTIONS))) != 2:
         problems.append(_make_problem("drbd-config-host-count", name, count=str(count)))
-    if (kernel := _parse_resource(name, running)) is not None:
+    if (kernel := _parse_resources(running).get(name)) is not None:
         problems += (
             _make_problem("drbd-config-not-adjusted", name, option=option, value=value)
             for option, value in _find_unsafe_options(kernel)
@@ -166,6 +166,13 @@ def examine_output(name: str, dump: str, running: str) -> ConfigReport:
     )
 
 
+def list_resources(dump: str) -> dict[str, tuple[str, ...]]:
+    """Return the devices of each resource in the output of `drbdadm dump all` that is defined for this host."""
+    hosts = dict(re.findall(r"^# resource (\S+) on (\S+): not ignored", dump, re.MULTILINE))
+    resources = _parse_resources(dump)
+    return {name: _list_devices(resources[name], host) for name, host in hosts.items() if name in resources}
+
+
 def format_settings(settings: tuple[Setting, ...], hbctl: str) -> list[str]:
     """Return the settings in the syntax of drbd.conf, one line for each section. `hbctl` is that program's path."""
     handler = f'"{shlex.join((hbctl, *HANDLER_ARGUMENTS))}"'
@@ -175,8 +182,8 @@ def format_settings(settings: tuple[Setting, ...], hbctl: str) -> list[str]:
     return [f"{section} {{ {' '.join(statements)} }}" for section, statements in sections.items()]
 
 
-def _parse_resource(name: str, text: str) -> _Section | None:
-    """Return the section of a resource, or None if the text has none or is malformed."""
+def _parse_resources(text: str) -> dict[str, _Section]:
+    """Return the section of each resource by name, or nothing if the text is malformed."""
     stack, words = [_Section([""])], list[str]()
     for token in _TOKEN.findall(text):
         if token == "{" and words and len(stack) < MAX_DEPTH:
@@ -189,11 +196,10 @@ def _parse_resource(name: str, text: str) -> _Section | None:
         elif token == "}" and not words and len(stack) > 1:
             stack.pop()
         elif token in ("{", "}", ";", '"'):
-            return None
+            return {}
         elif not token.startswith("#"):
             words.append(re.sub(r"\\(.)", r"\1", token[1:-1]) if token.startswith('"') else token)
-    matches = (section for section in stack[0].children if section.words == ["resource", name])
-    return None if words or len(stack) > 1 else next(matches, None)
+    return {} if words or len(stack) > 1 else {section.words[-1]: section for section in stack[0].select("resource")}
 
 
 def _get_safe_value(option: str) -> str:

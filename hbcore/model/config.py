@@ -641,6 +641,11 @@ class ClusterConfig(Struct, frozen=True):
         devices = [device for device in self.fencing if device.node == node]
         return bool(devices) and not any(device.is_storage_fence for device in devices)
 
+    def list_unfenced_replicas(self, group: GroupDef) -> tuple[str, ...]:
+        """Return the nodes after whose loss a DRBD group waits for an operator, since they lack power fencing."""
+        waits = group.drbd_resources and group.stale_data is StaleData.CONFIRM
+        return tuple(node for node in group.prefer if waits and not self.has_power_fencing(node))
+
     @property
     def nodes_without_fencing(self) -> tuple[str, ...]:
         """The nodes that may run groups and have no fence device."""

@@ -19,6 +19,7 @@ class ResourceCatalog:
     Attributes:
         nodes: The names of all nodes, including those that have sent no inventory.
         services: The scripts, units and agents that any node has, by their name in haresources.
+        drbd_devices: The devices of each DRBD resource that any node has, by its name.
         agents: The metadata of the agents that have been described so far, by name.
     """
 
@@ -26,6 +27,7 @@ class ResourceCatalog:
         self.nodes = nodes
         self.services: dict[str, ServiceInfo] = {}
         self.agents: dict[str, AgentDetails] = {}
+        self.drbd_devices: dict[str, list[str]] = {}
         self._inventories: Sequence[NodeInventory] = ()
         self._services_by_node: dict[str, dict[str, ServiceInfo]] = {}
 
@@ -37,6 +39,7 @@ class ResourceCatalog:
             installed = {item.name: item for item in (*inventory.services, *inventory.agents, *fencing)}
             self._services_by_node[inventory.node] = installed
             self.services = installed | self.services
+            self.drbd_devices = {item.name: item.devices for item in inventory.drbd_resources} | self.drbd_devices
 
     def list_nodes_without(self, name: str) -> list[str]:
         return [node for node, installed in self._services_by_node.items() if name not in installed]

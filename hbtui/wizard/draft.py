@@ -17,6 +17,8 @@ from hbcore.api.schema import GroupConfigInfo
 from hbtui.views.formatting import split_names
 from hbtui.wizard.resources import (
     CHECK,
+    DEVICE_KEY,
+    DRBD_KEY,
     POLICY,
     SERVERS_KEY,
     Problems,
@@ -109,6 +111,18 @@ class GroupDraft:
         for other in self.resources:
             if other.original is None and other.arguments.get("datadir") == f"{old.get('directory', '')}/mysql":
                 other.values["arg.datadir"] = f"{new.get('directory', '')}/mysql"
+
+    def fill_drbd_device(self, volume: WizardResource, devices: Mapping[str, Sequence[str]]) -> None:
+        """Give the new file system that follows a DRBD resource its first device, unless another one was entered.
+
+        `devices` has the devices of each known DRBD resource. A device of a previously chosen one is replaced.
+        """
+        disk = next((item for item in self.resources[self.resources.index(volume) :] if item.kind == "disk"), None)
+        if disk is None or disk.original is not None:
+            return
+        own, current = devices.get(volume.values.get(DRBD_KEY, ""), ()), disk.values.get(DEVICE_KEY, "")
+        if current not in own and (not current or any(current in known for known in devices.values())):
+            disk.values[DEVICE_KEY], disk.problems = own[0] if own else "", None
 
     def prepare_check(self, resource: WizardResource | None) -> tuple[WizardResource | None, str]:
         """Return the resource whose health check to edit, or None for the group's own, and the key of its field.

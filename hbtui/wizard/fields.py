@@ -14,7 +14,16 @@ from hbtui.widgets.form import FieldKind, FormField, Validator
 from hbtui.widgets.form_fields import build_parameter_fields, build_range_validator, validate_duration, validate_url
 from hbtui.wizard.catalog import ResourceCatalog
 from hbtui.wizard.draft import GroupDraft
-from hbtui.wizard.resources import ADDRESS_KEY, ARGUMENT, CHECK, SERVERS_KEY, SERVICE_KEY, WizardResource, is_address
+from hbtui.wizard.resources import (
+    ADDRESS_KEY,
+    ARGUMENT,
+    CHECK,
+    DRBD_KEY,
+    SERVERS_KEY,
+    SERVICE_KEY,
+    WizardResource,
+    is_address,
+)
 from hbtui.wizard.templates import DEFAULT_URL
 
 COMMON_PARAMETERS = 5  # agents list their most important parameters first
@@ -164,6 +173,11 @@ def _build_argument_fields(resource: WizardResource, catalog: ResourceCatalog) -
             return [
                 FormField(ADDRESS_KEY, "Address", example="192.168.100.101", required=True, validate=_validate_address,
                           help="An unused address for clients, as ADDRESS[/PREFIX[/INTERFACE]].")
+            ]  # fmt: skip
+        case "drbd":
+            return [
+                FormField(DRBD_KEY, "DRBD resource", example="r0", required=True, suggestions=[*catalog.drbd_devices],
+                          help="A resource from /etc/drbd.d whose volume already has a file system.")
             ]  # fmt: skip
         case "disk":
             return [

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from hbcore.api.schema import ConfigFinding, DraftResult
 from hbtui.widgets.form import FormField
 from hbtui.wizard.draft import GroupDraft
-from hbtui.wizard.resources import ADDRESS_KEY, ARGUMENT, CHECK_KINDS, SERVICE_KEY, Problems, WizardResource
+from hbtui.wizard.resources import ADDRESS_KEY, ARGUMENT, CHECK_KINDS, DRBD_KEY, SERVICE_KEY, Problems, WizardResource
 
 
 def assign_findings(
@@ -50,6 +50,7 @@ def _is_mentioned(resource: WizardResource, values: Collection[str]) -> bool:
     names = {resource.spec, program, program.partition(":")[2], short_name, f"{short_name}.service"}
     names |= {
         resource.values.get(ADDRESS_KEY, "").partition("/")[0],
+        resource.values.get(DRBD_KEY, "") if resource.kind == "drbd" else "",
         resource.original.name if resource.original else "",
     }
     names |= {value for value in resource.arguments.values() if "/" in value}

@@ -15,14 +15,15 @@ from hbcore.api.client.public import split_parameters
 from hbcore.api.schema import ResourceConfigInfo
 from hbcore.messages.i18n import _
 
-ResourceKind = Literal["address", "disk", "agent", "service", "balancer"]
+ResourceKind = Literal["address", "drbd", "disk", "agent", "service", "balancer"]
 
 ARGUMENT, POLICY, CHECK = "arg.", "policy.", "check."  # the prefixes of field keys
 ADDRESS_KEY, SERVICE_KEY, SERVERS_KEY = f"{ARGUMENT}address", f"{ARGUMENT}service", "servers"
+DEVICE_KEY, DRBD_KEY = f"{ARGUMENT}device", f"{ARGUMENT}resource"
 CHECK_KINDS = ("http", "tcp", "exec", "systemd", "link")
 ADDRESS_AGENTS = ("IPaddr", "IPaddr2", "IPv6addr")
 AGENT_CLASSES = ("ocf:", "stonith:")  # those with named parameters and metadata
-DISK_AGENT, BALANCER_AGENT = "Filesystem", "ldirectord"
+DISK_AGENT, BALANCER_AGENT, DRBD_AGENT = "Filesystem", "ldirectord", "drbddisk"
 DISK_ARGUMENTS = ("device", "directory", "fstype", "options")
 
 
@@ -83,7 +84,7 @@ class WizardResource:
 
     @property
     def title(self) -> str:
-        titles = {"address": _("Virtual IP"), "disk": _("File system"), "balancer": _("Load balancer")}
+        titles = {"address": _("Virtual IP"), "disk": _("File system"), "balancer": _("Load balancer"), "drbd": "DRBD"}
         return titles.get(self.kind) or self.program.rpartition(":")[2] or _("Service")
 
 
@@ -105,6 +106,8 @@ def parse_spec(spec: str) -> WizardResource:
         return WizardResource("address", "", {ADDRESS_KEY: spec})
     if agent in ADDRESS_AGENTS and is_address(rest):
         return WizardResource("address", agent, {ADDRESS_KEY: rest})
+    if agent == DRBD_AGENT and "::" not in rest:
+        return WizardResource("drbd", agent, {DRBD_KEY: rest})
     if agent == DISK_AGENT and len(texts := rest.split("::")) <= len(DISK_ARGUMENTS):
         values = {ARGUMENT + name: text for name, text in zip(DISK_ARGUMENTS, texts, strict=False)}
         return WizardResource("disk", agent, values)

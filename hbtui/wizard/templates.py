@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
-from hbtui.wizard.resources import BALANCER_AGENT, DISK_AGENT, ResourceKind, WizardResource
+from hbtui.wizard.resources import BALANCER_AGENT, DISK_AGENT, DRBD_AGENT, ResourceKind, WizardResource
 
 DEFAULT_MOUNT_POINT = "/srv/data"  # mounting on /srv itself would hide its contents
 DEFAULT_URL = "http://127.0.0.1/"
@@ -15,6 +15,7 @@ PATRONI_URL = "http://127.0.0.1:8008"  # the default address of its REST API
 # The kind, agent and initial values of each part.
 PARTS: dict[str, tuple[ResourceKind, str, Mapping[str, str]]] = {
     "address": ("address", "", {}),
+    "drbd": ("drbd", DRBD_AGENT, {}),
     "disk": ("disk", DISK_AGENT, {"arg.directory": DEFAULT_MOUNT_POINT, "arg.fstype": "ext4"}),
     # The agent's default log is in /var/log/mysql, which MariaDB's package does not create.
     "database": (
@@ -63,6 +64,13 @@ TEMPLATES = (
         ("address", "disk", "database", "web"),
     ),
     GroupTemplate("db", "Database", "Virtual IP, shared disk, MariaDB", ("address", "disk", "database")),
+    GroupTemplate(
+        "mysql",
+        "Database on DRBD",
+        "Virtual IP, existing DRBD volume, MariaDB",
+        ("address", "drbd", "disk", "database"),
+        "drbd-promote",
+    ),
     GroupTemplate(
         "proxy",
         "HAProxy or nginx",

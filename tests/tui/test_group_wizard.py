@@ -14,7 +14,7 @@ from hbcore.admin import inventory, offline_agents, serve
 from hbcore.admin.dispatch import AdminContext, preview_change
 from hbcore.admin.groups.file_editor import read_group_definition
 from hbcore.api.requests.group import EditGroup, GroupSettings
-from hbcore.api.schema import ApiStruct, DraftParams, GroupConfigParams, NodeInventory, ServiceInfo
+from hbcore.api.schema import ApiStruct, DraftParams, DrbdResourceInfo, GroupConfigParams, NodeInventory, ServiceInfo
 from hbcore.daemon.api.backend import ABILITIES
 from hbtui.views.glyphs import ASCII, Glyphs
 from hbtui.wizard.catalog import ResourceCatalog
@@ -137,6 +137,21 @@ async def test_patroni_template_keeps_both_checks_on_the_policy_page(
         await tui.until(lambda: "8008/primary" in tui.text and "8008/health" in tui.text)
         await tui.press("ctrl+r")
         assert (await tui.wait_for_preview()).operation.command == request
+
+
+async def test_drbd_template_suggests_the_resource_and_its_device(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    volumes = [DrbdResourceInfo(name="data", devices=["/dev/drbd7"])]
+    monkeypatch.setattr(inventory, "list_drbd_resources", lambda: volumes)
+    async with running_wizard(tmp_path, monkeypatch) as tui:
+        wizard = await open_wizard(tui, "a")
+        await tui.press(*["down"] * list(wizard.templates).index("mysql"))
+        await tui.until(lambda: wizard.draft.options["name"] == "mysql")
+        await wizard.show_page(wizard.draft.resources[1])
+        await tui.until(lambda: "DRBD resource" in tui.text)
+        specs = [resource.spec for resource in wizard.draft.resources[1:3]]
+        assert specs == ["drbddisk::data", "Filesystem::/dev/drbd7::/srv/data::ext4"]
 
 
 async def test_late_inventory_neither_reverts_the_template_nor_loses_the_web_server(

@@ -20,8 +20,9 @@ from typing import Any
 from msgspec.structs import replace
 
 from hbcore.admin.change import ha_cf_change, shared_secrets
+from hbcore.admin.check import drbd
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
-from hbcore.admin.check.preflight import run_preflight
+from hbcore.admin.check.preflight import get_local_node_name, run_preflight
 from hbcore.admin.diff import format_config_diff
 from hbcore.api.errors import ControlError
 from hbcore.api.local_settings import build_local_settings
@@ -120,6 +121,7 @@ def validate_files(
                 [item for group in current.config.groups for item in group.resources] if current.config else []
             )
             agent_problems = validate_ocf_resources(result.config, staging_dir, existing_resources)
+            agent_problems += drbd.find_problems(result.config, config_dir, get_local_node_name(), current.config)
             old_targets = {target.to for target in current.config.alerts} if current.config else set()
             if targets := [target for target in result.config.alerts if target.to not in old_targets]:
                 from hbcore.alerts.delivery import check_alert_targets  # slow to load

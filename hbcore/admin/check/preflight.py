@@ -3,8 +3,8 @@
 They cover what depends on this host: agents and their parameters, interfaces, subnets, local addresses, settings that
 would make a virtual IP address unreachable, real-time scheduling, and support for the guard (the nftables rules that
 block a group's addresses when its owner's lease expires). They also report protection gaps, failures in which a group
-could run twice, that follow from the configuration alone (safety.md 4: H3, and H6 if the guard is turned off;
-`hbcore.config.parsers.authkeys` reports H7).
+could run twice, that follow from the configuration alone (safety.md 4: H3, H6 if the guard is turned off, and H8 if
+stale data is allowed; `hbcore.config.parsers.authkeys` reports H7).
 
 The checks change nothing. Those that may open sockets (users, static and loopback addresses, the guard) run last, and
 only if no error has been found.
@@ -64,6 +64,7 @@ from hbcore.model.config import (
     Problem,
     Resource,
     Severity,
+    StaleData,
 )
 from hbcore.model.keys import Keyring
 from hbcore.model.timing import STANDARD, compute_lease_timing, needs_realtime, unfenced_takeover_ns
@@ -275,7 +276,13 @@ def _check_settings(config: ClusterConfig) -> list[Problem]:
                 exclusivity=exclusivity,
                 reason=reason,
             )
-        if config.presumes_stop(group):
+        if group.stale_data is StaleData.ALLOW:
+            haresources.warning(group.location.line, "drbd-stale-allowed", group=group.display_name)
+        if nodes := config.list_unfenced_replicas(group):
+            haresources.warning(
+                group.location.line, "drbd-no-power-fencing", group=group.display_name, nodes=", ".join(nodes)
+            )
+        elif config.presumes_stop(group):
             lease, allowance_ns = compute_lease_timing(config.timing), config.timing.stop_allowance_ns
             delay = format_time(unfenced_takeover_ns(lease, lease.grace_ns, allowance_ns))
             haresources.note(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from hbcore.admin.check import drbd
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
 from hbcore.admin.check.preflight import get_local_node_name, has_errors, location_sort_key, run_preflight
 from hbcore.admin.check.removed_groups import check_removed_groups
@@ -39,6 +40,7 @@ def check_path(path: Path, node: str = "") -> list[Problem]:
         # If haresources has errors, a group that seems to have been removed may only be misspelled.
         haresources_ok = not has_errors(problem for problem in problems if problem.location.file == "haresources")
         problems += validate_ocf_resources(checked.draft, config_dir)
+        problems += drbd.find_problems(checked.draft, config_dir, node or get_local_node_name())
         problems += check_removed_groups(checked.draft) if in_use and haresources_ok else ()
         if checked.draft.alerts:
             from hbcore.alerts.delivery import check_alert_targets  # slow to load

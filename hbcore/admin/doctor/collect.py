@@ -13,10 +13,9 @@ import pwd
 import subprocess
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import Literal
 
 from hbcore.admin import local_daemon
-from hbcore.admin.check import preflight
+from hbcore.admin.check import drbd, preflight
 from hbcore.admin.firewall import list_required_packets
 from hbcore.agents.lookup import list_service_names
 from hbcore.api.client.public import ControlError
@@ -44,12 +43,14 @@ from hbcore.config.mounts import iter_mounts
 from hbcore.host.firewall import inspect_nftables
 from hbcore.host.net import procfs_net
 from hbcore.host.procfs import ROOT, find_udp_port_owners, list_directory, list_processes, read_text
+from hbcore.host.services import is_enabled_at_boot, is_unit_running
 from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Problem, Resource, Severity
 
 QUERY_TIMEOUT_S = 3.0  # for each external command and for the daemon
 MAX_READ_BYTES = 4 << 20
 NOBODY_UID = 65534  # the owner that NFS shows for unmapped users (exports(5), idmapd(8))
+SUGGESTIONS = ("drbd-check-ping-interval",)
 OTHER_CLUSTER_MANAGERS = (
     "heartbeat",
     "corosync",
@@ -80,6 +81,7 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
     node = preflight.get_local_node_name()
     preflight_result = preflight.run_preflight(config_dir, node)
     config = preflight_result.config or load_config(config_dir).config
+    drbd_problems = drbd.find_problems(config, config_dir, node) if config else ()
     unchecked: list[str] = []
     status, daemon_error = _query_status()
     if daemon_error not in ("", "no-daemon"):
@@ -92,7 +94,7 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
         uname=uname,
         config_dir=str(config_dir),
         has_config_dir=config_dir.exists(),
-        problems=convert_problems(config_dir, preflight_result.problems),
+        problems=convert_problems(config_dir, (*preflight_result.problems, *drbd_problems)),
         resolved_addresses=resolve_hostname(node),
         addresses=local_ips[:MAX_ITEMS],
         macs=list_mac_addresses(root)[:MAX_ITEMS],
@@ -135,20 +137,23 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
 
 
 def convert_problems(config_dir: Path, problems: Iterable[Problem]) -> list[ConfigProblemFact]:
-    """Convert the errors and warnings of `hbctl check` to facts, and drop its notes."""
+    """Convert the errors and warnings of `hbctl check` to facts, and drop its notes except for `SUGGESTIONS`."""
     converted = []
     for problem in problems:
-        if problem.severity is Severity.NOTE:
+        if problem.severity is Severity.NOTE and problem.code not in SUGGESTIONS:
             continue
         location = f"{config_dir / problem.location.file}" + (
             f":{problem.location.line}" if problem.location.line else ""
         )
         args = dict(problem.args)
-        severity: Literal["error", "warning"] = "error" if problem.severity is Severity.ERROR else "warning"
         text, kind = format_message(problem.code, **args), args.get("kind", "")
         converted.append(
             ConfigProblemFact(
-                location[:MAX_TEXT_CHARS], severity, problem.code, text[:MAX_TEXT_CHARS], kind[:MAX_TEXT_CHARS]
+                location[:MAX_TEXT_CHARS],
+                problem.severity.value,
+                problem.code,
+                text[:MAX_TEXT_CHARS],
+                kind[:MAX_TEXT_CHARS],
             )
         )
     return converted[:MAX_ITEMS]
@@ -212,26 +217,6 @@ def find_managed_services(config: ClusterConfig, root: Path, running: set[str]) 
                         enabled,
                         active or program_running,
                     )
-
-
-def is_enabled_at_boot(unit: str, root: Path, has_systemd: bool = True) -> bool:
-    """True if the service starts at boot, based on the symlinks from `systemctl enable` or update-rc.d."""
-    if has_systemd:
-        dependency_dirs = (
-            f for f in list_directory(root / "etc/systemd/system") if f.suffix in (".wants", ".requires")
-        )
-        return any(os.path.lexists(directory / unit) for directory in dependency_dirs)
-    name = unit.removesuffix(".service")
-    return any(True for level in "2345" for _ in (root / f"etc/rc{level}.d").glob(f"S[0-9][0-9]{name}"))
-
-
-def is_unit_running(unit: str, root: Path) -> bool:
-    """True if the unit's cgroup contains a process. This does not query systemd."""
-    for hierarchy in ("sys/fs/cgroup", "sys/fs/cgroup/systemd"):
-        cgroup = root / hierarchy / "system.slice" / unit
-        if "populated 1" in read_text(cgroup / "cgroup.events") or read_text(cgroup / "cgroup.procs").strip():
-            return True
-    return False
 
 
 def _get_service_names(resource: Resource) -> tuple[str, ...]:

@@ -179,7 +179,7 @@ def _diagnose_config(facts: NodeFacts, peer: NodeFacts | None) -> Iterator[Docto
             facts.node,
             Severity(problem.severity),
             problem.code,
-            f"fix-{fix}",
+            "" if problem.code.startswith("drbd-") else f"fix-{fix}",  # these are not fixed at their location
             args,
             f"{problem.location}: {problem.text}",
         )

@@ -28,6 +28,7 @@ def _explain_power_loss(cluster: ClusterDescription) -> FaultExplanation:
         "quorum-power-watchdog", "watched", after=format_time(deadtime_ns + cluster.lease.grace_ns + WATCHDOG_RESET_NS)
     )
     behavior += cluster.describe_groups("quorum-power-unfenced", *UNFENCED_KINDS)
+    behavior += cluster.describe_groups("behavior-drbd-unfenced", "unfenced-drbd")
     return FaultExplanation(
         "when-power", (*behavior, *two_node.describe_delayed_takeovers(cluster), *two_node.describe_failback(cluster))
     )
@@ -57,7 +58,7 @@ def _explain_minority(cluster: ClusterDescription) -> FaultExplanation:
         watchdog=format_time(WATCHDOG_NS),
         majority=cluster.majority,
     )
-    behavior += cluster.describe_groups("quorum-minority-exclusive", *UNFENCED_KINDS, "fenced")
+    behavior += cluster.describe_groups("quorum-minority-exclusive", *UNFENCED_KINDS, "unfenced-drbd", "fenced")
     return FaultExplanation("when-quorum-lost", tuple(behavior))
 
 
@@ -106,6 +107,7 @@ EXPLAINERS: tuple[Callable[[ClusterDescription], FaultExplanation | None], ...] 
     _explain_partition,
     _explain_witness_loss,
     two_node.explain_one_link_down,
+    two_node.explain_replication_failure,
     _explain_interface_failure,
     two_node.explain_idle_node_failure,
     _explain_boot,

@@ -49,11 +49,14 @@ class ClusterDescription(Struct, frozen=True):
         - "gated": non-exclusive, with addresses that the nftables guard blocks when the owner's lease expires.
         - "open": non-exclusive, with addresses but no guard.
         - "bare": non-exclusive, without addresses.
+        - "unfenced-drbd": has DRBD, and needs an operator after the loss of a node because it lacks power fencing.
         - "fenced": exclusive, and every node that can run it can be fenced.
         - "watched": exclusive, and protected by majority voting and a watchdog.
         - "unfenced": exclusive with neither protection, with addresses.
         - "unfenced-bare": the same without addresses.
         """
+        if self.config.list_unfenced_replicas(group):
+            return "unfenced-drbd"
         if group.exclusive:
             if set(self.config.resource_nodes) <= set(self.config.fenceable_nodes):
                 return "fenced"

@@ -15,7 +15,7 @@ from hbcore.admin.explain.monitoring import MessageSpec
 from hbcore.config.syntax.values import format_time
 from hbcore.engine.groups.lifecycle import STOP_RETRIES
 from hbcore.engine.policy.fencing import FENCE_DELAY_NS
-from hbcore.model.config import MANUAL_TAKEOVER, SECOND
+from hbcore.model.config import MANUAL_TAKEOVER, SECOND, StaleData
 from hbcore.model.timing import DAEMON_GRACE_NS, address_lifetime_s
 
 
@@ -50,6 +50,7 @@ def _explain_power_loss(cluster: ClusterDescription) -> FaultExplanation:
         "behavior-power-no-vip", "unfenced-bare", takeover=cluster.unfenced_takeover_delay
     )
     behavior += cluster.describe_groups("behavior-fenced", "fenced", grace=cluster.grace)
+    behavior += cluster.describe_groups("behavior-drbd-unfenced", "unfenced-drbd")
     behavior += describe_delayed_takeovers(cluster)
     if cluster.config.pings:
         behavior.append(("behavior-power-ping", {**times, "ping": cluster.ping_nodes}))
@@ -110,6 +111,7 @@ def _explain_freeze(cluster: ClusterDescription) -> FaultExplanation:
         "behavior-frozen-exclusive", *UNFENCED_KINDS
     )
     behavior += cluster.describe_groups("behavior-fenced", "fenced", grace=cluster.grace)
+    behavior += cluster.describe_groups("behavior-drbd-unfenced", "unfenced-drbd")
     unfenced, unguarded = cluster.format_groups(*UNFENCED_KINDS), cluster.format_groups("open")
     gaps = [describe_gap("H4", unfenced)] if unfenced else []
     if unguarded:
@@ -158,6 +160,7 @@ def _explain_all_links_down(cluster: ClusterDescription) -> FaultExplanation:
     behavior += cluster.describe_groups("behavior-partition-no-vip", "bare", "unfenced-bare") + cluster.describe_groups(
         "behavior-fenced", "fenced", grace=cluster.grace
     )
+    behavior += cluster.describe_groups("behavior-drbd-unfenced", "unfenced-drbd")
     behavior += cluster.describe_groups("behavior-fence-delay", "fenced", extra_delay=format_time(FENCE_DELAY_NS))
     times = {
         "lease": format_time(cluster.lease.lease_ns),
@@ -212,7 +215,23 @@ def _explain_ping_node_loss(cluster: ClusterDescription) -> FaultExplanation | N
 
 
 def explain_idle_node_failure(cluster: ClusterDescription) -> FaultExplanation:
-    return FaultExplanation("when-idle", (("behavior-idle", {}),), (("heartbeat3-same", {}),))
+    groups = ", ".join(group.display_name for group in cluster.config.groups if group.drbd_resources)
+    replicated: list[MessageSpec] = [("behavior-drbd-idle", {"groups": groups})] if groups else []
+    return FaultExplanation("when-idle", (("behavior-idle", {}), *replicated), (("heartbeat3-same", {}),))
+
+
+def explain_replication_failure(cluster: ClusterDescription) -> FaultExplanation | None:
+    """Explain the loss of DRBD's connection. DRBD's own configuration is not known here, so H8 is a condition."""
+    groups = [group for group in cluster.config.groups if group.drbd_resources]
+    if not groups:
+        return None
+    names = {"groups": ", ".join(group.display_name for group in groups)}
+    allowed = ", ".join(group.display_name for group in groups if group.stale_data is StaleData.ALLOW)
+    return FaultExplanation(
+        "when-replication",
+        (("behavior-drbd-disconnected", names), ("behavior-drbd-requires", {})),
+        gaps=(describe_gap("H8-allowed", allowed),) if allowed else (),
+    )
 
 
 def _explain_boot(cluster: ClusterDescription) -> FaultExplanation:
@@ -258,6 +277,7 @@ EXPLAINERS: tuple[Callable[[ClusterDescription], FaultExplanation | None], ...] 
     _explain_pause,
     explain_one_link_down,
     _explain_all_links_down,
+    explain_replication_failure,
     _explain_interface_failure,
     _explain_ping_node_loss,
     explain_idle_node_failure,

@@ -21,6 +21,7 @@ from hbcore.admin.doctor import collect
 from hbcore.admin.install import components, files
 from hbcore.admin.install.files import InstallFile
 from hbcore.admin.load_config import load_valid_config
+from hbcore.host.services import is_enabled_at_boot
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.node_facts import ClockReply, NodeFacts
 from hbcore.api.requests.base import ChangeRequest
@@ -148,7 +149,7 @@ def _plan_install(
 def plan_start(request: StartDaemon, context: AdminContext) -> ChangePlan:
     node = get_local_node_name()
     start = not service.find_pid()
-    enable = request.enable and not collect.is_enabled_at_boot(service.UNIT_NAME, Path("/"))
+    enable = request.enable and not is_enabled_at_boot(service.UNIT_NAME, Path("/"))
     if start or enable:
         service.check_unit()
     if start and (errors := service.list_config_errors(context.config_dir)):

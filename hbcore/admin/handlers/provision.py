@@ -18,7 +18,7 @@ from hbcore.admin.change.staging import stage_files
 from hbcore.admin.check.addresses import probe_addresses
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback, answer_query, plan_change
-from hbcore.admin.doctor.collect import collect_facts, is_enabled_at_boot, is_unit_running
+from hbcore.admin.doctor.collect import collect_facts
 from hbcore.admin.inventory import list_services
 from hbcore.admin.keepalived.syntax import ImportReport, parse_file
 from hbcore.api.errors import ControlError, make_message
@@ -38,6 +38,7 @@ from hbcore.api.requests.provision import (
 from hbcore.api.schema import Action, ApplyResult, ClusterStatus, DraftResult
 from hbcore.host.net import procfs_net
 from hbcore.host.procfs import ROOT
+from hbcore.host.services import is_enabled_at_boot, is_unit_running
 from hbcore.messages.coded_text import coded, join_sentences
 
 PROBE_TIMEOUT_S = 8.0  # the hosts may start their probes seconds apart

@@ -16,8 +16,9 @@ import msgspec
 
 from hbcore.admin.report.collect import ClusterHistory, collect_history
 from hbcore.admin.report.timeline import FaultTimeline, ServiceOutage, TimelineFault, build_timeline
+from hbcore.api.analysis.replicas import format_progress, list_replica_notes
 from hbcore.api.client.public import ApiClient, ControlError
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema import ClusterStatus, ReplicaStatus
 from hbcore.cli import render
 from hbcore.cli.command import Invocation, command, option
 from hbcore.cli.operate.status import parse_time_option
@@ -56,6 +57,7 @@ def report(invocation: Invocation, start: str, end: str | None, output: str | No
 
     async def collect(client: ApiClient) -> tuple[ClusterStatus, ClusterHistory]:
         current = await client.get_status()
+        current = await client.get_full_status() if current.replicas else current  # with the peer's own view of DRBD
         return current, await collect_history(client, current, since, until)
 
     status, history = invocation.call_api(collect)
@@ -71,6 +73,7 @@ def report(invocation: Invocation, start: str, end: str | None, output: str | No
             "faults": timeline.faults,
             "planned_outages": timeline.planned_outages,
             "split_brains": timeline.split_brain_events,
+            "replicas": status.replicas,
             "missing": history.errors,
             "events": events,
         }
@@ -134,6 +137,7 @@ def format_report(
         yield from (f"   {line}" for line in _format_fault_details(fault, status, labels, until))
     yield from _format_section("report-impact", _format_impact(timeline, status, labels, until))
     yield from _format_section("report-current-state", _format_current_state(status))
+    yield from _format_section("report-drbd", [line for item in status.replicas for line in _format_replica(item)])
     yield from _format_section(
         "report-actions", [f"{n}. {line}" for n, line in enumerate(_format_action_items(timeline, status, labels), 1)]
     )
@@ -183,6 +187,15 @@ def _format_current_state(status: ClusterStatus) -> list[str]:
     offline = [node.name for node in status.nodes if node.state == "offline"]
     lines += [format_message("report-offline", node=", ".join(offline))] if offline else []
     return lines
+
+
+def _format_replica(replica: ReplicaStatus) -> list[str]:
+    """Return the state of a DRBD replica and the assessment of its configuration, which is never quoted as a whole."""
+    state = ", ".join(filter(None, (replica.role, replica.disk, replica.connection, format_progress(replica))))
+    notes = list_replica_notes(replica, with_config=True)
+    notes += [format_message("report-drbd-protected")] if replica.protected else []
+    headline = format_message("report-drbd-replica", name=replica.resource, node=replica.node, state=state)
+    return [headline, *(f"  {note}" for note in notes)]
 
 
 def _format_action_items(timeline: FaultTimeline, status: ClusterStatus, labels: Mapping[str, str]) -> Iterator[str]:

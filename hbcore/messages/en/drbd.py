@@ -30,12 +30,12 @@ MESSAGES: dict[str, str] = {
     "drbd-config-undefined": "DRBD resource {name} is not defined for this host: check the name and the `on` sections "
     "in /etc/drbd.d",
     "drbd-config-unparsable": "the output of `{command} {name}` is not understood",
-    "drbd-config-option": "{name} has `{option} {value}` instead of `{required}`",
-    "drbd-config-not-adjusted": "{name} still runs with `{option} {value}`: run `drbdadm adjust {name}`",
-    "drbd-config-no-handler": "{name} has no fence-peer handler",
+    "drbd-config-option": "DRBD resource {name} has `{option} {value}` instead of `{required}`",
+    "drbd-config-not-adjusted": "DRBD resource {name} still runs with `{option} {value}`: run `drbdadm adjust {name}`",
+    "drbd-config-no-handler": "DRBD resource {name} has no fence-peer handler",
     "drbd-config-other-handler": "the fence-peer handler of {name} is not exactly `/PATH/hbctl drbd fence-peer`",
     "drbd-config-handler-unusable": "the fence-peer handler of {name} cannot run: {path} is missing or not executable",
-    "drbd-config-host-count": "{name} must be defined for exactly two hosts, not {count}",
+    "drbd-config-host-count": "DRBD resource {name} must be defined for exactly two hosts, not {count}",
     # The driver
     "drbd-tool-missing": "{program} is not installed: install the package drbd-utils",
     "drbd-name-invalid": "`{name}` is not the name of a DRBD resource: correct drbddisk::NAME in haresources",
@@ -64,6 +64,44 @@ MESSAGES: dict[str, str] = {
     "fence-peer-peer-off": "DRBD resource {name} may continue: the peer is off",
     "fence-peer-refused": "DRBD resource {name} must not continue without its peer: see `hbctl drbd status`",
     "fence-peer-failed": "DRBD resource {name} must not continue without its peer: {reason}",
+    # hbctl check and doctor
+    "drbd-check-add-settings": "DRBD resource {name} cannot rule out stale data (protection gap H8). On both nodes, "
+    "merge these settings into the resource at {file}, then run `drbdadm adjust {name}`: {lines}",
+    "drbd-check-other-hosts": "DRBD resource {name} is defined for {hosts}, but its group runs on {nodes}: the `on` "
+    "sections must name these nodes",
+    "drbd-check-ping-interval": "DRBD resource {name} may stall writes for {seconds} s before it notices a broken "
+    "link. To shorten that, set `ping-int {suggested}; timeout 25;` in its `net` section at {file}",
+    "drbd-check-promoted-at-boot": "DRBD resource {name} is promoted at boot, whether or not its data is current: "
+    "remove `become-primary-on` from {file} or from the `common` section",
+    "drbd-check-waits-at-boot": "DRBD resource {name} waits indefinitely for its peer at boot, which keeps hbcored "
+    "from starting: set `wfc-timeout 30;` in its `startup` section at {file}",
+    "drbd-check-not-enabled": "nothing brings up DRBD resource {name} at boot: run `systemctl enable drbd.service`",
+    "drbd-check-mount-not-promoted": "{device} is a DRBD device, but no drbddisk precedes it, so hbcored does not know "
+    "whether its data is current: add drbddisk::RESOURCE before the file system",
+    "drbd-check-mount-other": "{device} does not belong to DRBD resource {names}: correct the device, or add the "
+    "drbddisk for its resource before the file system",
+    "drbd-check-own-file": "{path} is on the replicated file system {directory}, where hbcored would hang while DRBD "
+    "suspends I/O: move it to a local disk",
+    "drbd-check-script-unused": "{path} is not used, because drbddisk is built in. If it has local changes, move them "
+    "to a separate resource or a hook",
+    "drbd-no-power-fencing": "group {group} uses DRBD, but there is no power fencing for {nodes}. If such a node loses "
+    "power, even as the replica, writes stop until you run `hbctl fence confirm NODE`. Add a power fence device with "
+    "`hbctl fence add`; a storage fence is not sufficient",
+    "drbd-stale-allowed": "group {group} has `stale_data: allow`, so a failover can lose acknowledged writes "
+    "(protection gap H8)",
+    # hbctl simulate explain and hbctl report
+    "when-replication": "DRBD loses its connection while both nodes are up",
+    "behavior-drbd-disconnected": "{groups}: writes pause until the replica has marked itself as outdated, and then "
+    "continue. There is no failover and no move until the replica has been resynced.",
+    "behavior-drbd-requires": "This requires the fence-peer handler on both nodes, which `hbctl check` verifies. "
+    "Without it, every failover needs `hbctl drbd promote` (protection gap H8).",
+    "behavior-drbd-unfenced": "{groups}: without power fencing, nothing proves that an unreachable node is off. There "
+    "is no takeover, and a disconnected DRBD suspends writes, until it returns or you run `hbctl fence confirm NODE`.",
+    "behavior-drbd-idle": "{groups}: if that node has the DRBD replica, writes pause until it is fenced or confirmed "
+    "off.",
+    "report-drbd": "DRBD REPLICAS",
+    "report-drbd-replica": "{name} on {node}: {state}",
+    "report-drbd-protected": "configured with protocol C, resource-and-stonith and the fence-peer handler",
     # Events of the engine
     "replica-outdated": "{group}: DRBD resource {resource} is disconnected, and was marked as outdated on this node",
     "replica-connected": "{group}: DRBD resource {resource} has connected to {peer}",

@@ -13,6 +13,7 @@ MESSAGES: dict[str, str] = {
     "risk-title-paused-vm": "a paused VM may resume",
     "risk-title-no-guard": "no guard",
     "risk-title-weak-key": "weak key",
+    "risk-title-stale-data": "DRBD data may be stale",
     "risk-title-unfenced-node": "node without a fence device",
     "risk-title-unanswered-probes": "unanswered address probes",
     "risk-title-ping-unreachable": "ping node unreachable",
@@ -30,6 +31,8 @@ MESSAGES: dict[str, str] = {
     "risk-fix-paused-vm": "shut a virtual machine down instead of pausing it. Fence devices remove this risk for "
     "exclusive groups; physical machines do not have it",
     "risk-fix-no-guard": "remove `guard: off` from hbcore.yaml, or load nftables with `modprobe nf_tables`",
+    "risk-fix-stale-data": "run `hbctl check` on both nodes and add the lines that it prints to DRBD's configuration. "
+    "Remove any `stale_data: allow` from hbcore.yaml",
     "risk-fix-unfenced-node": "add a fence device with `hbctl fence add`",
     "risk-fix-fencing-disabled": "add fence devices, then run `pcs property set stonith-enabled=true`",
     "risk-fix-fencing-stopped": "find the cause with `hbctl fence test`",

@@ -25,6 +25,7 @@ MESSAGES: dict[str, str] = {
     "tui-wizard-missing-on": "missing on {nodes}",
     "tui-wizard-found-on": "found on {nodes}",
     "tui-wizard-about-address": "An IP address that moves with the group",
+    "tui-wizard-about-drbd": "Makes a replicated volume primary if its data is current",
     "tui-wizard-about-disk": "Mounts a shared disk or an NFS export",
     "tui-wizard-about-balancer": "Spreads connections over real servers (LVS)",
     "tui-wizard-restricted-address": "Adds a Virtual IP, which replaces this agent",

@@ -21,6 +21,8 @@ from hbtui.wizard.draft import GroupDraft
 from hbtui.wizard.fields import build_resource_fields, find_errors
 from hbtui.wizard.findings import assign_findings
 from hbtui.wizard.resources import ADDRESS_KEY, SERVICE_KEY, Problems, load_resource, parse_spec
+from hbcore.daemon.api.backend import ABILITIES
+from hbcore.pacemaker.backend import ABILITIES as PACEMAKER_ABILITIES
 from hbtui.wizard.templates import TEMPLATES
 from tests.support.command_lines import iter_command_lines
 from tests.support.paths import ROOT
@@ -58,6 +60,7 @@ def start(template: str) -> GroupDraft:
         ("Filesystem::[2001:db8::9]:/data::/srv::nfs::ro", "service"),
         ("ocf:heartbeat:mysql::datadir=/srv/mysql::user=a::b", "agent"),
         ("ocf:heartbeat:Dummy::state=", "agent"),
+        ("drbddisk::r0", "drbd"),
         ("systemd:apache2", "service"),
         ("named::x=1", "service"),
     ],
@@ -66,6 +69,24 @@ def test_unedited_spec_is_kept_verbatim(spec: str, kind: str) -> None:
     resource = load_resource(spec, ResourceConfigInfo(name="x"))
     assert (resource.kind, resource.spec) == (kind, spec)
     assert parse_spec(spec).spec == spec.removesuffix("::state=")
+
+
+def test_device_follows_the_drbd_resource_unless_another_one_was_entered() -> None:
+    draft = start("mysql")
+    volume, disk = draft.resources[1:3]
+
+    def choose(name: str) -> str:
+        volume.values["arg.resource"] = name
+        draft.fill_drbd_device(volume, {"r0": ["/dev/drbd0"], "r1": ["/dev/drbd1", "/dev/drbd2"]})
+        return disk.values["arg.device"]
+
+    assert [choose(name) for name in ("r0", "unknown", "r1")] == ["/dev/drbd0", "", "/dev/drbd1"]
+    disk.values["arg.device"] = "/dev/vg0/data"
+    assert choose("r0") == "/dev/vg0/data"
+
+
+def test_drbd_template_is_offered_only_by_hbcored() -> None:
+    assert TEMPLATES_BY_NAME["mysql"].requires in set(ABILITIES.verbs) - set(PACEMAKER_ABILITIES.verbs)
 
 
 def test_templates_produce_one_request_with_their_checks() -> None:

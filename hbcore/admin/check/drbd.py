@@ -1,0 +1,137 @@
+"""Check DRBD on this host against the groups that use it.
+
+The checks change nothing, and do not load the kernel module. hbcored does not run them at startup: it examines each
+resource itself, and only refuses to promote.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import sys
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from hbcore.admin.install.components import is_packaged
+from hbcore.config.mounts import iter_mounts, to_device_path
+from hbcore.config.syntax.lines import shorten
+from hbcore.drbd.config import HANDLER_PROGRAM, ConfigReport, examine_resource, format_settings
+from hbcore.host.procfs import ROOT, read_text
+from hbcore.host.services import is_enabled_at_boot
+from hbcore.model.config import DRBD_AGENT, ClusterConfig, GroupDef, Problem, Resource, Severity, StaleData
+from hbcore.paths import get_runtime_dir, get_state_dir
+
+SUGGESTED_PING_INTERVAL_S = 3
+MAX_PING_INTERVAL_S = 5  # above this, the suggestion is shown
+MAX_ARGUMENT_CHARS = 600
+
+
+def find_problems(
+    config: ClusterConfig, config_dir: Path, node: str, previous: ClusterConfig | None = None
+) -> tuple[Problem, ...]:
+    """Examine the DRBD resources of each group that `node` may run, unless `previous` has the same resources."""
+    unchanged = [group.resources for group in previous.groups] if previous else []
+    groups = [group for group in config.groups if node not in config.witnesses and group.resources not in unchanged]
+
+    async def examine_all() -> dict[str, ConfigReport]:
+        return {name: await examine_resource(name) for group in groups for name in group.drbd_resources}
+
+    reports: dict[str, ConfigReport] = {}
+    if any(group.drbd_resources for group in groups):
+        with ThreadPoolExecutor(1) as executor:  # the calling thread may already run an event loop
+            reports = executor.submit(lambda: asyncio.run(examine_all())).result()
+    return tuple(diagnose_groups(config, groups, reports, config_dir))
+
+
+def diagnose_groups(
+    config: ClusterConfig,
+    groups: Sequence[GroupDef],
+    reports: Mapping[str, ConfigReport],
+    config_dir: Path,
+    root: Path = ROOT,
+) -> Iterator[Problem]:
+    """Yield the problems of `groups`, given the report of each of their DRBD resources. `root` contains /etc."""
+    for group in groups:
+        yield from _check_mounted_devices(group, reports)
+        for name in group.drbd_resources:
+            yield from _check_resource(group, name, reports[name])
+            if reports[name].readable:
+                yield from _check_startup(group, name, reports[name], root)
+        if group.drbd_resources:
+            yield from _check_own_files(group, config, config_dir)
+    script = config_dir / "resource.d" / DRBD_AGENT
+    first_group = next((group for group in groups if group.drbd_resources), None)
+    if first_group is not None and script.is_file():
+        is_stock = "LINBIT" in read_text(script)  # drbd-utils installs one
+        yield _make_problem(first_group, Severity.NOTE if is_stock else Severity.WARNING, "script-unused", path=script)
+
+
+def find_hbctl() -> Path:
+    """Return the path of this installation's hbctl."""
+    return Path("/usr/bin", HANDLER_PROGRAM) if is_packaged() else Path(sys.executable).with_name(HANDLER_PROGRAM)
+
+
+def _check_resource(group: GroupDef, name: str, report: ConfigReport) -> Iterator[Problem]:
+    severity = Severity.NOTE if group.stale_data is StaleData.ALLOW else Severity.WARNING
+    for problem in report.problems:
+        arguments = tuple((key, shorten(value, MAX_ARGUMENT_CHARS)) for key, value in problem.arguments.items())
+        yield Problem(group.location, severity if report.readable else Severity.ERROR, problem.code, arguments)
+    if report.missing:
+        lines = " ".join(format_settings(report.missing, str(find_hbctl())))
+        yield _make_problem(group, severity, "add-settings", name=name, file=report.location, lines=lines)
+    if report.hosts and {host.lower() for host in report.hosts} != set(group.prefer):
+        hosts, nodes = ", ".join(report.hosts), ", ".join(group.prefer)
+        yield _make_problem(group, Severity.WARNING, "other-hosts", name=name, hosts=hosts, nodes=nodes)
+    if report.readable and report.ping_interval_s > MAX_PING_INTERVAL_S:
+        times = {"seconds": report.ping_interval_s, "suggested": SUGGESTED_PING_INTERVAL_S}
+        yield _make_problem(group, Severity.NOTE, "ping-interval", name=name, file=report.location, **times)
+
+
+def _check_startup(group: GroupDef, name: str, report: ConfigReport, root: Path) -> Iterator[Problem]:
+    if report.promotes_at_boot:
+        yield _make_problem(group, Severity.WARNING, "promoted-at-boot", name=name, file=report.location)
+    if not report.wait_timeout_s:
+        yield _make_problem(group, Severity.WARNING, "waits-at-boot", name=name, file=report.location)
+    units = ("drbd.service", f"drbd@{name}.target")
+    if (root / "run/systemd/system").is_dir() and not any(is_enabled_at_boot(unit, root) for unit in units):
+        yield _make_problem(group, Severity.WARNING, "not-enabled", name=name)
+
+
+def _check_mounted_devices(group: GroupDef, reports: Mapping[str, ConfigReport]) -> Iterator[Problem]:
+    """Warn about a file system on a DRBD device that no earlier resource of the group promotes."""
+    promoted: list[str] = []
+    for resource in group.resources:
+        promoted += filter(None, [resource.drbd_resource])
+        device = to_device_path(resource.filesystem[0]) if resource.filesystem else ""
+        if not device.startswith("/dev/drbd"):
+            continue
+        if not promoted:
+            yield _make_problem(group, Severity.WARNING, "mount-not-promoted", device=device)
+        elif not any(_may_provide(name, reports[name], device) for name in promoted):
+            yield _make_problem(group, Severity.WARNING, "mount-other", device=device, names=", ".join(promoted))
+
+
+def _may_provide(name: str, report: ConfigReport, device: str) -> bool:
+    """True unless the device is known not to belong to the resource. udev's links exist only while it is up."""
+    if by_resource := re.match("/dev/drbd/by-res/([^/]+)", device):
+        return by_resource[1] == name
+    path = os.path.realpath(device)
+    return not report.readable or path.startswith("/dev/drbd/") or path in map(os.path.realpath, report.devices)
+
+
+def _check_own_files(group: GroupDef, config: ClusterConfig, config_dir: Path) -> Iterator[Problem]:
+    """Warn about files of hbcored on the volume. It could not end a suspension of I/O while it waits for them."""
+    logs = [Path(log) for log in (config.logfile, config.debugfile) if log]
+    own_paths = [config_dir, get_state_dir(), get_runtime_dir(), find_hbctl(), *logs]
+    for mount in iter_mounts([group]):
+        for path in own_paths if mount.directory.startswith("/") else ():
+            if Path(os.path.realpath(path)).is_relative_to(os.path.realpath(mount.directory)):
+                yield _make_problem(group, Severity.WARNING, "own-file", path=path, directory=mount.directory)
+
+
+def _make_problem(group: GroupDef, severity: Severity, code: str, **args: object) -> Problem:
+    """Return a problem at the group's line. Unlike `ProblemReport`, this keeps long arguments complete."""
+    arguments = tuple((key, shorten(str(value), MAX_ARGUMENT_CHARS)) for key, value in args.items())
+    return Problem(group.location, severity, f"drbd-check-{code}", arguments)
