@@ -80,7 +80,7 @@ class ResourceExclusionChecker(MajorityChecker):
         """Also check M1: no node starts or stops the database while its administrator has it in maintenance.
 
         A node whose disk was restored cannot know of the maintenance until it hears a peer. Until then it may stop the
-        database, but not start it (safety.md 13).
+        database, but not start it (safety.md 14).
         """
         super().on_step(machine, engine, effects)
         state = engine.state

@@ -14,7 +14,7 @@ from hbcore.cli import tree
 
 def iter_command_lines(text: str) -> Iterator[list[str]]:
     """Yield the arguments of each hbctl command in shell code, up to the next operator or comment."""
-    for match in re.finditer(r'("?)(?<![\w-])hbctl (?=(.*))', text.replace("\\\n", " ")):
+    for match in re.finditer(r'("?)(?:/usr/bin/)?(?<![\w-])hbctl (?=(.*))', text.replace("\\\n", " ")):
         line = match[2].partition('"')[0] if match[1] else match[2]  # the whole command may be quoted
         lexer = shlex.shlex(line, posix=True, punctuation_chars=True)
         lexer.whitespace_split = True

@@ -10,7 +10,7 @@ import asyncio
 import os
 import re
 import sys
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -20,7 +20,7 @@ from hbcore.config.syntax.lines import shorten
 from hbcore.drbd.config import HANDLER_PROGRAM, ConfigReport, examine_resource, format_settings
 from hbcore.host.procfs import ROOT, read_text
 from hbcore.host.services import is_enabled_at_boot
-from hbcore.model.config import DRBD_AGENT, ClusterConfig, GroupDef, Problem, Resource, Severity, StaleData
+from hbcore.model.config import DRBD_AGENT, ClusterConfig, GroupDef, Problem, Severity, StaleData
 from hbcore.paths import get_runtime_dir, get_state_dir
 
 SUGGESTED_PING_INTERVAL_S = 3

@@ -21,7 +21,6 @@ from hbcore.admin.doctor import collect
 from hbcore.admin.install import components, files
 from hbcore.admin.install.files import InstallFile
 from hbcore.admin.load_config import load_valid_config
-from hbcore.host.services import is_enabled_at_boot
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.node_facts import ClockReply, NodeFacts
 from hbcore.api.requests.base import ChangeRequest
@@ -45,6 +44,7 @@ from hbcore.api.schema import ApplyResult, DraftResult
 from hbcore.api.server.auth import GROUP_ROLES, lookup_gid
 from hbcore.config.load import parse_draft
 from hbcore.host.net.procfs_net import list_local_addresses
+from hbcore.host.services import is_enabled_at_boot
 from hbcore.paths import get_runtime_dir
 
 # -- Queries -----------------------------------------------------------------------------------------------------------

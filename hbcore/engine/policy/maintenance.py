@@ -1,4 +1,4 @@
-"""Freeze a group for maintenance, and take it back under control afterwards (safety.md 13).
+"""Freeze a group for maintenance, and take it back under control afterwards (safety.md 14).
 
 A replicated override (`MaintenanceOverride`) requests both. Each node then decides for itself:
 

@@ -1,4 +1,4 @@
-"""Maintenance mode on every topology (safety.md 13), judged by what runs on the simulated hosts."""
+"""Maintenance mode on every topology (safety.md 14), judged by what runs on the simulated hosts."""
 
 from __future__ import annotations
 

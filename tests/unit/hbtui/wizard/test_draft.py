@@ -16,13 +16,13 @@ from hbcore.api.schema import (
     ResourceConfigInfo,
     ServiceInfo,
 )
+from hbcore.daemon.api.backend import ABILITIES
+from hbcore.pacemaker.backend import ABILITIES as PACEMAKER_ABILITIES
 from hbtui.wizard.catalog import ResourceCatalog
 from hbtui.wizard.draft import GroupDraft
 from hbtui.wizard.fields import build_resource_fields, find_errors
 from hbtui.wizard.findings import assign_findings
 from hbtui.wizard.resources import ADDRESS_KEY, SERVICE_KEY, Problems, load_resource, parse_spec
-from hbcore.daemon.api.backend import ABILITIES
-from hbcore.pacemaker.backend import ABILITIES as PACEMAKER_ABILITIES
 from hbtui.wizard.templates import TEMPLATES
 from tests.support.command_lines import iter_command_lines
 from tests.support.paths import ROOT
