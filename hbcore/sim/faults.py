@@ -16,12 +16,13 @@ from hbcore.model.effects import StoredState
 from hbcore.model.events import WallClockRead
 from hbcore.sim import network_faults
 from hbcore.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior, CrashPoint
-from hbcore.sim.cluster.machine import SimMachine
+from hbcore.sim.cluster.machine import REBOOT_NS, SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.fault_spec import FaultSpec
 from hbcore.sim.network_faults import Undo
 
 KINDS_WITH_VARIANTS = frozenset({"heartbeats", "interface", "noise", "power", "disk", "agent", "ping"})
+HALT_POLL_NS = 100 * MS  # how often the init system checks whether hbcored has exited
 
 
 def message_code(fault: FaultSpec) -> str:
@@ -175,6 +176,32 @@ def _shut_down_hbcored(world: SimWorld, machine: SimMachine, fault: FaultSpec) -
     return partial(_restart_hbcored, world, machine)
 
 
+def _reboot(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
+    """Shut the machine down in an orderly way: first hbcored, then DRBD. It boots again when the fault ends."""
+    has_ended = False
+
+    def halt() -> None:
+        if machine.pulse is not None or machine.restart_pending or machine.paused:
+            machine.request_shutdown()
+            machine.schedule_in_kernel(HALT_POLL_NS, halt)
+            return
+        for replica in machine.replicas.values():
+            replica.down()
+        machine.power_off()
+        if has_ended:
+            world.schedule(REBOOT_NS, power_on)
+
+    def power_on() -> None:
+        nonlocal has_ended
+        has_ended = True
+        if not machine.powered:
+            machine.boot()
+
+    if machine.powered:
+        halt()
+    return power_on
+
+
 def _restart_hbcored(world: SimWorld, machine: SimMachine) -> None:
     """Start hbcored as soon as the machine is not paused and the previous instance has exited."""
     if machine.powered and (machine.paused or (machine.leaving and machine.pulse_core is not None)):
@@ -275,6 +302,7 @@ INJECTORS: dict[str, Callable[[SimWorld, SimMachine, FaultSpec], Undo | None]] =
     "kill-pulse": _kill_pulse,
     "kill-hbcored": _kill_hbcored,
     "shutdown": _shut_down_hbcored,
+    "reboot": _reboot,
     "crash-point": _set_crash_point,
     "disk": _degrade_disk,
     "flush": _flush_ruleset,

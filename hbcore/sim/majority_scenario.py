@@ -215,7 +215,7 @@ def run_measured(world: SimWorld, duration_ns: int) -> None:
 
 def inject_random_fault(world: SimWorld, rng: RandomStream) -> None:
     machine = rng.choice(world.machines)
-    inject = rng.weighted_choice(list(FAULTS.items()))
+    inject = rng.weighted_choice(list((FAULTS | DRBD_FAULTS if world.volumes else FAULTS).items()))
     world.checker.count(f"fault {fault_kind(inject)}")
     inject(world, machine, rng)
 
@@ -303,10 +303,10 @@ def _shutdown(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     """Shut hbcored down cleanly, and start it again later."""
     if machine.awake and machine.pulse is not None:
         machine.request_shutdown()
-        world.schedule(rng.duration_ns(500, 5_000), lambda: _start_if_stopped(machine))
+        world.schedule(rng.duration_ns(500, 5_000), lambda: start_if_stopped(machine))
 
 
-def _start_if_stopped(machine: SimMachine) -> None:
+def start_if_stopped(machine: SimMachine) -> None:
     if machine.awake and machine.pulse is None and not machine.restart_pending:
         machine.start_hbcored()
 
@@ -340,6 +340,10 @@ def _slow_stop(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
             machine.agents[group.name, resource.name] = AgentBehavior(stop_ns=rng.duration_ns(500, 3_000))
 
 
+def _replication(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
+    world.schedule(rng.duration_ns(500, 12_000), world.network.cut_replication())
+
+
 FAULTS: dict[Callable[[SimWorld, SimMachine, RandomStream], None], float] = {
     _power: 3.0,
     _cut_heartbeats: 3.0,
@@ -356,6 +360,7 @@ FAULTS: dict[Callable[[SimWorld, SimMachine, RandomStream], None], float] = {
     _disk: 1.0,
     _slow_stop: 1.0,
 }
+DRBD_FAULTS = {_replication: 3.0}
 
 
 def repair_all(world: SimWorld, nodes: Container[str] | None = None) -> None:

@@ -91,6 +91,10 @@ def _separate_nodes(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> U
     return lambda: world.network.pairs_cut.discard(fault.device)
 
 
+def _cut_replication(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
+    return world.network.cut_replication()
+
+
 def _fail_ping_node(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
     """Make the ping node unreachable: for this machine only if `detail` is "one", and otherwise for all."""
     network = world.network
@@ -149,6 +153,7 @@ INJECTORS: dict[str, Callable[[SimWorld, SimMachine, FaultSpec], Undo | None]] =
     "flap": _flap_interface,
     "switch": _fail_switch,
     "pair": _separate_nodes,
+    "replication": _cut_replication,
     "ping": _fail_ping_node,
     "foreign": _add_address_conflict,
     "noise": _add_noise,

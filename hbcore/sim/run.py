@@ -141,6 +141,8 @@ def build_world(plan: RunPlan, checker: InvariantChecker) -> SimWorld:
     for machine in world.machines:
         machine.kernel.supports_guard = plan.supports_guard[machine.index]
         machine.disk_latency_ns = plan.disk_latency_ns[machine.index]
+        for replica in machine.replicas.values():
+            replica.protected = plan.drbd_protected
         for group in plan.config.groups:
             for resource in group.resources:
                 if resource.agent != "address":

@@ -10,6 +10,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.model.config import (
+    DRBD_AGENT,
     MS,
     SECOND,
     Address,
@@ -47,6 +48,7 @@ class RunPlan(Struct, frozen=True):
         boot_times_ns: When the machine is powered on, relative to the start of the run.
         agent: The initial behavior of all scripts.
         check_accuracy: Check invariant L3. No fault in such a plan justifies declaring a node lost.
+        drbd_protected: DRBD has the recommended configuration on both nodes, instead of its default policy.
         time_scale: The factor by which the run is stretched for a cluster with long timeouts.
     """
 
@@ -63,6 +65,7 @@ class RunPlan(Struct, frozen=True):
     faults: tuple[FaultSpec, ...] = ()
     check_accuracy: bool = False
     time_scale: float = 1.0
+    drbd_protected: bool = True
 
     @property
     def duration_ns(self) -> int:
@@ -179,16 +182,24 @@ def _draw_config(rng: RandomStream) -> ClusterConfig:
 
 
 def build_group(index: int, kind: str, prefer: tuple[str, ...]) -> GroupDef:
-    """Build a group of one of four kinds.
+    """Build a group of one of five kinds.
 
     "non-exclusive" and "exclusive" have an address and a service. "plain" (non-exclusive) and "bare" (exclusive) have
-    only a service.
+    only a service. "drbd" is like "exclusive", on a DRBD volume.
     """
     ip, exclusive = f"192.168.100.{100 + index}", kind not in ("non-exclusive", "plain")
     script = "mysqld" if exclusive else "httpd"
     service = Resource(script, "script", script)
     vip = Resource(ip, "address", "IPaddr", (), Address(ip, 24, SERVICE_INTERFACE))
-    return GroupDef(f"{kind}{index}", prefer, (service,) if kind in ("bare", "plain") else (vip, service), exclusive)
+    group = GroupDef(f"{kind}{index}", prefer, (service,) if kind in ("bare", "plain") else (vip, service), exclusive)
+    return with_drbd(group, f"r{index}") if kind == "drbd" else group
+
+
+def with_drbd(group: GroupDef, name: str) -> GroupDef:
+    """Return the group with the DRBD resource `name` as its first resource."""
+    return replace(
+        group, resources=(Resource(f"{DRBD_AGENT}::{name}", "script", DRBD_AGENT, (name,)), *group.resources)
+    )
 
 
 # The relative frequency of each kind of fault. A run draws from a random subset of the kinds.
@@ -221,12 +232,14 @@ _FAULT_WEIGHTS = {
     "agent": 0.8,
     "command": 2.0,
 }
+_DRBD_FAULT_WEIGHTS = {"replication": 3.0}
 _FOLLOW_UP_FAULTS = {  # kind -> (probability of a follow-up fault, its possible kinds)
     "foreign": (0.7, ("power", "kill-hbcored")),
     "agent": (0.7, ("power", "shutdown")),
     "disk": (0.7, ("power",)),
     "flush": (0.7, ("freeze",)),
     "ping": (0.7, ("power",)),
+    "replication": (0.7, ("power",)),
     "command": (0.7, ("power",)),
     "power": (0.4, ("fence",)),
 }
@@ -271,12 +284,15 @@ def _applicable_fault_weights(config: ClusterConfig, supports_guard: tuple[bool,
         "flush": gated,
         "renew-pause": gated,
     }
-    return {kind: weight for kind, weight in _FAULT_WEIGHTS.items() if applicable.get(kind, True)}
+    weights = {kind: weight for kind, weight in _FAULT_WEIGHTS.items() if applicable.get(kind, True)}
+    return weights | _DRBD_FAULT_WEIGHTS if any(group.drbd_resources for group in config.groups) else weights
 
 
 def _draw_faults(seed: int, target: FaultTarget, *, check_accuracy: bool) -> tuple[FaultSpec, ...]:
     rng = RandomStream(seed, "faults")
-    names = [kind for kind in (_BENIGN_FAULTS if check_accuracy else _FAULT_WEIGHTS) if kind in target.fault_weights]
+    names = (
+        [kind for kind in _BENIGN_FAULTS if kind in target.fault_weights] if check_accuracy else target.fault_weights
+    )
     kinds = [(kind, target.fault_weights[kind]) for kind in names if rng.chance(0.45)] or [("power", 1.0)]
     if check_accuracy and kinds == [("power", 1.0)]:
         kinds = [("command", 1.0)]

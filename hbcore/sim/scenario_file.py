@@ -2,10 +2,11 @@
 
 The same text always produces the same log, which consists of message codes and arguments. The syntax is:
 
-    cluster exclusive      one word per group: non-exclusive | exclusive | plain | bare (see `scenario.build_group`)
+    cluster exclusive      one word per group: non-exclusive | exclusive | plain | bare | drbd (`scenario.build_group`)
     links eth0             the heartbeat interfaces; addresses, ping node and clients are on eth0
-    without ping guard     features to disable: ping, guard, failback
+    without ping guard     features to disable: ping, guard, failback, drbd-protection
     with neighbors         other hosts on eth0 respond too
+    with fencing           both nodes have a power fence device
     scripts 900            the duration of a start or stop, in ms
     disk 50                the duration of a write, in ms
     2.0 boot node2         boot a node at this time, in seconds, instead of at 0
@@ -31,6 +32,7 @@ from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.world import SimLogEntry, SimWorld
 from hbcore.sim.fault_spec import FaultSpec
 from hbcore.sim.invariants.checker import InvariantChecker
+from hbcore.sim.majority_scenario import with_fence_devices
 from hbcore.sim.run import boot_machine, build_world
 from hbcore.sim.scenario import NODE_NAMES, SERVICE_INTERFACE, RunPlan
 
@@ -46,7 +48,7 @@ def parse_scenario(text: str) -> tuple[RunPlan, float]:
         ScenarioSyntaxError: A line is invalid.
     """
     kinds, devices, disabled, duration_s = ["non-exclusive"], [SERVICE_INTERFACE], set[str](), 30.0
-    has_neighbors, agent, disk_latency_ns = False, AgentBehavior(), MS
+    has_neighbors, has_fencing, agent, disk_latency_ns = False, False, AgentBehavior(), MS
     fault_specs: list[FaultSpec] = []
     boot_times_ns = [0, 0]
     for line_number, line in enumerate(text.splitlines(), 1):
@@ -59,10 +61,12 @@ def parse_scenario(text: str) -> tuple[RunPlan, float]:
                     pass
                 case ["links", *devices]:
                     pass
-                case ["without", *features] if set(features) <= {"ping", "guard", "failback"}:
+                case ["without", *features] if set(features) <= {"ping", "guard", "failback", "drbd-protection"}:
                     disabled.update(features)
                 case ["with", "neighbors"]:
                     has_neighbors = True
+                case ["with", "fencing"]:
+                    has_fencing = True
                 case ["scripts", ms]:
                     agent = AgentBehavior(int(ms) * MS, int(ms) * MS)
                 case ["disk", ms]:
@@ -84,13 +88,14 @@ def parse_scenario(text: str) -> tuple[RunPlan, float]:
     supports_guard = ("guard" not in disabled,) * 2
     plan = RunPlan(
         0,
-        config,
+        with_fence_devices(config) if has_fencing else config,
         has_neighbors=has_neighbors,
         supports_guard=supports_guard,
         boot_times_ns=(boot_times_ns[0], boot_times_ns[1]),
         disk_latency_ns=(disk_latency_ns, disk_latency_ns),
         agent=agent,
         faults=tuple(fault_specs),
+        drbd_protected="drbd-protection" not in disabled,
     )
     return plan, duration_s
 

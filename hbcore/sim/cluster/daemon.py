@@ -50,6 +50,8 @@ from hbcore.model.events import (
     WatchdogStatus,
 )
 from hbcore.model.heartbeat import InterfaceInfo
+from hbcore.sim.cluster.drbd import TICK_NS
+from hbcore.sim.cluster.drbd_driver import SimDrbdDriver
 from hbcore.sim.cluster.health_checks import SimHealthChecks
 from hbcore.sim.cluster.pulse import SimPulse
 from hbcore.sim.invariants.hooks import HookChecker
@@ -115,6 +117,7 @@ class SimDaemon:
         self._command_id = 0
         self._canceled_fences: set[str] = set()  # nodes whose fencing was canceled
         self._hooks = HookChecker()
+        self.drbd = SimDrbdDriver(self)
         core = pulse.core
         self.engine = Engine(
             machine.config,
@@ -250,7 +253,7 @@ class SimDaemon:
         self._canceled_fences.add(node)
 
     def outdate_replica(self, outdate: OutdateReplica) -> None:
-        raise NotImplementedError
+        self.drbd.outdate(outdate)
 
     def announce(self, device: str, ips: Sequence[str]) -> None:
         """Do nothing: addresses are announced when they are added, and no simulated host needs a repeat."""
@@ -328,7 +331,8 @@ class SimDaemon:
             self._broadcast_arp(ip, "announce")
         return OperationFinished(run.op, OperationOutcome.OK, "", ADDRESS_OPERATION_NS)
 
-    def run_script(self, run: RunOperation) -> None:
+    def run_script(self, run: RunOperation, waited_ns: int = 0) -> None:
+        """Run a script's operation. It hangs for as long as the service's DRBD volume does."""
         machine, kernel, key = self.machine, self.machine.kernel, (run.group, run.resource.name)
         agent = machine.agents.get(key) or AgentBehavior()
         key = machine.world.shared_services.get(run.resource.name, key)
@@ -336,6 +340,12 @@ class SimDaemon:
             self._schedule_result(run.timeout_ns, run, OperationOutcome.UNKNOWN)
         elif run.operation in agent.failing:
             self._schedule_result(STATUS_CHECK_NS, run, OperationOutcome.FAILED)
+        elif run.resource.drbd_resource:
+            self.drbd.run(run)
+        elif machine.is_io_blocked(key) and waited_ns >= run.timeout_ns:
+            self._schedule_result(STATUS_CHECK_NS, run, OperationOutcome.UNKNOWN, waited_ns)
+        elif machine.is_io_blocked(key):
+            self._schedule(TICK_NS, partial(self.run_script, run, waited_ns + TICK_NS))
         elif run.operation == "status" and agent.fixed_status is not None:
             result = OperationFinished(run.op, agent.fixed_status, "", MS, reliable=False)
             self._schedule(STATUS_CHECK_NS, partial(self.send_events, result))
@@ -343,7 +353,7 @@ class SimDaemon:
             self._schedule_result(
                 STATUS_CHECK_NS, run, OperationOutcome.RUNNING if key in kernel.services else OperationOutcome.STOPPED
             )
-        elif run.not_after_ns and machine.now > run.not_after_ns:
+        elif run.not_after_ns and machine.now - waited_ns > run.not_after_ns:
             self._schedule_result(STATUS_CHECK_NS, run, OperationOutcome.LATE)
         else:
             duration_ns = agent.start_ns if run.operation == "start" else agent.stop_ns

@@ -30,6 +30,7 @@ from hbcore.model.config import MS, SECOND, ClusterConfig
 from hbcore.model.events import AddressRemoved, Event, ShutdownRequested, Tick
 from hbcore.model.timing import DAEMON_GRACE_NS, NO_TIMERS, WATCHDOG_NS, compute_lease_timing
 from hbcore.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior, CrashPoint, SimDaemon
+from hbcore.sim.cluster.drbd import SimReplica
 from hbcore.sim.cluster.kernel import SimKernel
 from hbcore.sim.cluster.pulse import SimPulse
 
@@ -58,6 +59,8 @@ class SimMachine:
     """A simulated cluster node.
 
     Attributes:
+        can_boot: False keeps the machine off, even if a fence device powers it on.
+        replicas: Its DRBD replicas, by resource.
         paused: The hypervisor has stopped the whole machine, including its kernel and clock.
         frozen: Both hbcored processes are stopped.
         daemon_hung: Only the daemon is stopped.
@@ -79,7 +82,8 @@ class SimMachine:
         self.lease = compute_lease_timing(config.timing)
         self.agents: dict[tuple[str, str], AgentBehavior] = {}
         self.failing_checks: set[str] = set()
-        self.checker_down = False
+        self.checker_down, self.can_boot = False, True
+        self.replicas: dict[str, SimReplica] = {}
         self.disk_latency_ns, self.disk_full, self.disk_idle_at_ns = MS, False, 0
         self.powered = self.paused = self.frozen = self.daemon_hung = self.pulse_suspended = self.restart_pending = (
             False
@@ -142,7 +146,11 @@ class SimMachine:
     # -- Starting and killing processes --------------------------------------------------------------------------------
 
     def boot(self) -> None:
-        """Power the machine on and start hbcored."""
+        """Power the machine on, bring its DRBD replicas up and start hbcored."""
+        if not self.can_boot:
+            return
+        for replica in self.replicas.values():
+            replica.up()
         self.powered, self.paused, self.frozen = True, False, False
         self._boot_id += 1
         self.start_hbcored()
@@ -153,6 +161,8 @@ class SimMachine:
         self._boot_id += 1
         self.kill_hbcored()
         self.kernel.power_off()
+        for replica in self.replicas.values():
+            replica.power_off()
         self.world.checker.on_power_off(self)
 
     def start_hbcored(self, *, resumed: bool = False) -> None:
@@ -501,8 +511,12 @@ class SimMachine:
             self.kernel.services.discard(key)
 
     def kill_services(self) -> None:
-        """Crash all services on this machine, without notifying the daemon."""
-        self.kernel.services.clear()
+        """Crash all services on this machine, without notifying the daemon. DRBD keeps its roles."""
+        self.kernel.services &= {volume.service_key for volume in self.world.volumes.values()}
+
+    def is_io_blocked(self, service: tuple[str, str]) -> bool:
+        """True if the service, a key of `SimKernel.services`, uses a DRBD volume whose I/O hangs."""
+        return any(service in replica.volume.users and replica.is_io_blocked for replica in self.replicas.values())
 
     def remove_address(self, ip: str) -> None:
         """Remove an address from outside the daemon. The kernel then notifies the daemon."""

@@ -6,6 +6,8 @@ service segment. This module decides only whether a path exists; `SimWorld` adds
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from msgspec import Struct, field
 
 from hbcore.model.config import ClusterConfig
@@ -26,6 +28,7 @@ class SimNetwork(Struct):
             "no-rx".
         switches_down: Segments that carry no traffic.
         pairs_cut: Segments on which the nodes cannot reach each other, but still reach the other hosts.
+        replication_cuts: One entry for each fault that currently cuts DRBD's connections.
     """
 
     service_interface: str
@@ -35,6 +38,7 @@ class SimNetwork(Struct):
     interface_faults: dict[tuple[int, str], str] = field(default_factory=dict)
     switches_down: set[str] = field(default_factory=set)
     pairs_cut: set[str] = field(default_factory=set)
+    replication_cuts: set[object] = field(default_factory=set)
     lan_cut: bool = False  # the service segment drops ARP between the nodes, but not heartbeats
     ping_down: bool = False
     pings_cut: set[int] = field(default_factory=set)  # cannot reach the ping node, although their NICs work
@@ -49,11 +53,18 @@ class SimNetwork(Struct):
         self.interface_faults.clear()
         self.switches_down.clear()
         self.pairs_cut.clear()
+        self.replication_cuts.clear()
         self.pings_cut.clear()
         self.icmp_dropped.clear()
         self.firewalled.clear()
         self.lan_cut = self.ping_down = False
         self.foreign_ip = ""
+
+    def cut_replication(self) -> Callable[[], None]:
+        """Drop DRBD's traffic, but no other. Return a function that ends this fault."""
+        cut = object()
+        self.replication_cuts.add(cut)
+        return lambda: self.replication_cuts.discard(cut)
 
     def can_send(self, machine: int, device: str) -> bool:
         return (
@@ -71,9 +82,11 @@ class SimNetwork(Struct):
         return self.interface_faults.get((machine, device)) != "down"
 
     def can_deliver_heartbeat(self, device: str, source: int, target: int) -> bool:
+        return (device, source, target) not in self.heartbeats_cut and self.can_deliver_ip(device, source, target)
+
+    def can_deliver_ip(self, device: str, source: int, target: int) -> bool:
         return (
             device not in self.pairs_cut
-            and (device, source, target) not in self.heartbeats_cut
             and target not in self.firewalled
             and self.can_send(source, device)
             and self.can_receive(target, device)

@@ -17,6 +17,7 @@ from hbcore.model.config import MS, NEVER, SECOND, ClusterConfig
 from hbcore.model.effects import LogEvent, StoredState
 from hbcore.model.heartbeat import Heartbeat
 from hbcore.sim.cluster.daemon import SimDaemon
+from hbcore.sim.cluster.drbd import SimVolume
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.network import SimNetwork, find_service_interface
 from hbcore.sim.cluster.pulse import SimPulse
@@ -107,6 +108,15 @@ class SimWorld:
         self._timers = TimerQueue()
         self._heartbeat_rng = RandomStream(seed, "beats")
         self._frame_rng = RandomStream(seed, "frames")
+        self.volumes = {
+            resource.drbd_resource: SimVolume(self, group, resource, seed)
+            for group in config.groups
+            for resource in group.resources
+            if resource.drbd_resource
+        }
+        for name, volume in self.volumes.items():
+            for replica in volume.replicas:
+                replica.machine.replicas[name] = replica
         checker.attach(self)
 
     # -- Time ----------------------------------------------------------------------------------------------------------
@@ -204,6 +214,7 @@ class SimWorld:
 
     def log_node_event(self, machine: SimMachine, event: LogEvent) -> None:
         self.checker.on_log_event(machine, event)
+        self.checker.replication.on_log_event(machine, event)
         self.log_event(machine.name, event.code, event.severity, *event.args)
 
     def log_event(self, node: str, code: str, severity: str = "info", *args: tuple[str, str]) -> None:

@@ -9,6 +9,7 @@
     L2  Nothing moves in a stable cluster, and failback does not happen too early.
     L3  A live peer is not declared lost.
     L4  A group does not stay on a node where a health check fails while a healthy node is eligible (`health_checks`).
+    D   DRBD loses no acknowledged write (see `replication`).
     K   Hooks run in a valid sequence (see `hooks`).
     G   A gate closes with its lease, and a flushed guard is rebuilt.
 
@@ -39,6 +40,7 @@ from hbcore.model.heartbeat import NodeMode
 from hbcore.sim.invariants.liveness import should_serve
 from hbcore.sim.invariants.ordering import OrderingChecker
 from hbcore.sim.invariants.outages import OutageTracker
+from hbcore.sim.invariants.replication import ReplicationChecker
 
 if TYPE_CHECKING:
     from hbcore.sim.cluster.machine import SimMachine
@@ -102,9 +104,11 @@ class InvariantChecker:
     _is_owner: dict[tuple[int, str], bool] = field(default_factory=dict)
 
     ordering: OrderingChecker = field(init=False)
+    replication: ReplicationChecker = field(init=False)
 
     def __post_init__(self) -> None:
         self.ordering = OrderingChecker(self._record_violation)
+        self.replication = ReplicationChecker(self._record_violation)
 
     def attach(self, world: SimWorld) -> None:
         self._world = world
@@ -442,6 +446,7 @@ def _stops_in_time(machine: SimMachine, group: GroupDef) -> bool:
     return (
         group.exclusive  # the peer does not wait for a non-exclusive group
         and machine.daemon is not None
+        and not any(replica.is_io_blocked for replica in machine.replicas.values())
         and not machine.world.network.can_reach_neighbor(machine.index)
         and not any(
             {"stop", "status"} & (agent.failing | agent.hanging) or "start" in agent.hanging for agent in agents
