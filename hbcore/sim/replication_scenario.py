@@ -4,7 +4,8 @@ The clusters differ in their fence devices and in DRBD's configuration, which is
 neither. The invariants D1 to D4 of `hbcore.sim.invariants.replication` hold throughout. A run has three phases:
 
 1. Faults and operator commands, in half of the runs around the same moment.
-2. Everything is repaired, except for one lasting fault: the replication link is cut, or one server is off.
+2. Everything is repaired, except for one lasting fault: the replication link is cut, or one server is off. A
+   daemon may crash once more.
 3. That fault is repaired too.
 
 The operator only ends standby and maintenance. Two more invariants apply to the last two phases:
@@ -23,7 +24,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from hbcore.engine.engine import Engine
-from hbcore.model.config import MS, SECOND, ClusterConfig, StaleData, Timing
+from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef, StaleData, Timing
 from hbcore.model.effects import Effect, FenceNode, LogEvent, OutdateReplica, PersistState, RunOperation
 from hbcore.model.replication import DiskState
 from hbcore.sim import faults, majority_scenario
@@ -42,7 +43,7 @@ PROTECTION = {(True, True): 6.0, (False, False): 2.0, (True, False): 1.0, (False
 FIRST_FAULT_MS, LAST_FAULT_MS, FAULT_PHASE_S = 4_000, 24_000, 32
 # Long enough for the timeout of a fence device whose result was lost, or of a stop, and then for another fence.
 SETTLE_TIMEOUT_S = 120
-REST_NS = 8 * SECOND
+REST_NS, TIMEOUT_NS = 8 * SECOND, 4 * SECOND
 
 
 class ActivityChecker(MajorityChecker):
@@ -72,13 +73,24 @@ def _draw_config(rng: RandomStream) -> ClusterConfig:
     witnesses, groups = int(rng.chance(0.4)), 1 + rng.chance(0.3)
     config = majority_scenario.build_cluster(2 + witnesses, groups, witnesses, groups)
     stale_data = StaleData.ALLOW if rng.chance(0.1) else StaleData.CONFIRM
-    definitions = (replace(with_drbd(group, f"r{n}"), stale_data=stale_data) for n, group in enumerate(config.groups))
+    definitions = [replace(with_drbd(group, f"r{n}"), stale_data=stale_data) for n, group in enumerate(config.groups)]
+    if rng.chance(0.3):
+        definitions = list(map(_with_short_timeouts, definitions))
     config = replace(config, groups=tuple(definitions), timing=TIMING, auto_failback=rng.chance(0.3))
     if rng.chance(0.7):
         config = majority_scenario.with_fence_devices(config)
     elif witnesses and rng.chance(0.5):
         config = majority_scenario.with_watchdog(config)
     return majority_scenario.with_ping_node(config) if rng.chance(0.8) else config
+
+
+def _with_short_timeouts(group: GroupDef) -> GroupDef:
+    """Return the group with timeouts that expire while DRBD waits for its handler."""
+    resources = (
+        replace(one, policy=replace(one.policy, start_ns=TIMEOUT_NS, stop_ns=TIMEOUT_NS, status_ns=TIMEOUT_NS))
+        for one in group.resources
+    )
+    return replace(group, resources=tuple(resources))
 
 
 def _list_servers(world: SimWorld) -> list[SimMachine]:
@@ -101,6 +113,11 @@ def _outage(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     """Cut a server's power for long enough for a failover, or reboot it in an orderly way."""
     kind = rng.choice(("power", "power", "reboot"))
     faults.inject(world, FaultSpec(0, kind, machine.index, duration_ns=rng.duration_ns(1_000, 25_000)))
+
+
+def _shutdown(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
+    """Shut hbcored down, but leave DRBD up."""
+    faults.inject(world, FaultSpec(0, "shutdown", machine.index, duration_ns=rng.duration_ns(1_000, 20_000)))
 
 
 def _restart(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
@@ -159,10 +176,38 @@ def _lone_survivor(world: SimWorld, machine: SimMachine, rng: RandomStream) -> N
     _intervention(world, machine, rng, promote=rng.chance(0.2))
 
 
+def _cut_before_move(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
+    """Cut the replication, and make a primary give up its group while one of the replicas may not have noticed."""
+    primary = next((one for one in _list_servers(world) if one.replicas["r0"].primary), machine)
+    follow_up = rng.choice((_standby, _outage, _shutdown))
+    _replication(world, machine, rng)
+    world.schedule(rng.duration_ns(0, 6_000), partial(follow_up, world, primary, rng))
+
+
+def _ambush(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
+    """Inject a fault, and another one as soon as a fence-peer handler runs."""
+    end_ns = world.started_ns + (FAULT_PHASE_S - 1) * SECOND
+
+    def watch() -> None:
+        callers = [server for server in _list_servers(world) if server.replicas["r0"].handlers]
+        if callers:
+            target = callers[0] if rng.chance(0.6) else machine
+            fault = rng.choice((_restart, _restart, _outage, _standby, _shutdown, _maintenance, _common))
+            fault(world, target, rng)
+        elif world.now < end_ns:
+            world.schedule(rng.duration_ns(50, 400), watch)
+
+    rng.choice((_replication, _outage, _cut_before_move))(world, machine, rng)
+    watch()
+
+
 FAULTS: dict[Callable[[SimWorld, SimMachine, RandomStream], None], float] = {
     _common: 5.0,
-    _replication: 4.0,
+    _replication: 2.0,
+    _cut_before_move: 3.0,
+    _ambush: 4.0,
     _outage: 3.0,
+    _shutdown: 0.5,
     _restart: 2.5,
     _standby: 1.5,
     _move: 1.5,
@@ -203,6 +248,8 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
     world.run(FAULT_PHASE_S)
     dead_server = rng.choice(servers) if rng.chance(0.6) else None
     _repair(world, dead_server, cut_replication=dead_server is None)
+    if rng.chance(0.4):
+        world.schedule(rng.duration_ns(0, 8_000), rng.choice(servers).kill_daemon)
     _settle(world, checker, _can_recover_alone)
     repair_ns = world.now - world.started_ns
     _repair(world, None, cut_replication=False)

@@ -87,6 +87,10 @@ class SimReplica:
         return self.primary and (self.suspended or (self.connected and not self.volume.is_replicating))
 
     @property
+    def awaits_connection(self) -> bool:
+        return not (self.connected or self.promoting or self.split_brain)
+
+    @property
     def can_write(self) -> bool:
         return self.primary and not self.machine.paused and not self.is_io_blocked
 
@@ -276,9 +280,8 @@ class SimVolume:
         self.world.schedule(TICK_NS, self._tick)
         if self.is_replicating:
             self._replicate()
-        elif self.has_path and not any(one.connected or one.promoting or one.split_brain for one in self.replicas):
-            if self.rng.chance(0.3):
-                self._connect()
+        elif self.has_path and all(replica.awaits_connection for replica in self.replicas) and self.rng.chance(0.3):
+            self._connect()
         for replica in self.replicas:
             replica.check_connection()
             if replica.can_write and self.users <= replica.machine.kernel.services:
