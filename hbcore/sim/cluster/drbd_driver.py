@@ -16,15 +16,16 @@ from hbcore.model.events import (
     OperationOutcome,
     OutdateFinished,
     ReplicaChanged,
+    Tick,
 )
-from hbcore.model.replication import PromotionMode, ReplicaState
+from hbcore.model.replication import ExclusionResult, PromotionMode, ReplicaState
 from hbcore.sim.cluster.drbd import SimReplica
 
 if TYPE_CHECKING:
     from hbcore.sim.cluster.daemon import SimDaemon
 
 COMMAND_NS = 20 * MS  # for one call of a DRBD tool
-RENEWAL_NS = 5 * SECOND  # how often a waiting handler asks again
+RENEWAL_NS = 2 * SECOND  # how often a waiting handler asks again
 
 
 class SimDrbdDriver:
@@ -34,7 +35,7 @@ class SimDrbdDriver:
         self.reported: dict[str, ReplicaState] = {}
         self._daemon, self._machine = daemon, daemon.machine
         self._asked_ns: dict[str, int] = {}  # by the token of a handler
-        self._pending: set[int] = set()  # the operations without a result
+        self._pending: dict[int, RunOperation] = {}  # the operations without a result
 
     def poll(self, replica: SimReplica) -> None:
         """Report a changed state, and pass on the requests of waiting handlers and the answers to them."""
@@ -47,11 +48,18 @@ class SimDrbdDriver:
                 return
             found = replication.find_replica(self._daemon.engine.state, name)
             request = found[1].request if found is not None else None
-            if request is not None and request.token == call.token and request.result is not None:
+            if replica.promoting and not self._is_starting(name):  # the promotion has timed out
+                replica.finish_handler(call, ExclusionResult.REFUSED)
+            elif request is not None and request.token == call.token and request.result is not None:
                 replica.finish_handler(call, request.result)
+            elif request is not None and request.token != call.token and request.result is None:
+                continue  # handlers take turns
             elif machine.world.now - self._asked_ns.get(call.token, 0) >= RENEWAL_NS:
                 self._asked_ns[call.token] = machine.world.now
                 self._report(replica, ExclusionRequested(name, call.token))
+
+    def _is_starting(self, name: str) -> bool:
+        return any((run.operation, run.resource.drbd_resource) == ("start", name) for run in self._pending.values())
 
     def _report(self, replica: SimReplica, *events: Event) -> None:
         name, state = replica.volume.name, replica.state
@@ -85,34 +93,38 @@ class SimDrbdDriver:
     def run(self, run: RunOperation) -> None:
         """Run an operation of `drbddisk`."""
         replica = self._machine.replicas[run.resource.drbd_resource]
-        self._pending.add(run.op)
+        self._pending[run.op] = run
         self._schedule(partial(self._finish, run, OperationOutcome.UNKNOWN), run.timeout_ns)
         action = {"start": self._start, "stop": self._stop, "status": self._read_status}[run.operation]
         self._schedule(partial(action, run, replica))
 
     def _finish(self, run: RunOperation, outcome: OperationOutcome) -> None:
-        if run.op not in self._pending:
+        if self._pending.pop(run.op, None) is None:
             return
-        self._pending.remove(run.op)
         self._report(self._machine.replicas[run.resource.drbd_resource], OperationFinished(run.op, outcome, "", MS))
         if outcome is OperationOutcome.NOT_READY:
             self._daemon.inspect_host()
 
     def _read_status(self, run: RunOperation, replica: SimReplica) -> None:
-        self._finish(run, OperationOutcome.RUNNING if replica.primary else OperationOutcome.STOPPED)
+        outcome = OperationOutcome.RUNNING if replica.primary else OperationOutcome.STOPPED
+        self._finish(run, OperationOutcome.UNKNOWN if replica.promoting else outcome)
+
+    def _authorize(self, replica: SimReplica) -> PromotionMode | None:
+        self._report(replica, Tick())
+        state = self._daemon.engine.state
+        return replication.authorize_promotion(state, replica.volume.name, self._machine.now)
 
     def _start(self, run: RunOperation, replica: SimReplica) -> None:
-        self._report(replica)
+        mode = self._authorize(replica)
         if not self._daemon.alive:
             return
-        mode = replication.authorize_promotion(self._daemon.engine.state, replica.volume.name, self._machine.now)
         if replica.primary or mode is None:
             self._finish(run, OperationOutcome.OK if replica.primary else OperationOutcome.NOT_READY)
             return
 
         def read_back() -> None:
             if not replica.primary:
-                self._finish(run, OperationOutcome.FAILED)
+                self._finish(run, OperationOutcome.FAILED if self._authorize(replica) else OperationOutcome.NOT_READY)
             elif mode is PromotionMode.CONNECTED and not replica.connected:
                 self._machine.world.checker.count("DRBD promotions reverted")
                 self._stop(run, replica, OperationOutcome.NOT_READY)
