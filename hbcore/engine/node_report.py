@@ -121,6 +121,7 @@ def urgent_fields(report: NodeReport) -> object:
             entry.frozen,
             entry.replicas_protected,
             entry.replicas_blocked,
+            entry.replicas_connected,
         )
         for entry in report.groups
     ]
@@ -150,6 +151,7 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         frozen=state.reports_frozen(group),
         replicas_protected=bool(group.replicas) and all(replica.reported.protected for replica in group.replicas),
         replicas_blocked=bool(replication.find_local_blocker(state, group, now_ns)),
+        replicas_connected=bool(group.replicas) and all(replica.reported.connected for replica in group.replicas),
     )
 
 

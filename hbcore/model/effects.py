@@ -107,6 +107,7 @@ class StoredGroup(Struct, frozen=True):
     failed_hooks: tuple[HookEvent, ...] = ()
     frozen: bool = False  # see Group.frozen
     unconfirmed_resources: tuple[str, ...] = ()  # see ResourceState.unconfirmed
+    peer_protected: bool = False  # see Replica.peer_protected; ignored after a restart of hbcored
 
 
 class StoredConfirmation(Struct, frozen=True):

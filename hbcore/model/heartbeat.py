@@ -137,7 +137,7 @@ class GroupReport(Struct, frozen=True):
 
     Attributes:
         group: The group's ID, which is the CRC-32 of its name.
-        epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 42 bits of it.
+        epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 41 bits of it.
         digest: `GroupDef.digest()`, by which nodes compare definitions.
         failed: A start failed on the sender, and that has not expired. See also `failed_earlier`.
         ready: The sender has probed the group and is allowed and able to run it, apart from its health checks.
@@ -152,6 +152,7 @@ class GroupReport(Struct, frozen=True):
             sender is a follower.
         replicas_protected: The group has DRBD resources, and all are `ReplicaState.protected` on the sender.
         replicas_blocked: The sender must not promote one of its DRBD replicas, and is therefore not `ready`.
+        replicas_connected: The group has DRBD resources, and all are connected on the sender.
     """
 
     group: int
@@ -170,6 +171,7 @@ class GroupReport(Struct, frozen=True):
     unchecked: bool = False
     replicas_protected: bool = False
     replicas_blocked: bool = False
+    replicas_connected: bool = False
 
     @property
     def health(self) -> CheckHealth:

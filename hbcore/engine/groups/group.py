@@ -222,6 +222,7 @@ class Group:
             failed_hooks=self.hooks.failed,
             frozen=self.frozen,
             unconfirmed_resources=tuple(entry.resource.name for entry in self.lifecycle.resources if entry.unconfirmed),
+            peer_protected=any(replica.peer_protected for replica in self.replicas),
         )
 
     def restore(self, stored: StoredGroup, *, resumed: bool) -> None:
@@ -249,6 +250,8 @@ class Group:
             self.lifecycle.enter_phase(GroupPhase.MAINTENANCE, 0)
         if resumed:
             self.lifecycle.resume(failed=stored.failed)
+            for replica in self.replicas:  # the peer may have failed just before this daemon started
+                replica.peer_protected = stored.peer_protected
             names = {resource.name for resource in (*self.definition.resources, *self.configured.resources)}
             self.located_resources = tuple(name for name in stored.located_resources if name in names)
 

@@ -38,6 +38,7 @@ class Replica(Struct):
         spent_proof: The proof that the peer is off which no longer counts (see `replication.find_off_proof`).
         confirmed_until_ns: Until when an operator permits a promotion although the data may be stale.
         request: The latest call of the fence-peer handler.
+        peer_protected: The peer's DRBD configuration was protected when the peer last reported on it.
         outdating: An `OutdateReplica` effect is in progress.
         next_outdate_ns: The earliest time for another one.
     """
@@ -52,6 +53,7 @@ class Replica(Struct):
     spent_proof: int = 0
     confirmed_until_ns: int = 0
     request: ExclusionRequest | None = None
+    peer_protected: bool = False
     outdating: bool = False
     next_outdate_ns: int = 0
 

@@ -1,7 +1,7 @@
 """Apply the rules of `replication_rules` to a group's DRBD replicas, for every cluster size (safety.md 13).
 
-A DRBD group has exactly two nodes that may run it; "the peer" is the other one. The engine stores nothing about
-replication: which copy is current is recorded in DRBD's own metadata.
+A DRBD group has exactly two nodes that may run it; "the peer" is the other one. Which copy is current is recorded
+only in DRBD's own metadata.
 
 The fence-peer handler's request travels in heartbeats, as the override OUTDATE_OVERRIDE. The requesting node sets it to
 "ask:TOKEN", and the peer to "done:TOKEN" once it has read back that its disk is outdated.
@@ -10,7 +10,7 @@ The fence-peer handler's request travels in heartbeats, as the override OUTDATE_
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeGuard
 
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.replicas import ExclusionRequest, Replica
@@ -105,7 +105,8 @@ def collect_inputs(state: EngineState, group: Group, replica: Replica, now_ns: i
         in_maintenance=group.frozen,
         allow_stale=group.definition.stale_data is StaleData.ALLOW,
         confirmed=now_ns < replica.confirmed_until_ns,
-        peer_protected=report is not None and report.replicas_protected,
+        peer_protected=replica.peer_protected,
+        peer_disconnected=_is_probed(report) and not report.replicas_connected and peer.heard_ns > replica.connected_ns,
         peer_in_contact=in_contact,
         peer_runs_group=in_contact and _is_running(report) and _has_outlived_connection(state, replica, peer),
         peer_outdated=request is not None
@@ -128,6 +129,11 @@ def _has_outlived_connection(state: EngineState, replica: Replica, peer: PeerVie
     With a long deadtime, DRBD notices a dead peer first. The margin covers heartbeats that were only assumed.
     """
     return not replica.disconnected_ns or peer.report_as_of_ns > replica.disconnected_ns + 2 * state.lease.keepalive_ns
+
+
+def _is_probed(report: GroupReport | None) -> TypeGuard[GroupReport]:
+    """True if the sender of the report has checked the group's resources, and has therefore read DRBD's state."""
+    return report is not None and report.state is not GroupRunState.UNKNOWN
 
 
 def _is_running(report: GroupReport | None) -> bool:
@@ -199,9 +205,7 @@ def is_unprotected(state: EngineState, group: Group) -> bool:
     if not state.is_witness and any(one.disk is not DiskState.UNKNOWN and not one.protected for one in states):
         return True
     reports = (report for node, report in state.peer_reports(group).items() if node in group.definition.prefer)
-    return bool(states) and any(
-        report.state is not GroupRunState.UNKNOWN and not report.replicas_protected for report in reports
-    )
+    return bool(states) and any(_is_probed(report) and not report.replicas_protected for report in reports)
 
 
 def forecast_takeover_blocker(state: EngineState, group: Group, lost_node: str) -> str:
@@ -237,9 +241,12 @@ def is_handover_pending(state: EngineState, group: Group, now_ns: int) -> bool:
 
 
 def needs_fencing(state: EngineState, group: Group, peer: PeerView, now_ns: int) -> bool:
-    """True if a handler waits for the peer to be fenced, and the peer has had its grace period."""
-    waiting = [replica for replica in group.replicas if replica.is_handler_waiting]
-    if not waiting or not group.is_owner or peer is not find_peer(state, group):
+    """True if a handler waits for the peer to be fenced, and the peer has had its grace period.
+
+    A primary need not own the group: a restarted daemon cannot probe the services while their I/O is suspended.
+    """
+    waiting = [one for one in group.replicas if one.is_handler_waiting and (group.is_owner or one.reported.primary)]
+    if not waiting or peer is not find_peer(state, group):
         return False
     return (peer.left or grace.has_expired(state, peer, group, now_ns)) and any(
         rules.decide_exclusion(collect_inputs(state, group, replica, now_ns)) is ExclusionStep.FENCE
@@ -308,6 +315,9 @@ def advance(state: EngineState, now_ns: int) -> Iterator[OutdateReplica]:
             replica.request = None
         peer = find_peer(state, group)
         replica.record_fencing(state.is_being_fenced(peer.name), find_off_proof(state, peer, now_ns), now_ns)
+        report = peer.group_report(group.wire_id)
+        if report is not None and (report.replicas_protected or _is_probed(report)):
+            replica.peer_protected = report.replicas_protected
         inputs = collect_inputs(state, group, replica, now_ns)
         if inputs.peer_runs_group or now_ns >= replica.confirmed_until_ns:
             replica.confirmed_until_ns = 0

@@ -25,6 +25,7 @@ class ReplicaInputs(Struct, frozen=True):
         allow_stale: The group has `stale_data: allow`.
         confirmed: An operator has permitted a promotion although the data may be stale.
         peer_protected: The peer has reported that its DRBD configuration is protected too.
+        peer_disconnected: The peer has reported, during the current connection, that its DRBD has none.
         peer_in_contact: The peer's daemon and this one hear each other.
         peer_runs_group: The peer is in contact, and reports that it runs the group. If DRBD has no connection, the
             report is newer than its loss.
@@ -41,6 +42,7 @@ class ReplicaInputs(Struct, frozen=True):
     allow_stale: bool = False
     confirmed: bool = False
     peer_protected: bool = False
+    peer_disconnected: bool = False
     peer_in_contact: bool = False
     peer_runs_group: bool = False
     peer_outdated: bool = False
@@ -50,8 +52,12 @@ class ReplicaInputs(Struct, frozen=True):
 
     @property
     def is_connected(self) -> bool:
-        """True if DRBD is connected to the peer's disk, unless it has merely not noticed that the primary is gone."""
-        return self.replica.is_compared and (self.peer_in_contact or not self.replica.peer_primary)
+        """True if DRBD is connected to the peer's disk, unless it has merely not noticed that the link or primary is gone.
+
+        Reverting a promotion does not undo it: DRBD has begun a new data generation, which can cause a split brain.
+        """
+        is_primary_gone = self.replica.peer_primary and not self.peer_in_contact
+        return self.replica.is_compared and not (self.peer_disconnected or is_primary_gone)
 
     @property
     def is_protected(self) -> bool:

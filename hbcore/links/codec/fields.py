@@ -63,8 +63,9 @@ _OWNERSHIP, _CONNECTIVITY, _STATE, _FAILED, _READY, _VOTE, _ARMED = (
     0x8000,
 )
 # The low bits of the result of `pack_epoch`. They are not the high bits, because a serial link sends it as a varint.
-_LOCATED, _UNHEALTHY, _FROZEN, _UNCHECKED, _REPLICAS_PROTECTED, _REPLICAS_BLOCKED = 0x1, 0x2, 0x4, 0x8, 0x10, 0x20
-_EPOCH_SHIFT = 6
+_LOCATED, _UNHEALTHY, _FROZEN, _UNCHECKED = 0x1, 0x2, 0x4, 0x8
+_REPLICAS_PROTECTED, _REPLICAS_BLOCKED, _REPLICAS_CONNECTED = 0x10, 0x20, 0x40
+_EPOCH_SHIFT = 7
 
 _INTERFACE = struct.Struct(">6s4s")  # MAC, IPv4 address; 0.0.0.0 = none
 INTERFACE_BYTES = _INTERFACE.size
@@ -142,6 +143,7 @@ def pack_epoch(report: GroupReport) -> int:
     flags = _LOCATED * report.located | _UNHEALTHY * report.unhealthy | _FROZEN * report.frozen
     flags |= _UNCHECKED * report.unchecked | _REPLICAS_PROTECTED * report.replicas_protected
     flags |= _REPLICAS_BLOCKED * report.replicas_blocked
+    flags |= _REPLICAS_CONNECTED * report.replicas_connected
     return clamp(report.epoch, U48 >> _EPOCH_SHIFT) << _EPOCH_SHIFT | flags
 
 
@@ -205,6 +207,7 @@ def decode_group(group: int, digest: int, bits: int, packed_epoch: int) -> Group
         unchecked=bool(packed_epoch & _UNCHECKED),
         replicas_protected=bool(packed_epoch & _REPLICAS_PROTECTED),
         replicas_blocked=bool(packed_epoch & _REPLICAS_BLOCKED),
+        replicas_connected=bool(packed_epoch & _REPLICAS_CONNECTED),
     )
 
 
