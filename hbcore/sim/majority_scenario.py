@@ -34,6 +34,7 @@ from hbcore.model.config import (
     Timing,
 )
 from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.sim.cluster.drbd import recovery_limit_ns
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import NetworkNoise, SimLogEntry, SimWorld
 from hbcore.sim.invariants.checker import OwnerOverlap, Violation
@@ -144,11 +145,11 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
 
 
 def run_cluster(
-    config: ClusterConfig, seed: int, on_start: Callable[[SimWorld], None] | None = None
+    config: ClusterConfig, seed: int, on_start: Callable[[SimWorld], None] | None = None, *, drbd_protected: bool = True
 ) -> MajorityRunResult:
     """Run a cluster with random boot times, clock drift and up to eight faults, then repair and verify it.
 
-    `on_start` is called with the world before the run begins.
+    `on_start` is called with the world before the run begins. `drbd_protected` is as in `scenario.RunPlan`.
     """
     time_scale = max(1.0, config.timing.deadtime_ns / Timing().deadtime_ns)
     rng = RandomStream(seed, "trial", time_scale)
@@ -157,6 +158,7 @@ def run_cluster(
     world = SimWorld(
         config, checker, seed=seed, ppm=ppm, offset_ns=tuple(rng.duration_ns(0, 3_600_000) for _ in config.nodes)
     )
+    world.configure_drbd(protected=drbd_protected)
     if rng.chance(0.4):
         world.noises[0] = NetworkNoise(rng.uniform(0, 0.05), rng.uniform(0, 0.05), rng.uniform(0, 5))
     if on_start is not None:
@@ -170,7 +172,7 @@ def run_cluster(
             partial(inject_random_fault, world, fault_rng),
         )
     run_measured(world, int(FAULT_PHASE_NS * time_scale))
-    return repair_and_verify(world, checker, seed, int(SETTLE_NS * time_scale))
+    return repair_and_verify(world, checker, seed, int(SETTLE_NS * time_scale) + recovery_limit_ns(config))
 
 
 def repair_and_verify(
@@ -185,7 +187,7 @@ def repair_and_verify(
     repair_all(world, nodes)
     run_measured(world, settle_ns)
     for group in world.config.groups:
-        if len(world.active_nodes(group.name)) != 1:
+        if len(world.active_nodes(group.name)) != 1 and not world.has_split_brain(group.name):
             checker._record_violation(
                 "L1",
                 group.name,

@@ -253,7 +253,7 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
     _settle(world, checker, _can_recover_alone)
     repair_ns = world.now - world.started_ns
     _repair(world, None, cut_replication=False)
-    _settle(world, checker, lambda volume: not any(replica.split_brain for replica in volume.replicas))
+    _settle(world, checker, lambda volume: not world.has_split_brain(volume.group))
     return MajorityRunResult(
         seed,
         len(world.machines),

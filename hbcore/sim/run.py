@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from hbcore.model.config import SECOND
 from hbcore.model.timing import compute_lease_timing, unfenced_takeover_ns
 from hbcore.sim import faults
+from hbcore.sim.cluster.drbd import recovery_limit_ns
 from hbcore.sim.cluster.world import SimLogEntry, SimWorld
 from hbcore.sim.invariants.checker import GAP_AFTERMATH_NS, InvariantChecker, OwnerOverlap, Violation
 from hbcore.sim.invariants.outages import SimOutage
@@ -137,12 +138,11 @@ def build_world(plan: RunPlan, checker: InvariantChecker) -> SimWorld:
     """Create the world for a plan, without booting its machines or scheduling its faults."""
     world = SimWorld(plan.config, checker, seed=plan.seed, ppm=plan.ppm, offset_ns=plan.offset_ns)
     world.noises[0] = replace(plan.noise)
+    world.configure_drbd(protected=plan.drbd_protected)
     world.network.has_neighbors = plan.has_neighbors
     for machine in world.machines:
         machine.kernel.supports_guard = plan.supports_guard[machine.index]
         machine.disk_latency_ns = plan.disk_latency_ns[machine.index]
-        for replica in machine.replicas.values():
-            replica.protected = plan.drbd_protected
         for group in plan.config.groups:
             for resource in group.resources:
                 if resource.agent != "address":
@@ -167,6 +167,7 @@ def takeover_limit_ns(plan: RunPlan) -> int:
     lease = compute_lease_timing(timing)
     presumed = any(map(plan.config.presumes_stop, plan.config.groups))
     wait_ns = unfenced_takeover_ns(lease, lease.grace_ns, timing.stop_allowance_ns) if presumed else 0
+    wait_ns += recovery_limit_ns(plan.config)
     return 6 * timing.deadtime_ns + 4 * timing.keepalive_ns + agent_time_ns + 4 * SECOND + wait_ns
 
 

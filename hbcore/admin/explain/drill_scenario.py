@@ -3,11 +3,12 @@
 Every difference between the real cluster and the simulated one is reported as an assumption. If the simulator cannot
 model a protection exactly, it normally simulates a weaker one. The exception is the guard, the nftables rules that
 block a group's addresses when its lease expires. It is assumed to work if it cannot be tested or the cluster uses
-majority voting.
+majority voting. Likewise, DRBD is assumed to be protected if its configuration cannot be read.
 """
 
 from __future__ import annotations
 
+import asyncio
 import os
 from ipaddress import IPv4Network, IPv6Network, ip_address
 from pathlib import Path
@@ -33,11 +34,13 @@ class DrillSetup(Struct, frozen=True):
         config: The configuration, adapted to the simulator.
         guard_capable: Whether the kernels of the simulated nodes support the guard.
         assumptions: The differences from the real cluster, to show to the user.
+        drbd_protected: Whether DRBD is simulated with the recommended configuration, or with its default policy.
     """
 
     config: ClusterConfig
     guard_capable: tuple[bool, bool]
     assumptions: tuple[Assumption, ...]
+    drbd_protected: bool = True
 
 
 def load_drill_setup(path: Path) -> DrillSetup:
@@ -57,10 +60,12 @@ def load_drill_setup(path: Path) -> DrillSetup:
         config = replace(config, groups=tuple(replace(group, guard=GuardMode.AUTO) for group in config.groups))
         guard_notes = (("drill-guard-assumed", ()),)
     config, ping_notes = _check_ping_nodes(config, list_connected_subnets() if is_member else [])
+    drbd_protected, drbd_notes = _check_drbd(config, is_member=is_member)
     return DrillSetup(
         config,
         (guard_capable, guard_capable),
-        (*startup_notes, *guard_notes, *ping_notes, *_check_extra_interfaces(config)),
+        (*startup_notes, *guard_notes, *ping_notes, *_check_extra_interfaces(config), *drbd_notes),
+        drbd_protected,
     )
 
 
@@ -100,6 +105,23 @@ def _check_guard_support(config: ClusterConfig, *, is_member: bool) -> tuple[boo
         if error
         else (True, (("drill-guard-verified", ()),))
     )
+
+
+def _check_drbd(config: ClusterConfig, *, is_member: bool) -> tuple[bool, tuple[Assumption, ...]]:
+    """Return whether DRBD should be simulated as protected, and notes that tell the user why.
+
+    Its configuration can be examined only on a node that has the replicas. Elsewhere it is assumed to be protected.
+    """
+    names = [name for group in config.groups for name in group.drbd_resources]
+    if not names:
+        return True, ()
+    from hbcore.drbd.config import examine_resource
+
+    reports = [asyncio.run(examine_resource(name)) for name in names] if is_member else []
+    if any(report.readable and report.problems for report in reports):
+        return False, (("drill-drbd-unprotected", ()), ("drill-drbd-link", ()))
+    is_verified = bool(reports) and all(report.readable for report in reports)
+    return True, (("drill-drbd-verified" if is_verified else "drill-drbd-untested", ()), ("drill-drbd-link", ()))
 
 
 def _check_ping_nodes(config: ClusterConfig, subnets: Subnets) -> tuple[ClusterConfig, tuple[Assumption, ...]]:

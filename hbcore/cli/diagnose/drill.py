@@ -20,6 +20,7 @@ from typing import Any
 
 import click
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from hbcore.admin.explain import drill_transcript
 from hbcore.admin.explain.drill_scenario import DrillSetup
@@ -34,6 +35,7 @@ from hbcore.messages import format_exclusivity, format_message
 from hbcore.messages.text_width import display_width
 from hbcore.model.config import MS, SECOND
 from hbcore.sim.cluster.world import START_TIME_NS
+from hbcore.sim.invariants.replication import LOST_WRITES, SPLIT_BRAINS
 from hbcore.sim.majority_scenario import MajorityRunResult, run_cluster
 from hbcore.sim.run import TwoNodeRunResult, run_plan
 from hbcore.sim.scenario import draw_plan
@@ -153,8 +155,9 @@ def _init_worker() -> None:
 
 def _run_seed(seed: int, setup: DrillSetup) -> TwoNodeRunResult | MajorityRunResult:
     if setup.config.uses_majority:
-        return run_cluster(setup.config, seed)
-    return run_plan(draw_plan(seed, setup.config, setup.guard_capable), measure_outages=True)
+        return run_cluster(setup.config, seed, drbd_protected=setup.drbd_protected)
+    plan = replace(draw_plan(seed, setup.config, setup.guard_capable), drbd_protected=setup.drbd_protected)
+    return run_plan(plan, measure_outages=True)
 
 
 def _shrink_run(result: TwoNodeRunResult | MajorityRunResult) -> TwoNodeRunResult | MajorityRunResult:
@@ -241,7 +244,10 @@ def _format_report(
             longest=_format_ms(max(durations_ms)),
             text=format_message(f"drill-{gap}"),
         )
-    if not totals.overlaps_ms:
+    lost, split = totals.counts[LOST_WRITES], totals.counts[SPLIT_BRAINS]
+    if lost or split:
+        yield format_message("drill-stale-data", lost=lost, split=split)
+    elif not totals.overlaps_ms:
         yield format_message("drill-no-gaps")
     for result in examples:
         yield from _format_failed_run(result, config.display_names)

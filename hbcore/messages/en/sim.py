@@ -73,6 +73,16 @@ DRILL = {
     "active on this node.",
     "drill-guard-untested": "The kernel guard is assumed to work on all nodes: testing it requires root on a cluster "
     "node. It uses nftables to block the virtual IPs if hbcored hangs.",
+    "drill-drbd-verified": "DRBD has the recommended configuration on this node, and is assumed to have it on the "
+    "other.",
+    "drill-drbd-untested": "DRBD is assumed to have the recommended configuration: verifying that requires root on a "
+    "node that has the replicas.",
+    "drill-drbd-unprotected": "Simulated with DRBD's default policy on both nodes (protection gap H8), because its "
+    "configuration on this node cannot rule out stale data: `hbctl check` prints the lines to add.",
+    "drill-drbd-link": "DRBD is simulated with its default timeouts, a link of its own and a resync of a few seconds. "
+    "Losing an acknowledged write fails the drill, unless the group has `stale_data: allow`.",
+    "drill-stale-data": "H8: `stale_data: allow` let stale DRBD data be promoted. Times that acknowledged writes were "
+    "lost: {lost}; DRBD split brains, after which a group may stay down: {split}.",
     "drill-no-ping-node": "Simulated without a ping node (protection gap H3), because none is on the network of "
     "{groups}: add one. hbcored's fallback to the gateway is not simulated.",
     "drill-one-network": "Virtual IPs on {others} are simulated on {service} and share its faults.",

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
-from hbcore.model.config import MS, GroupDef, Resource, StaleData
+from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef, Resource, StaleData
 from hbcore.model.replication import DiskState, ExclusionResult, ReplicaState
 from hbcore.sim.rng import RandomStream
 
@@ -28,6 +28,11 @@ PING_TIMEOUT_NS = 500 * MS  # DRBD's default `ping-timeout`
 # How long a broken connection goes unnoticed: the defaults of `timeout` with writes in flight, otherwise of `ping-int`.
 MAX_NOTICE_MS = {True: 6_000, False: 10_500}
 PROMOTION_ATTEMPTS = 4
+
+
+def recovery_limit_ns(config: ClusterConfig) -> int:
+    """Return how much DRBD may delay a recovery, by noticing a loss, reconnecting and resyncing; 0 without DRBD."""
+    return 20 * SECOND if any(group.drbd_resources for group in config.groups) else 0
 
 
 class HandlerCall(Struct):

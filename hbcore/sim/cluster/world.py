@@ -119,6 +119,12 @@ class SimWorld:
                 replica.machine.replicas[name] = replica
         checker.attach(self)
 
+    def configure_drbd(self, *, protected: bool) -> None:
+        """Give every replica the recommended configuration, or DRBD's default policy. Call this before the boot."""
+        for volume in self.volumes.values():
+            for replica in volume.replicas:
+                replica.protected = protected
+
     # -- Time ----------------------------------------------------------------------------------------------------------
 
     def schedule(self, delay_ns: int, callback: Callable[[], None]) -> None:
@@ -253,6 +259,11 @@ class SimWorld:
         """True if an address or service of the group is present on the machine, whether or not it responds."""
         kernel = machine.kernel
         return bool(kernel.addresses & set(self.ips[group])) or any(name == group for name, _ in kernel.services)
+
+    def has_split_brain(self, group: str) -> bool:
+        """True if DRBD has detected a split brain on one of the group's volumes, which only an operator can resolve."""
+        replicas = (one for volume in self.volumes.values() if volume.group == group for one in volume.replicas)
+        return any(replica.split_brain for replica in replicas)
 
     def active_nodes(self, group: str) -> list[int]:
         return [machine.index for machine in self.machines if self.is_active(machine, group)]

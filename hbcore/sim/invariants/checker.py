@@ -418,6 +418,8 @@ class InvariantChecker:
             if machine.engine.state.mode() is not NodeMode.ONLINE:
                 return False
         for definition in world.config.groups:
+            if world.has_split_brain(definition.name):
+                continue  # D2 judges that
             owners = (
                 world.active_nodes(definition.name)
                 if definition.addresses or not world.is_gated[definition.name]

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class SimOutage(Struct, frozen=True):
-    """A period in which a previously active group was not active on any node.
+    """A period in which a previously active group was not active on any node, or DRBD blocked its I/O.
 
     Attributes:
         unplanned: A machine or the network had a fault when it began.
@@ -35,7 +35,7 @@ class OutageTracker(Struct):
         """Sample which groups are active. The interval between calls is the resolution of the measurement."""
         for group in world.config.groups:
             name = group.name
-            if world.active_nodes(name):
+            if not all(_is_io_blocked(world, index, name) for index in world.active_nodes(name)):
                 self._served.add(name)
                 if name in self._ongoing:
                     since_ns, unplanned = self._ongoing.pop(name)
@@ -52,9 +52,13 @@ class OutageTracker(Struct):
         self._ongoing.clear()
 
 
+def _is_io_blocked(world: SimWorld, index: int, group: str) -> bool:
+    return any(one.volume.group == group and one.is_io_blocked for one in world.machines[index].replicas.values())
+
+
 def _has_fault(world: SimWorld) -> bool:
     all_running = all(
         machine.awake and not machine.pulse_suspended and machine.engine is not None for machine in world.machines
     )
     healthy = all_running and all(world.network.is_on_lan(machine.index) for machine in world.machines)
-    return not healthy or world.network.partitioned
+    return not healthy or world.network.partitioned or not all(volume.has_path for volume in world.volumes.values())

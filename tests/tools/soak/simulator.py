@@ -18,7 +18,7 @@ from concurrent.futures import ProcessPoolExecutor
 from msgspec import Struct, field, json
 
 from hbcore.model.config import SECOND
-from hbcore.sim import lifecycle_scenario, majority_scenario, membership_scenario, run, scenario
+from hbcore.sim import lifecycle_scenario, majority_scenario, membership_scenario, replication_scenario, run, scenario
 from hbcore.sim.cluster.world import SimWorld
 from tests.support.paths import ROOT
 from tests.support.sim.health_observer import HealthObserver
@@ -30,7 +30,8 @@ RUNS, BATCH_SIZE = 10_000, 100
 GC_THRESHOLD = 200_000  # at the default, garbage collection takes a quarter of the time
 ScenarioRunner = Callable[[int, Callable[[SimWorld], None]], majority_scenario.MajorityRunResult | run.TwoNodeRunResult]
 SCENARIOS: dict[str, tuple[int, ScenarioRunner]] = {  # runs per batch, and the function that runs one seed
-    "lifecycle": (80, lifecycle_scenario.run_seed),
+    "lifecycle": (70, lifecycle_scenario.run_seed),
+    "replication": (10, replication_scenario.run_seed),
     "two-node": (10, lambda seed, watch: run.run_plan(scenario.draw_plan(seed), on_start=watch)),
     "majority": (5, majority_scenario.run_seed),
     "membership": (5, membership_scenario.run_seed),
@@ -44,6 +45,7 @@ longer than the detection time while a wanted service is down or duplicated.
 
 - `lifecycle`: two to five nodes with fence devices, and a database that is edited, moved and found running.
   No overlap is excused.
+- `replication`: databases on DRBD, with two nodes or two and a witness. A lost write is a violation too.
 - `two-node`: two nodes without fencing, under the network faults that the [protection gaps](../safety.md) describe.
 - `majority`: three to seven nodes with several groups, constraints and watchdogs.
 - `membership`: nodes are added and removed during the faults.
@@ -117,7 +119,7 @@ def render_page(totals: Totals) -> Iterator[str]:
     yield f"Commits: {', '.join(totals.commits)}.\n"
     yield from (f"- {violation}" for violation in totals.violations)
     yield "| scenario | runs | by number of nodes | overlaps inside a protection gap |\n|---|---|---|---|"
-    for name in SCENARIOS:
+    for name in filter(totals.sizes.__contains__, SCENARIOS):
         sizes, gaps = totals.sizes[name], totals.gaps[name]
         yield f"| {name} | {sum(sizes.values()):,} | {_format_counts(sizes)} | {_format_counts(gaps)} |"
     yield "\n| fault or event | count |\n|---|---|"

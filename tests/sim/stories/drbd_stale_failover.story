@@ -1,0 +1,25 @@
+# With DRBD's default policy, the primary keeps writing after the replication link fails, and then loses power. The
+# stale replica is not promoted, and the service stays down until the replicas have reconnected.
+cluster drbd
+with fencing
+without failback drbd-protection
+3.0 replication for 25
+15.0 power node1 for 10
+ends 34
+---
+    0.538  node2  node1 joined
+    0.538  node1  node2 joined
+    0.580  *      node1 is serving drbd0
+    0.623  node1  drbd0 started
+    3.000  *      DRBD's replication link is cut
+   12.640  node2  drbd0: DRBD resource r0 is disconnected, and was marked as outdated on this node
+   15.000  *      node1 loses power
+   15.000  *      node1 stopped serving drbd0
+   15.400  node2  node1 is unreachable (no heartbeat within deadtime)
+   25.000  *      fault cleared: node1 loses power
+   25.450  node2  node1 restarted
+   25.450  node2  node1 joined
+   25.451  node1  node2 joined
+   28.000  *      fault cleared: DRBD's replication link is cut
+   29.040  *      node1 is serving drbd0
+   29.083  node1  drbd0 started

@@ -1,0 +1,68 @@
+"""DRBD in the simulator: random runs, and the scenarios in which they have exposed faults of the engine."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.engine.policy import replication_rules
+from hbcore.model.config import SECOND
+from hbcore.sim import replication_scenario, scenario_file
+from hbcore.sim.cluster.world import SimWorld
+
+FENCED = "cluster drbd\nwith fencing\nwithout failback\n"
+
+
+def run(text: str, *, protected: tuple[bool, bool] = (True, True), dead_node: str = "") -> SimWorld:
+    """Run a scenario. `dead_node` does not boot again after its first seconds."""
+
+    def prepare(world: SimWorld) -> None:
+        for machine in world.machines:
+            machine.replicas["r0"].protected = protected[machine.index]
+            world.schedule(SECOND, partial(setattr, machine, "can_boot", machine.name != dead_node))
+
+    plan, seconds = scenario_file.parse_scenario(FENCED + text)
+    plan = replace(plan, config=replace(plan.config, timing=replication_scenario.TIMING))
+    return scenario_file.run_scenario(plan, seconds, on_start=prepare)[0]
+
+
+def list_violations(world: SimWorld) -> list[str]:
+    return [violation.invariant for violation in world.checker.violations]
+
+
+def is_written_to(world: SimWorld) -> bool:
+    return world.now - world.volumes["r0"].written_ns < SECOND
+
+
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("seeds", [range(2), pytest.param(range(2, 200), marks=pytest.mark.slow)], ids=["few", "many"])
+def test_no_write_is_lost_and_the_cluster_recovers(seeds: range) -> None:
+    results = map(replication_scenario.run_seed, seeds)
+    assert {result.seed: result.violations[0] for result in results if result.violations} == {}
+
+
+def test_promoting_a_stale_replica_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(replication_rules, "find_promotion_blocker", lambda _: "")
+    monkeypatch.setattr(replication_rules, "must_outdate", lambda *_, **__: False)
+    monkeypatch.setattr(replication_rules.ReplicaInputs, "is_protected", True)
+    world = run("2.0 replication for 14\n13.0 shutdown node1\nends 19", protected=(False, False))
+    assert list_violations(world) == ["D1", "D2"]
+
+
+def test_daemon_restarted_on_a_suspended_primary_fences_the_peer() -> None:
+    world = run("2.0 power node2\n5.0 kill-daemon node1\nends 26", dead_node="node2")
+    assert is_written_to(world) and not list_violations(world)
+
+
+def test_daemon_restarted_after_the_loss_of_the_primary_takes_over() -> None:
+    world = run("2.0 power node1\n3.0 kill-daemon node2\nends 24", dead_node="node1")
+    assert is_written_to(world) and not list_violations(world)
+
+
+@pytest.mark.parametrize("protected", [(False, False), (False, True)])
+def test_replica_that_has_not_noticed_the_disconnection_is_not_promoted(protected: tuple[bool, bool]) -> None:
+    world = run("2.0 replication for 10\n2.1 command node1 standby\nends 16", protected=protected)
+    assert is_written_to(world) and not list_violations(world)
+    assert not world.checker.counts["DRBD promotions without the peer"]
