@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from hbcore.engine.policy import replication
+from hbcore.engine.policy.replication_rules import is_promotion_valid
 from hbcore.model.config import MS, SECOND
 from hbcore.model.effects import OutdateReplica, RunOperation
 from hbcore.model.events import (
@@ -125,7 +126,7 @@ class SimDrbdDriver:
         def read_back() -> None:
             if not replica.primary:
                 self._finish(run, OperationOutcome.FAILED if self._authorize(replica) else OperationOutcome.NOT_READY)
-            elif mode is PromotionMode.CONNECTED and not replica.connected:
+            elif not is_promotion_valid(mode, replica.state):
                 self._machine.world.checker.count("DRBD promotions reverted")
                 self._stop(run, replica, OperationOutcome.NOT_READY)
             else:
