@@ -52,7 +52,7 @@ class ReplicaInputs(Struct, frozen=True):
 
     @property
     def is_connected(self) -> bool:
-        """True if DRBD is connected to the peer's disk, unless it has merely not noticed that the link or primary is gone.
+        """True if DRBD is connected to the peer's disk, unless it has merely not noticed that the connection is gone.
 
         Reverting a promotion does not undo it: DRBD has begun a new data generation, which can cause a split brain.
         """

@@ -12,7 +12,9 @@ ends 34
     0.580  *      node1 is serving drbd0
     0.623  node1  drbd0 started
     3.000  *      DRBD's replication link is cut
-   12.640  node2  drbd0: DRBD resource r0 is disconnected, and was marked as outdated on this node
+    5.800  node1  drbd0: DRBD resource r0 has lost its connection to node2
+   12.600  node2  drbd0: DRBD resource r0 has lost its connection to node1
+   13.040  node2  drbd0: DRBD resource r0 is disconnected, and was marked as outdated on this node
    15.000  *      node1 loses power
    15.000  *      node1 stopped serving drbd0
    15.400  node2  node1 is unreachable (no heartbeat within deadtime)
@@ -21,5 +23,11 @@ ends 34
    25.450  node2  node1 joined
    25.451  node1  node2 joined
    28.000  *      fault cleared: DRBD's replication link is cut
+   29.000  node1  drbd0: DRBD resource r0 has connected to node2
+   29.000  node1  drbd0: DRBD resource r0 has begun a resync to node2
+   29.000  node2  drbd0: DRBD resource r0 has connected to node1
+   29.000  node2  drbd0: DRBD resource r0 has begun a resync from node1
    29.040  *      node1 is serving drbd0
    29.083  node1  drbd0 started
+   30.800  node1  drbd0: DRBD resource r0 is in sync with node2
+   30.800  node2  drbd0: DRBD resource r0 is in sync with node1

@@ -98,6 +98,17 @@ def test_network_faults_target_the_configured_interfaces(tmp_path: Path) -> None
     assert interfaces == {"ens3", "ens4"}
 
 
+@pytest.mark.slow
+def test_drbd_group_is_simulated_with_replication_faults_and_its_assumptions(tmp_path: Path) -> None:
+    files = {**BASE, "haresources": "node1 drbddisk::r0 192.168.100.100/24/eth0 mysql\n"}
+    assert "replication" in {fault.kind for fault in draw_faults(write_and_load(tmp_path, files))}
+    result = drill(tmp_path / "ha.d", "--seeds", "2", "--json")
+    report = json.loads(result.stdout)
+    assert (result.returncode, report["violations"]) == (0, [])
+    assert report["counts"]["DRBD promotions"] >= 2
+    assert "drill-drbd-untested" in [assumption["code"] for assumption in report["assumptions"]]
+
+
 def test_faults_that_cannot_affect_the_cluster_are_skipped(tmp_path: Path) -> None:
     minimal = {
         **BASE,

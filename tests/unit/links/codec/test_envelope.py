@@ -69,7 +69,7 @@ def with_groups(*groups: GroupReport) -> Heartbeat:
 def test_encoding_matches_hand_computed_bytes() -> None:
     report = [
         *(1, 0xABCDEF12, 0xABCDEF01, "0.1.0", 500, 0),  # mode, two digests, release, deadtime, grace period
-        bytes.fromhex("deadbeef cafebabe 0125 0000 000001c0"),  # epoch 7, then six flags
+        bytes.fromhex("deadbeef cafebabe 0125 0000 00000380"),  # epoch 7, then seven flags
         bytes.fromhex("020000000001 0a000001"),
         [],
         0,  # alarm flags
