@@ -64,6 +64,7 @@ DYNAMIC_CODES: dict[str, set[str]] = {
     "more-problems": {"count"},
     "weight-known-light": {"source"},
     "weight-unknown-agent": {"source"},
+    "weight-drbd": {"source"},
     "weight-tagged": {"source"},
     "subject-check": {"name"},
     "subject-hook": {"event", "group"},

@@ -684,4 +684,18 @@ MESSAGES: dict[str, str] = {
     **HEALTH_CHECKS,
     **HOST_CHECKS,
     **LDIRECTORD,
+    # DRBD groups
+    "drbddisk-argument": "`{value}` must name exactly one DRBD resource, as in drbddisk::r0, with at most {limit} "
+    "letters, digits and _.+@- characters. Write one drbddisk for each resource",
+    "drbddisk-duplicate": "DRBD resource {name} is already promoted by the group on line {other}: move everything "
+    "that uses it into one group",
+    "drbddisk-node-count": "DRBD resource {name} requires exactly two nodes that run groups, but there are more: "
+    "{nodes}. List the others under `witness` in hbcore.yaml",
+    "drbddisk-not-exclusive": "group {group} has a DRBD resource, so it is always exclusive: remove this setting",
+    "stale-data-no-drbd": "`stale_data` applies only to DRBD, and group {group} has no drbddisk: remove this setting",
+    "drbd-no-power-fencing": "group {group} uses DRBD, but there is no power fencing for {nodes}. If such a node loses "
+    "power, even as the replica, writes stop until you run `hbctl fence confirm NODE`. Add a power fence device with "
+    "`hbctl fence add`; a storage fence is not sufficient",
+    "drbd-stale-allowed": "group {group} has `stale_data: allow`, so a failover can lose acknowledged writes "
+    "(protection gap H8)",
 }

@@ -17,15 +17,6 @@ MESSAGES: dict[str, str] = {
     "why-start-replica-refused": "its DRBD replica could not be promoted safely",
     "cause-start-replica-refused": "DRBD replica not current",
     "replica-not-eligible": "{group} cannot start on {node}, because its DRBD replica is not known to be current",
-    # The cluster's configuration
-    "drbddisk-argument": "`{value}` must name exactly one DRBD resource, as in drbddisk::r0, with at most {limit} "
-    "letters, digits and _.+@- characters. Write one drbddisk for each resource",
-    "drbddisk-duplicate": "DRBD resource {name} is already promoted by the group on line {other}: move everything "
-    "that uses it into one group",
-    "drbddisk-node-count": "DRBD resource {name} requires exactly two nodes that run groups, but there are more: "
-    "{nodes}. List the others under `witness` in hbcore.yaml",
-    "drbddisk-not-exclusive": "group {group} has a DRBD resource, so it is always exclusive: remove this setting",
-    "stale-data-no-drbd": "`stale_data` applies only to DRBD, and group {group} has no drbddisk: remove this setting",
     # Why DRBD's configuration does not protect a resource
     "drbd-config-undefined": "DRBD resource {name} is not defined for this host: check the name and the `on` sections "
     "in /etc/drbd.d",
@@ -84,11 +75,6 @@ MESSAGES: dict[str, str] = {
     "suspends I/O: move it to a local disk",
     "drbd-check-script-unused": "{path} is not used, because drbddisk is built in. If it has local changes, move them "
     "to a separate resource or a hook",
-    "drbd-no-power-fencing": "group {group} uses DRBD, but there is no power fencing for {nodes}. If such a node loses "
-    "power, even as the replica, writes stop until you run `hbctl fence confirm NODE`. Add a power fence device with "
-    "`hbctl fence add`; a storage fence is not sufficient",
-    "drbd-stale-allowed": "group {group} has `stale_data: allow`, so a failover can lose acknowledged writes "
-    "(protection gap H8)",
     # hbctl simulate explain and hbctl report
     "when-replication": "DRBD loses its connection while both nodes are up",
     "behavior-drbd-disconnected": "{groups}: writes pause until the replica has marked itself as outdated, and then "
@@ -119,7 +105,6 @@ MESSAGES: dict[str, str] = {
     "`hbctl check` prints the lines to add",
     "gap-H8-allowed": "`stale_data: allow` permits promoting a DRBD replica that may lack acknowledged writes. "
     "Remove it from hbcore.yaml to require a confirmation",
-    "risk-title-stale-data": "DRBD may serve stale data",
     # Alarms, health and forecasts
     "alarm-drbd-disconnected": "{group}: DRBD resource {resource} on {node} is not connected to {peer}, so nothing is "
     "replicated. Check the replication link, and DRBD on {peer}",

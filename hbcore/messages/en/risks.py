@@ -13,7 +13,7 @@ MESSAGES: dict[str, str] = {
     "risk-title-paused-vm": "a paused VM may resume",
     "risk-title-no-guard": "no guard",
     "risk-title-weak-key": "weak key",
-    "risk-title-stale-data": "DRBD data may be stale",
+    "risk-title-stale-data": "DRBD may serve stale data",
     "risk-title-unfenced-node": "node without a fence device",
     "risk-title-unanswered-probes": "unanswered address probes",
     "risk-title-ping-unreachable": "ping node unreachable",
