@@ -693,9 +693,8 @@ MESSAGES: dict[str, str] = {
     "{nodes}. List the others under `witness` in hbcore.yaml",
     "drbddisk-not-exclusive": "group {group} has a DRBD resource, so it is always exclusive: remove this setting",
     "stale-data-no-drbd": "`stale_data` applies only to DRBD, and group {group} has no drbddisk: remove this setting",
-    "drbd-no-power-fencing": "group {group} uses DRBD, but there is no power fencing for {nodes}. If such a node loses "
-    "power, even as the replica, writes stop until you run `hbctl fence confirm NODE`. Add a power fence device with "
-    "`hbctl fence add`; a storage fence is not sufficient",
+    "drbd-no-power-fencing": "group {group} uses DRBD without power fencing for {nodes}, so even the replica's loss "
+    "stops writes until `hbctl fence confirm`. Add a power fence device; a storage fence is not sufficient",
     "drbd-stale-allowed": "group {group} has `stale_data: allow`, so a failover can lose acknowledged writes "
     "(protection gap H8)",
 }
