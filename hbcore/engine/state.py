@@ -675,6 +675,11 @@ class EngineState:
     def is_being_fenced(self, node: str) -> bool:
         return bool(self.overrides.value(FENCING_OVERRIDE, node))
 
+    def find_fence_attempt(self, node: str) -> int:
+        """Return a number that identifies the current attempt, by any node, to fence `node`; 0 if there is none."""
+        announcement = self.overrides.get(FENCING_OVERRIDE, node)
+        return announcement.version if announcement is not None and announcement.value else 0
+
     def _constraint_blockers(self, node: str, group: Group, now_ns: int) -> Iterator[str]:
         """Yield the codes of the constraints between groups that keep the group from running on `node`.
 

@@ -33,7 +33,7 @@ class Replica(Struct):
         unverified: DRBD considers the disk UpToDate only because it has connected to a peer without a disk.
         connected_ns: When the current or last connection was first seen.
         disconnected_ns: Since when DRBD has been seen to have no connection.
-        connected_while_fencing: DRBD has connected since the current attempt to fence the peer began.
+        void_attempt: The current attempt to fence the peer, if DRBD has connected since it began; otherwise 0.
         resumed_ns: When I/O was last seen to resume.
         spent_proof: The proof that the peer is off which no longer counts (see `replication.find_off_proof`).
         confirmed_until_ns: Until when an operator permits a promotion although the data may be stale.
@@ -48,7 +48,7 @@ class Replica(Struct):
     unverified: bool = False
     connected_ns: int = 0
     disconnected_ns: int = 0
-    connected_while_fencing: bool = False
+    void_attempt: int = 0
     resumed_ns: int = 0
     spent_proof: int = 0
     confirmed_until_ns: int = 0
@@ -92,14 +92,14 @@ class Replica(Struct):
             )
         self.reported = new
 
-    def record_fencing(self, is_fencing: bool, off_proof: int, now_ns: int) -> None:
-        """Record whether the peer is being fenced. Call this in every step, after `record_state`.
+    def record_fencing(self, attempt: int, off_proof: int, now_ns: int) -> None:
+        """Record the number of the current attempt to fence the peer, or 0. Call this after `record_state`.
 
         If DRBD connects during an attempt, its result proves nothing: the peer may have booted before it arrived.
         """
-        if self.connected_while_fencing:
+        if self.void_attempt:
             self.spent_proof = off_proof
-        self.connected_while_fencing = is_fencing and (self.connected_while_fencing or self.connected_ns == now_ns)
+        self.void_attempt = attempt if attempt == self.void_attempt or self.connected_ns == now_ns else 0
 
     def was_suspended_since(self, since_ns: int) -> bool:
         """True if I/O is suspended, or has been at some time after `since_ns`."""

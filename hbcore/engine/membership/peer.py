@@ -147,6 +147,7 @@ class PeerView(Struct):
     fenced_incarnation: int = -1  # the incarnation confirmed to be powered off; -1 if none
     fenced_ns: int = 0  # when that was confirmed
     fenced_by_device: bool = False  # that confirmation came from a fence device, not from an operator
+    confirmed_by_operator: bool = False  # the latest confirmation was an operator's, possibly after a device's
     unreachable_since_ns: int = 0  # see `hbcore.engine.membership.grace`
     fence_attempt: FenceAttempt = field(default_factory=FenceAttempt)
     created_ns: int = 0  # when this daemon created the view; it knows nothing about earlier times
@@ -320,6 +321,7 @@ class PeerView(Struct):
         """Record that the peer is confirmed to be powered off. Any later heartbeat from it revokes the confirmation."""
         self.fenced_by_device = by_device or (self.fenced and self.fenced_by_device)
         self.fenced_incarnation, self.fenced_ns = self.incarnation, at_ns
+        self.confirmed_by_operator = not by_device
 
     @property
     def fenced(self) -> bool:

@@ -76,10 +76,10 @@ def find_off_proof(state: EngineState, peer: PeerView, now_ns: int) -> int:
         off = state.overrides.get("off", peer.name)
         if off is None or not state.is_confirmed_off(peer):
             return 0
-        proof, by_device = off.version, off.by in state.config.nodes
+        proof = off.version
     else:
-        proof, by_device = peer.fenced_ns if peer.fenced else 0, peer.fenced_by_device
-    return proof if not by_device or state.config.has_power_fencing(peer.name) else 0
+        proof = peer.fenced_ns if peer.fenced else 0
+    return proof if not _is_proved_by_device(state, peer) or state.config.has_power_fencing(peer.name) else 0
 
 
 def _has_fresh_proof(state: EngineState, replica: Replica, peer: PeerView, now_ns: int) -> bool:
@@ -119,8 +119,11 @@ def collect_inputs(state: EngineState, group: Group, replica: Replica, now_ns: i
 
 
 def _is_proved_by_device(state: EngineState, peer: PeerView) -> bool:
+    """True if the latest confirmation that the peer is off came from a fence device, not from an operator."""
+    if not state.uses_majority:
+        return peer.fenced_by_device and not peer.confirmed_by_operator
     off = state.overrides.get("off", peer.name)
-    return off is not None and off.by in state.config.nodes if state.uses_majority else peer.fenced_by_device
+    return off is not None and off.by in state.config.nodes
 
 
 def _has_outlived_connection(state: EngineState, replica: Replica, peer: PeerView) -> bool:
@@ -314,7 +317,7 @@ def advance(state: EngineState, now_ns: int) -> Iterator[OutdateReplica]:
         if replica.request is not None and now_ns - replica.request.renewed_ns > REQUEST_TTL_NS:
             replica.request = None
         peer = find_peer(state, group)
-        replica.record_fencing(state.is_being_fenced(peer.name), find_off_proof(state, peer, now_ns), now_ns)
+        replica.record_fencing(state.find_fence_attempt(peer.name), find_off_proof(state, peer, now_ns), now_ns)
         report = peer.group_report(group.wire_id)
         if report is not None and (report.replicas_protected or _is_probed(report)):
             replica.peer_protected = report.replicas_protected

@@ -194,6 +194,7 @@ FIELDS: dict[type, FieldSpec] = {
             "fenced_incarnation": lambda: -1,
             "fenced_ns": int,
             "fenced_by_device": bool,
+            "confirmed_by_operator": bool,
             "unreachable_since_ns": int,
             "fence_attempt": FenceAttempt,
             "last_header": lambda: None,

@@ -101,7 +101,7 @@ class Tracker(NamedTuple):
     unverified: bool = False
     proof_spent: bool = False
     confirmed: bool = False
-    connected_while_fencing: bool = False
+    void_attempt: int = 0
 
 
 class Node(NamedTuple):
@@ -186,17 +186,17 @@ def _track(tracker: Tracker, reading: ReplicaState | None, proof: bool, fencing:
         tracker.unverified,
         spent_proof=int(tracker.proof_spent),
         confirmed_until_ns=int(tracker.confirmed),
-        connected_while_fencing=tracker.connected_while_fencing,
+        void_attempt=tracker.void_attempt,
     )
     if reading is not None:
         replica.record_state(reading, int(proof), 1)
-    replica.record_fencing(fencing, int(proof), 1)
+    replica.record_fencing(int(fencing), int(proof), 1)
     return Tracker(
         replica.reported,
         replica.unverified,
         bool(replica.spent_proof),
         bool(replica.confirmed_until_ns),
-        replica.connected_while_fencing,
+        replica.void_attempt,
     )
 
 
