@@ -192,6 +192,16 @@ def test_disk_that_was_upgraded_by_a_peer_without_a_disk_stays_unverified() -> N
     assert replica.state.disk is DiskState.UP_TO_DATE
 
 
+def test_unverified_disk_is_outdated_so_that_a_restarted_daemon_does_not_trust_it() -> None:
+    sim = ReplicatedSim(replicated_config())
+    sim.lose(1)
+    sim.until(lambda: not sim.group(2).replicas[0].state.connected)
+    upgraded = ReplicaState(DiskState.UP_TO_DATE, DiskState.DISKLESS, connected=True)
+    for state in (ReplicaState(DiskState.OUTDATED), upgraded, sim.drbd(2).state):
+        sim.node(2).send_event(ReplicaChanged(VOLUME, state))
+    sim.until(lambda: sim.drbd(2).disk is DiskState.OUTDATED, 1)
+
+
 # -- Outdating the peer ------------------------------------------------------------------------------------------------
 
 
