@@ -37,6 +37,8 @@ SECONDARY_ALARMS = (
     *NO_FAILOVER_ALARMS,
     "alarm-link",
     "alarm-interface-missing",
+    "alarm-drbd-no-eligible-node",
+    "alarm-drbd-promotion-waits",
 )
 ABSENT_STATES = ("lost", "left", "never")
 CORRELATION_WINDOW_S = 3.0  # nodes detect a partition at different times

@@ -4,6 +4,7 @@
 and execute commands, and relies on these modules for the rest:
 
 - `status` builds the cluster status and the alarms. `alarm_summary` condenses the alarms for heartbeats.
+- `replicas` builds the part of both that concerns DRBD.
 - `peer_clients` fetches events, script output, history and load balancer status from other nodes through the tunnel.
 - `config_worker` reads and changes the configuration in helper processes.
 - `agent_info` converts resource agent metadata.
