@@ -34,7 +34,7 @@ from hbtui.views.rows import Cell
 from hbtui.widgets.bar import Bar
 from hbtui.widgets.line_view import LineView
 from screens.actions import demo as demo_actions
-from screens.actions import edit_group, group, history, membership, node, resource, session, setup
+from screens.actions import drbd, edit_group, group, history, membership, node, resource, session, setup
 from screens.actions import filter as filter_actions
 from screens.base import BaseApp, UiAction, View
 from screens.dashboard import Dashboard
@@ -61,7 +61,9 @@ TICK_S = 0.25  # the one timer of an idle TUI
 
 TABS = (OverviewTab, EventsTab, NetworkTab, FencingTab, LoadBalancerTab, ConfigurationTab, RisksTab)
 PAGES = (AlarmsPage, ClustersPage, OverridesPage, SettingsPage, WhatIfPage)  # those with actions of their own
-ACTION_MODULES = (filter_actions, node, group, resource, edit_group, membership, history, session, setup, demo_actions)
+ACTION_MODULES = (
+    filter_actions, node, drbd, group, resource, edit_group, membership, history, session, setup, demo_actions
+)  # fmt: skip
 
 
 class HbApp(BaseApp):

@@ -78,14 +78,14 @@ def _is_address(name: str) -> bool:
         return False
 
 
-def resolve_cluster_group(given: str, status: ClusterStatus) -> str:
-    """Return the group of a running cluster that `given` refers to.
+def resolve_cluster_group(given: str, status: ClusterStatus, *, allow_prefix: bool = True) -> str:
+    """Return the group of a running cluster that `given` refers to. `allow_prefix` is as for `resolve_group`.
 
     Raises:
         ControlError: As for `resolve_group`, or `group-of-resource` if `given` is the name of a resource.
     """
     try:
-        return resolve_group(given, {g.name: g.title for g in status.groups})
+        return resolve_group(given, {g.name: g.title for g in status.groups}, allow_prefix=allow_prefix)
     except ControlError:
         matches = [g.display_name for g in status.groups if any(r.name == given for r in g.resources)]
         if not matches:

@@ -53,6 +53,7 @@ from hbcore.api.schema import (
     OutputParams,
     PlannedEffect,
     QueryParams,
+    RecoveryEventParams,
     RequestParams,
     Role,
     SecretsParams,
@@ -114,6 +115,8 @@ METHODS: dict[str, MethodSpec] = {
     "secrets": MethodSpec(SecretsParams, SecretsResult, "admin", is_config=True),
     "reload": MethodSpec(EmptyPayload, EmptyPayload, "admin", is_config=True),
     "config-applied": MethodSpec(AppliedConfigParams, EmptyPayload, "admin", is_config=True),
+    # The job that resolves a DRBD split brain calls this on its own node.
+    "log-recovery": MethodSpec(RecoveryEventParams, EmptyPayload, "admin", is_config=True),
 }
 CONFIG_METHODS = tuple(name for name, method in METHODS.items() if method.is_config)
 REQUEST_METHODS = tuple(name for name, method in METHODS.items() if issubclass(method.params, RequestParams))
@@ -127,8 +130,8 @@ ROLE_RANK: dict[Role, int] = {"viewer": 0, "operator": 1, "admin": 2}
 MAX_REQUEST_BYTES: dict[Role, int] = {"viewer": 16 << 10, "operator": 16 << 10, "admin": 640 << 10}
 
 
-# Values of `Action.verb` that are part of a configuration change, and therefore require the admin role.
-ADMIN_VERBS = ("group-inherit",)
+# Values of `Action.verb` that require the admin role, because they are part of a configuration change or give up data.
+ADMIN_VERBS = ("group-inherit", "drbd-promote")
 
 
 def require_role(role: Role, method: str) -> None:

@@ -919,7 +919,8 @@ class Action(ApiStruct, frozen=True, kw_only=True):
             "group-clear": Do both "group-unpin" and "cleanup".
             "fence": Fence `node`.
             "force-quorum": Let the responding node run groups without a majority.
-            "drbd-promote": Start `group` on the responding node, although its DRBD replica may be stale.
+            "drbd-promote": Start `group` on the responding node, although its DRBD replica may be stale. Requires
+                admin.
             "maintenance-on", "maintenance-off": Begin or end the maintenance of `node`, `group` or else the cluster.
             "acknowledge": Record that an operator has seen `alarm`.
             "group-inherit": Transfer overrides to `group` when a configuration change renames it. Requires admin.
@@ -1352,6 +1353,26 @@ class AppliedConfigParams(ApiStruct, frozen=True, kw_only=True):
     version: int
     by: str
     down: list[str] = []
+
+
+class RecoveryEventParams(ApiStruct, frozen=True, kw_only=True):
+    """Parameters of "log-recovery", which logs a stage of the recovery from a DRBD split brain.
+
+    Attributes:
+        stage: "confirmed" before anything is discarded, and then "resolved" or "failed".
+        group: The `GroupStatus.name` of the group.
+        discarded: The node whose copy is overwritten.
+        kept: The node whose copy is kept.
+        by: The user who confirmed the recovery.
+        reason: That user's comment.
+    """
+
+    stage: Literal["confirmed", "resolved", "failed"]
+    group: str
+    discarded: str
+    kept: str
+    by: str
+    reason: str = ""
 
 
 class ConfigFinding(TextStruct, frozen=True, kw_only=True):

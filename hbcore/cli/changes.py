@@ -1,7 +1,7 @@
 """Preview a change request, ask for confirmation, apply it and print the result.
 
 On a terminal, nothing is changed until the user confirms, unless --yes or --json is given. Without a terminal, the
-command itself counts as confirmation.
+command itself counts as confirmation, unless the change destroys data: that requires a typed name or --yes.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.schema import ApplyResult, DraftResult, Message
 from hbcore.cli import render
 from hbcore.cli.command import Invocation
-from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask_yes_no, print_json, print_lines, print_notice
+from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask, ask_yes_no, print_json, print_lines, print_notice
 from hbcore.messages import format_message
 
 T = TypeVar("T")
@@ -31,40 +31,55 @@ def run_query(invocation: Invocation, request: QueryRequest[T]) -> T:
         return channel.query(request)
 
 
-def run_change(invocation: Invocation, request: ChangeRequest) -> int:
+def run_change(invocation: Invocation, request: ChangeRequest, *, confirm_name: str = "") -> int:
     """Make a change on the invocation's target, and return the exit code.
+
+    For a change that destroys data, `confirm_name` is the name that the user must type unless --yes is given.
 
     Raises:
         ControlError: The change was refused or declined, or failed before anything was changed.
     """
     with invocation.open_channel() as channel:
-        return review_and_apply(invocation, channel, request)
+        return review_and_apply(invocation, channel, request, confirm_name=confirm_name)
 
 
-def review_and_apply(invocation: Invocation, channel: AdminChannel, request: ChangeRequest) -> int:
+def review_and_apply(
+    invocation: Invocation, channel: AdminChannel, request: ChangeRequest, *, confirm_name: str = ""
+) -> int:
     """Like `run_change`, on a channel that is already open."""
     preview = channel.preview(request)
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
         return channel.apply(request, preview.base, on_progress, reason=invocation.reason, wait=invocation.wait)
 
-    return review_plan(invocation, ChangePlan(preview, apply))
+    return review_plan(invocation, ChangePlan(preview, apply), confirm_name=confirm_name)
 
 
-def review_plan(invocation: Invocation, plan: ChangePlan) -> int:
+def review_plan(invocation: Invocation, plan: ChangePlan, *, confirm_name: str = "") -> int:
     """Like `run_change`, for a plan that was made in this process, such as one that involves several hosts."""
     preview, result = plan.preview, ApplyResult()
     _raise_refusal(preview.refusal)
     if not invocation.json and not preview.has_errors:
         print_lines(format_preview(preview))
     if preview.changed and not preview.has_errors and not invocation.dry_run:
-        if invocation.is_interactive and not ask_yes_no(format_message("action-confirm")):
-            raise ControlError("action-no-changes")
+        _require_confirmation(invocation, confirm_name)
         result = plan.apply(lambda message: None if invocation.json else print_notice(message.text))
         if not result.changed:
             _raise_refusal(result.refusal)
     _print_outcome(invocation, preview, result)
     return EXIT_FAILURE if preview.has_errors or result.refusal else EXIT_OK
+
+
+def _require_confirmation(invocation: Invocation, name: str) -> None:
+    if not invocation.is_interactive:
+        if name and not invocation.yes:
+            raise ControlError("data-loss-unconfirmed")
+    elif not (
+        ask(format_message("action-type-name", name=name)) == name
+        if name
+        else ask_yes_no(format_message("action-confirm"))
+    ):
+        raise ControlError("action-no-changes")
 
 
 def _raise_refusal(refusal: Message | None) -> None:

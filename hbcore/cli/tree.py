@@ -127,6 +127,8 @@ COMMANDS = {
     "lb restore": "configure.lvs:restore",
     "lb setup-backend": "install.real_server:setup_backend",
     "drbd status": "operate.replicas:status",
+    "drbd promote": "operate.drbd_recovery:promote",
+    "drbd recover": "operate.drbd_recovery:recover",
     "drbd fence-peer": "operate.fence_peer:fence_peer",
     "simulate node-loss": "operate.actions:node_loss",
     "simulate drill": "diagnose.drill:drill",

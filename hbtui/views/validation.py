@@ -11,7 +11,7 @@ from hbtui.views.glyphs import Tone
 FINDING_TONES: dict[str, Tone] = {"error": "bad", "warning": "warn", "note": "muted"}  # most severe first
 # These notes of `hbctl check` describe the configuration, and call for no decision about a change.
 _ROUTINE_NOTE_CODES = ("group-exclusivity", "profile-defaults")
-_ROUTINE_RESULT_CODES = ("review-written", "review-loaded", "pcmk-cib-updated", "fence-checked")
+_ROUTINE_RESULT_CODES = ("review-written", "review-loaded", "pcmk-cib-updated", "fence-checked", "recover-in-sync")
 
 
 def needs_review(draft: DraftResult) -> bool:

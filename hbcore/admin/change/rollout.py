@@ -19,11 +19,13 @@ import msgspec
 
 from hbcore.admin import local_daemon, service
 from hbcore.admin.change.transition import Transition
+from hbcore.api.client.changes import apply_and_follow, build_apply_params
 from hbcore.api.client.public import RELOAD_TIMEOUT_S, ApiClient, ConnectionTarget, ControlError, connect
-from hbcore.api.requests.base import QueryRequest
+from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.schema import (
     Action,
     AppliedConfigParams,
+    ApplyResult,
     ClusterEvent,
     ClusterStatus,
     ConfigVersionInfo,
@@ -31,6 +33,7 @@ from hbcore.api.schema import (
     GroupStatus,
     HaCfChange,
     LvsDirector,
+    Message,
     NodeChange,
     NodeInventory,
     PlannedEffect,
@@ -370,6 +373,28 @@ class Rollout:
     def fetch_status(self, node: str) -> ClusterStatus:
         """Return the status as this node or a peer sees it. Raises ControlError on failure."""
         return local_daemon.get_status() if node == self.local_node else self._call_peer(node, ApiClient.get_status)
+
+    def apply_on_peer(
+        self, node: str, request: ChangeRequest, base: str, on_progress: Callable[[Message], object], *, wait: bool
+    ) -> ApplyResult:
+        """Have a peer apply its own part of a change (`local_only`) as a job, and wait for the result.
+
+        Raises:
+            ControlError: The job was not started, or its outcome is unknown.
+        """
+        params = msgspec.structs.replace(build_apply_params(request, base, wait=wait), local_only=True)
+        target = ConnectionTarget(socket=node_socket_path(self._runtime_dir, node))
+
+        async def follow() -> ApplyResult:
+            async with contextlib.AsyncExitStack() as connection:
+
+                async def reconnect() -> ApiClient:
+                    await connection.aclose()
+                    return await connection.enter_async_context(connect(target, tool="hbctl"))
+
+                return await apply_and_follow(reconnect, params, on_progress)
+
+        return asyncio.run(follow())
 
     def await_links(self, transition: Transition) -> None:
         """After a reload, wait until heartbeats arrive on all new links and on those that worked before.

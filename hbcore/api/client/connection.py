@@ -70,6 +70,7 @@ from hbcore.api.schema import (
     OutputParams,
     PlannedEffect,
     QueryParams,
+    RecoveryEventParams,
     Role,
     RpcRequest,
     RpcResponse,
@@ -258,6 +259,10 @@ class ApiClient:
     async def log_applied_config(self, params: AppliedConfigParams) -> None:
         """Have the node log that the cluster has loaded a configuration version."""
         await self._call("config-applied", params, EmptyPayload, CONFIG_TIMEOUT_S)
+
+    async def log_recovery(self, params: RecoveryEventParams) -> None:
+        """Have the node log a stage of the recovery from a DRBD split brain."""
+        await self._call("log-recovery", params, EmptyPayload, CONFIG_TIMEOUT_S)
 
     async def install_config(self, version: ConfigVersionInfo, base: str, ha_cf_base: str = "") -> InstallConfigResult:
         """Install a configuration version on the node, if its current files have the digest `base`."""

@@ -5,7 +5,7 @@ is already in force succeeds once that postcondition holds. `simulate node-loss`
 
 On a terminal, an action that is risky or interrupts a service runs only after the user has confirmed its plan, unless
 --yes or --json is given. Without a terminal there are no prompts: the command itself counts as confirmation, including
-`fence confirm`. The exception is force-quorum, which then requires --yes.
+`fence confirm`. The exceptions are force-quorum and `drbd promote`, which then require --yes.
 """
 
 from __future__ import annotations
@@ -39,6 +39,8 @@ SCOPES = get_args(Scope)
 MODES = ("on", "off")
 # As `Action.node`, stands for the connected node until names are resolved. No command line can contain it.
 THIS_NODE = "\0"
+# The verbs that are refused without a prompt or --yes, and the message code of that refusal.
+UNCONFIRMED_ERRORS = {"force-quorum": "force-unconfirmed", "drbd-promote": "data-loss-unconfirmed"}
 
 
 def _parse_duration(ctx: click.Context, param: click.Parameter, text: str | None) -> int:
@@ -257,7 +259,7 @@ def resolve_names(action: Action, status: ClusterStatus) -> Action:
     """
     node, group, resource = action.node, action.group, action.resource
     if group is not None:
-        group = name_matching.resolve_cluster_group(group, status)
+        group = name_matching.resolve_cluster_group(group, status, allow_prefix=action.verb != "drbd-promote")
     if resource is not None:
         group, resource = name_matching.resolve_resource(resource, group, status)
     if node == THIS_NODE:
@@ -293,8 +295,8 @@ def run_action(invocation: Invocation, action: Action, *, compat: bool = False) 
                 if not confirm_plan(plan, request, names):
                     return EXIT_FAILURE
                 request = replace(request, generation=plan.generation)
-        elif request.verb == "force-quorum" and not invocation.yes:
-            raise ControlError("force-unconfirmed")
+        elif request.verb in UNCONFIRMED_ERRORS and not invocation.yes:
+            raise ControlError(UNCONFIRMED_ERRORS[request.verb])
         response = await client.execute_action(request)
         plan, result = response.plan, None
         refusal = plan.refusal or (plan.unchanged if compat else None)

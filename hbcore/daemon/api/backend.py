@@ -264,7 +264,16 @@ class DaemonBackend:
             args = (("version", str(params.version)), ("user", params.by), ("nodes", ", ".join(params.down)))
             self._event_log.write(LogEvent(code, args, kind="config"))
             return schema.EmptyPayload()
+        if isinstance(params, schema.RecoveryEventParams):
+            self._log_recovery(params)
+            return schema.EmptyPayload()
         return await self._config_worker.call(method, params)
+
+    def _log_recovery(self, params: schema.RecoveryEventParams) -> None:
+        args = (("group", params.group), ("discarded", params.discarded), ("kept", params.kept))
+        actor = events.Actor(name=params.by, reason=params.reason)
+        severity = "error" if params.stage == "failed" else "warning"
+        self._event_log.write(LogEvent(f"split-brain-{params.stage}", args, severity, about=params.group, actor=actor))
 
     def _forecast_config(self, params: schema.ForecastParams) -> list[schema.PlannedEffect]:
         state, now_ns = self._engine.state, clock.now_ns()

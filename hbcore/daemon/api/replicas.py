@@ -12,13 +12,12 @@ from msgspec.structs import replace
 
 from hbcore.api.schema import Message, ReplicaStatus, ReplicationState
 from hbcore.drbd.details import ReplicaDetails
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.groups.replicas import Replica
 from hbcore.engine.policy import replication
 from hbcore.engine.policy.replication_rules import ExclusionStep, decide_exclusion
-from hbcore.engine.state import ACTIVE_STATES, EngineState
+from hbcore.engine.state import EngineState
 from hbcore.messages.coded_text import coded
 from hbcore.model.replication import DiskState
 
@@ -115,25 +114,6 @@ def list_unread_resources(state: EngineState, group: Group, details: Mapping[str
         for name, item in local.items()
         if item is None or (item.state.disk is DiskState.UNKNOWN and not item.error)
     ]
-
-
-def find_start_obstacle(state: EngineState, group: Group, now_ns: int) -> tuple[str, str] | None:
-    """Return (blocker, node) if no node can start the group, and that node's replica is the reason; otherwise None.
-
-    This node's own reason comes first, because it is more precise than what a peer's heartbeats say.
-    """
-    if not group.replicas or not state.is_enabled(group.name) or state.maintenance_of(group.name) is not None:
-        return None
-    nodes, live = group.definition.prefer, state.live_peers(now_ns)
-    run_states = [report.state for node, report in state.peer_reports(group).items() if node in live]
-    if any(run_state in ACTIVE_STATES for run_state in (group.lifecycle.run_state, *run_states)):
-        return None
-    if not all(state.find_blocker(node, group, now_ns, CONSTRAINT_BLOCKERS) for node in nodes):
-        return None
-    if code := replication.find_local_blocker(state, group, now_ns):
-        return code, state.node_name
-    blocked = (node for node in nodes if node in live and replication.is_blocked_on(state, group, node, now_ns))
-    return next(((Blocker.PEER_REPLICA_NOT_IN_SYNC, node) for node in blocked), None)
 
 
 # -- Alarms ------------------------------------------------------------------------------------------------------------

@@ -581,7 +581,7 @@ def _list_reasons(state: EngineState, group: Group, location: str, inputs: Statu
 
 def _explain_missing_replica(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int) -> Message | None:
     """Return why no reachable node has a DRBD replica on which the stopped group may start; None if one has."""
-    obstacle = replicas.find_start_obstacle(state, group, now_ns)
+    obstacle = replication.find_start_obstacle(state, group, now_ns)
     if obstacle is None or (not group.is_owner and _explain_not_running(state, group, now_ns) in STILL_SERVED_CODES):
         return None
     code, node = obstacle

@@ -609,6 +609,15 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
             raise CommandRefusedError("start-no-healthy-node", group=group.name)
         waiting = PlanStep("blocked", group.name, state.preferred_node(group), code="no-healthy-node")
         return CommandPlan(command, (waiting,), level=1, overrides=(("run", group.name, "", 0),), undo=undo)
+    if obstacle := replication.find_start_obstacle(state, group, now_ns):
+        raise CommandRefusedError("start-no-replica", group=group.name, node=obstacle[1], reason=obstacle[0])
+    blocker = "" if state.is_enabled(group.name) else replication.find_local_blocker(state, group, now_ns)
+    if blocker and (
+        blocker == Blocker.REPLICA_SPLIT_BRAIN or not replication.find_peer(state, group).is_in_contact(now_ns)
+    ):
+        # The stop is still lifted, because `hbctl drbd promote` does not start a stopped group.
+        waiting = PlanStep("blocked", group.name, state.node_name, code=blocker)
+        return CommandPlan(command, (waiting,), level=1, overrides=(("run", group.name, "", 0),), undo=undo)
     if state.is_enabled(group.name):
         return _plan_start_retry(state, command, group, location, now_ns)
     can_replicate = state.uses_majority or state.peer.state(now_ns) is PeerState.TWO_WAY
@@ -636,6 +645,8 @@ def _choose_start_node(state: EngineState, group: Group, location: str, now_ns: 
     `location` is the node that holds the group, or "".
     """
     if location or not state.quorum_forced:
+        if replication.find_local_blocker(state, group, now_ns):
+            return replication.find_peer(state, group).name
         live = (node for node in health.list_live_nodes(state, group, now_ns) if not state.is_standby(node))
         nodes = (location or state.failback_node(group), *live)
         promotable = [node for node in nodes if not replication.is_blocked_on(state, group, node, now_ns)]

@@ -18,7 +18,7 @@ from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.operator.restart import RESTART_OVERRIDE, RestartStage, parse_value
-from hbcore.engine.policy import health, maintenance
+from hbcore.engine.policy import health, maintenance, replication
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.model.commands import CommandPlan, CommandVerb, MessageArgs
@@ -138,12 +138,29 @@ def _check_planned_locations(state: EngineState, pending: PendingCommand, now_ns
             yield from _find_failed_stops(state, group, states)
             if states.get(node) is GroupRunState.FAILED:
                 yield _unmet("start-failed-on-node", final=True, group=name, node=node)
-            elif group.replicas and state.find_blocker(node, group, now_ns) in REPLICA_BLOCKERS:
-                yield _unmet("replica-not-eligible", final=True, group=name, node=node)
+            elif group.replicas and (blocker := state.find_blocker(node, group, now_ns)) in REPLICA_BLOCKERS:
+                yield _explain_replica_blocker(group, blocker, node)
             elif _is_passed_over(state, group, node, now_ns):
                 yield _unmet("check-failed-on-node", final=True, group=name, node=node)
             else:
                 yield _unmet("not-started-on-node", group=name, node=node, state=group.lifecycle.run_state.name.lower())
+
+
+def _explain_replica_blocker(group: Group, blocker: str, node: str) -> Unmet:
+    """Return the failure for a replica on `node` that must not be promoted."""
+    partner = next(other for other in group.definition.prefer if other != node)
+    return _unmet(f"why-{blocker}", final=True, group=group.name, peer=node, replica_node=node, partner_node=partner)
+
+
+def _check_replica_eligible(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
+    """Check that a group that should run is not kept down by DRBD, which no start or cleanup overrides."""
+    group = state.groups[pending.plan.command.group]
+    if (obstacle := replication.find_start_obstacle(state, group, now_ns)) is None:
+        return
+    if GroupRunState.UNKNOWN in _current_states(state, group, now_ns).values():  # a peer may yet become ready
+        yield _unmet("not-started-yet", group=group.name)
+    else:
+        yield _explain_replica_blocker(group, *obstacle)
 
 
 def _is_passed_over(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
@@ -332,12 +349,12 @@ POSTCONDITIONS: dict[CommandVerb, tuple[Check, ...]] = {
     CommandVerb.ONLINE: (_check_planned_locations,),
     CommandVerb.TAKEOVER: (_check_planned_locations,),
     CommandVerb.MOVE: (_check_planned_locations,),
-    CommandVerb.START: (_check_group_runs,),
+    CommandVerb.START: (_check_replica_eligible, _check_group_runs),
     CommandVerb.STOP: (_check_group_stopped,),
     CommandVerb.RESTART: (_check_group_restarted, _check_planned_locations),
     CommandVerb.UNPIN: (_check_planned_locations,),
-    CommandVerb.CLEAR: (_check_planned_locations, _check_group_recovered),
-    CommandVerb.CLEANUP: (_check_planned_locations, _check_group_recovered),
+    CommandVerb.CLEAR: (_check_replica_eligible, _check_planned_locations, _check_group_recovered),
+    CommandVerb.CLEANUP: (_check_replica_eligible, _check_planned_locations, _check_group_recovered),
     CommandVerb.INHERIT: (),  # its overrides are its whole effect
     CommandVerb.FENCE: (_check_node_off, _check_planned_locations),
     CommandVerb.FORCE_QUORUM: (_check_quorum, _check_planned_locations),

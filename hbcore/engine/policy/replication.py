@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, TypeGuard
 
-from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
 from hbcore.engine.groups.replicas import ExclusionRequest, Replica
 from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.membership import grace
@@ -37,6 +37,7 @@ OUTDATE_RETRY_NS = SECOND
 CONFIRMATION_TTL_NS = 600 * SECOND  # long enough for fencing and a takeover
 HANDOVER_WAIT_NS = 20 * SECOND  # how long a shutdown waits for the peer's promotion
 
+_INACTIVE_STATES = frozenset({GroupRunState.STOPPED, GroupRunState.FAILED, GroupRunState.UNKNOWN})
 _RESULTS = {
     ExclusionStep.REPORT_OUTDATED: ExclusionResult.PEER_OUTDATED,
     ExclusionStep.REPORT_OFF: ExclusionResult.PEER_OFF,
@@ -180,6 +181,25 @@ def is_blocked_on(state: EngineState, group: Group, node: str, now_ns: int) -> b
         return bool(find_local_blocker(state, group, now_ns))
     report = state.peers[node].group_report(group.wire_id)
     return report is not None and report.replicas_blocked
+
+
+def find_start_obstacle(state: EngineState, group: Group, now_ns: int) -> tuple[str, str] | None:
+    """Return (blocker, node) if no node can start the group, and that node's replica is the reason; otherwise None.
+
+    This node's own reason comes first, because it is more precise than what a peer's heartbeats say.
+    """
+    if not group.replicas or not state.is_enabled(group.name) or state.maintenance_of(group.name) is not None:
+        return None
+    nodes, live = group.definition.prefer, state.live_peers(now_ns)
+    run_states = [report.state for node, report in state.peer_reports(group).items() if node in live]
+    if not _INACTIVE_STATES.issuperset((group.lifecycle.run_state, *run_states)):
+        return None
+    if not all(state.find_blocker(node, group, now_ns, CONSTRAINT_BLOCKERS) for node in nodes):
+        return None
+    if code := find_local_blocker(state, group, now_ns):
+        return code, state.node_name
+    blocked = (node for node in nodes if node in live and is_blocked_on(state, group, node, now_ns))
+    return next(((Blocker.PEER_REPLICA_NOT_IN_SYNC, node) for node in blocked), None)
 
 
 def has_only_current_copy(group: Group) -> bool:

@@ -16,7 +16,7 @@ MESSAGES: dict[str, str] = {
     "why-peer-replica-not-in-sync": "the DRBD replica on {peer} is not connected and UpToDate",
     "why-start-replica-refused": "its DRBD replica could not be promoted safely",
     "cause-start-replica-refused": "DRBD replica not current",
-    "replica-not-eligible": "{group} cannot start on {node}, because its DRBD replica is not known to be current",
+    "start-no-replica": "{group} cannot start: {reason}",
     # Why DRBD's configuration does not protect a resource
     "drbd-config-undefined": "DRBD resource {name} is not defined for this host: check the name and the `on` sections "
     "in /etc/drbd.d",
@@ -177,4 +177,80 @@ MESSAGES: dict[str, str] = {
     "promote-may-lose-writes": "if {other} acknowledged writes after replication stopped, they will be missing",
     "promote-may-split": "if the copies differ when {other} returns, DRBD reports a split brain, and one of them has "
     "to be discarded",
+    "data-loss-unconfirmed": "this command can lose data and needs confirmation: run it in a terminal, or add --yes",
+    "help-drbd-promote": "Start a group on this node although its DRBD replica may lack acknowledged writes. Use it "
+    "only if the node with the current copy cannot be brought back.",
+    "example-drbd-promote": "hbctl drbd promote db --dry-run\nhbctl drbd promote db --reason 'node1 is destroyed'",
+    "tui-title-drbd-promote": "Promote stale data of {group} on {node}",
+    "tui-promote-other-node": "Only the node itself can promote its replica. Connect to {node} to do that.",
+    # Recovery from a split brain
+    "help-drbd-recover": "Compare the two copies after a DRBD split brain, and discard the one that you name. Without "
+    "--discard, nothing is changed.",
+    "help-drbd-discard": "the node whose changes since the split are lost; its copy is overwritten with the other one",
+    "example-drbd-recover": "hbctl drbd recover db\nhbctl drbd recover db --discard node2",
+    "copy-runs-group": "Runs the group",
+    "copy-yes": "yes",
+    "copy-no": "no",
+    "copy-started": "Last became primary",
+    "copy-stopped": "Stopped cleanly",
+    "copy-role": "{name} role",
+    "copy-disk": "{name} disk state",
+    "copy-connection": "{name} connection",
+    "copy-changed": "{name} changed since the split",
+    "copy-backing-device": "{name} backing device",
+    "copy-current-uuid": "{name} current UUID",
+    "copy-bitmap-uuid": "{name} bitmap UUID",
+    "recover-choose": "Both nodes have modified {resources}, and the changes cannot be merged. The amount does not "
+    "show which copy matters more. Decide which one to discard.",
+    "recover-no-split-brain": "The copies of {group} have not diverged, so there is nothing to discard. If DRBD is "
+    "StandAlone, run `drbdadm connect` for its resource on that node.",
+    "recover-unreachable": "{node} cannot be examined: {error}. To recover by hand, run `drbdadm disconnect "
+    "{resources}` and `drbdadm connect --discard-my-data {resources}` on the node whose changes are to be lost, which "
+    "must be Secondary. Then run `drbdadm connect {resources}` on the other node, if it is StandAlone.",
+    "recover-node-down": "it is down, or its hbcored is not running",
+    "recover-no-copy": "{node} has no copy of {group}. Name one of {nodes}.",
+    "recover-no-disk": "DRBD resource {resource} is down or has no disk on {node}. Run `drbdadm adjust {resource}` "
+    "there.",
+    "recover-volumes-differ": "DRBD resource {resource} does not have the same volumes on both nodes: see `hbctl "
+    "doctor`.",
+    "recover-runs-group": "{node} runs {group}, so its copy cannot be discarded. Run `hbctl group stop {group}`, "
+    "repeat this command, and then run `hbctl group start {group}`.",
+    "recover-primary": "DRBD resource {resource} is Primary on {node}, so its copy cannot be discarded. Stop what uses "
+    "it, and run `drbdadm secondary {resource}` there.",
+    "recover-unusable": "The copy of {resource} on {node} is {disk}, so it cannot replace the other one.",
+    "recover-policy": "With `{options}`, DRBD could decide by itself which copy of {resource} to discard. Remove that "
+    "from its configuration on both nodes, run `drbdadm adjust {resource}` on both, and repeat this command.",
+    "recover-mixed": "Only {node} has modified {device}, so DRBD would keep that volume and mix the two copies. To "
+    "discard it too, run `drbdadm invalidate {device}` on {node}, and repeat this command.",
+    "recover-step-discard": "Discard the copy of {resource} on {node} ({devices}), with {amount} changed since the "
+    "split",
+    "recover-step-resync": "Overwrite it with the copy on {node}",
+    "recover-loses-writes": "Everything that {node} has written since the split is lost, and cannot be restored.",
+    "recover-back-up": "Take a snapshot or a backup of {devices} on {node} first.",
+    "recover-keeps-outdated": "The copy on {node} is marked as {disk}. It becomes the current one.",
+    "recover-changed": "The copies have changed since the preview, and nothing was discarded. Compare them again.",
+    "recover-waiting": "{node} is ready to discard its copy, and waits for the connection",
+    "recover-connecting": "Connecting {node}",
+    "recover-resyncing": "Resyncing {node}: {percent} %",
+    "recover-no-connection": "DRBD did not begin the resync within {seconds} s. Check the replication link and the "
+    "kernel log of {node}, and repeat this command.",
+    "recover-refused": "DRBD has refused the resync, for example because the copies have no common ancestor. The "
+    "kernel log of {node} has the reason.",
+    "recover-promoted": "{node} was promoted in the meantime, which canceled the recovery. Compare the copies again.",
+    "recover-wrong-direction": "DRBD began to resync from {node} instead of to it. Check `hbctl drbd status` and the "
+    "kernel log before you continue.",
+    "recover-still-armed": "{node} could not be disconnected, and still discards its copy at the next connection: "
+    "{error}. To prevent that, run `drbdadm disconnect {resource}` there.",
+    "recover-resync-interrupted": "The resync of {node} was interrupted. It resumes when DRBD reconnects: see `hbctl "
+    "drbd status`.",
+    "recover-in-sync": "The split brain is resolved: {discarded} is in sync with {kept}.",
+    "recover-resync-continues": "The split brain is resolved: {discarded} is being resynced from {kept}, and can take "
+    "over once that has finished. See `hbctl drbd status`.",
+    "recover-start-group": "{group} is stopped. Start it with `hbctl group start {group}`.",
+    "split-brain-confirmed": "{group}: discarding the DRBD copy on {discarded} in favor of that on {kept}",
+    "split-brain-resolved": "{group}: DRBD split brain resolved; the copy on {kept} overwrites that on {discarded}",
+    "split-brain-failed": "{group}: the recovery from the DRBD split brain has failed",
+    "tui-recover-title": "DRBD split brain of {group}",
+    "tui-recover-choice": "Discard {node}",
+    "tui-recover-confirm": "Discard the data of {group} on {node}",
 }

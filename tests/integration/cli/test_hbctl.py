@@ -116,6 +116,7 @@ def test_command_line_maps_to_its_action(served: ServerThread, words: list[str],
         Action(verb="maintenance-off", group="vip"),
         Action(verb="fence", node=NODE2, confirm_off=True),
         Action(verb="force-quorum", node=NODE1),
+        Action(verb="drbd-promote", group="vip", node=NODE1),
     ],
     ids=lambda action: format_action(action, {}),
 )
@@ -124,6 +125,12 @@ def test_equivalent_command_sends_the_same_action(served: ServerThread, action: 
     served.cluster.current_status = replace(status, groups=[replace(status.groups[0], title="web shop")])
     result = served.hbctl(*shlex.split(format_action(action, {"vip": "web shop"}))[1:], "--yes")
     assert served.cluster.actions == [replace(action, tool="hbctl")], result
+
+
+def test_stale_promotion_needs_yes_without_a_terminal(served: ServerThread) -> None:
+    result = served.hbctl("drbd", "promote", "vip", "--json", stdin="vip\n")
+    assert json.loads(result.stdout)["error"]["code"] == "data-loss-unconfirmed"
+    assert (result.returncode, served.cluster.actions) == (1, [])
 
 
 def test_list_and_show_print_parts_of_the_status(served: ServerThread) -> None:

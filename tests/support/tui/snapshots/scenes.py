@@ -13,6 +13,7 @@ from hbcore.api.client.public import UnknownHostKey
 from hbtui.demo import Demo, DemoClientStats, DemoLabState, DemoNodeState
 from screens.dialogs.host_key import HostKeyDialog
 from screens.dialogs.loading import LoadingDialog
+from screens.dialogs.split_brain import SplitBrainDialog
 from screens.group_wizard import GroupWizard
 from screens.setup.flow import Flow, FormStep
 from screens.tabs.configuration import ConfigurationTab
@@ -20,6 +21,7 @@ from tests.support.tui.pilot import NARROW, WIDE
 from tests.support.tui.snapshots.cluster import CACHE, DB, LOST_NODE, NODES, WEB
 from tests.support.tui.snapshots.hosts import configure_this_host
 from tests.support.tui.snapshots.recorder import Recorder, Tour
+from tests.support.tui.split_brain import build_comparison
 
 HOST_KEY = UnknownHostKey("node2", 22, "ssh-ed25519", "SHA256:uNiVztksCsDhcc0u9e8BujQXVUpKZIDTMczCvj3tD2s", "node2")
 FLOW_VALUES = {"nodes": "root@node1 root@node2", "host": "root@node4", "address": "192.168.100.100"}
@@ -82,6 +84,8 @@ async def visit_commands(tui: Recorder) -> None:
     await tui.press("escape")
     await tui.call(tui.app.push_screen, HostKeyDialog(HOST_KEY))
     await tui.capture_dialog("host key")
+    await tui.call(tui.app.push_screen, SplitBrainDialog(build_comparison("db", *NODES[:2])))
+    await tui.capture_dialog("DRBD split brain")
 
 
 async def visit_forms(tui: Recorder) -> None:

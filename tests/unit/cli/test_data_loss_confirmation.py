@@ -1,0 +1,43 @@
+"""A change that destroys data is applied only after a typed name or --yes."""
+
+from __future__ import annotations
+
+import contextlib
+import io
+
+import pytest
+
+from hbcore.admin.dispatch import ChangePlan, ProgressCallback
+from hbcore.api.errors import ControlError, make_message
+from hbcore.api.schema import ApplyResult, DraftResult
+from hbcore.cli.changes import review_plan
+from hbcore.cli.command import Invocation
+
+
+@pytest.mark.parametrize(
+    ("invocation", "typed", "is_applied"),
+    [
+        (Invocation(), "node1", True),
+        (Invocation(), "y", False),
+        (Invocation(), "node2", False),
+        (Invocation(json=True), "node1", False),
+        (Invocation(), None, False),  # no terminal
+        (Invocation(yes=True), None, True),
+        (Invocation(yes=True, dry_run=True), None, False),
+    ],
+)
+def test_change_needs_the_name_or_yes(
+    invocation: Invocation, typed: str | None, is_applied: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("hbcore.cli.output.has_terminal", lambda: typed is not None)
+    monkeypatch.setattr("sys.stdin", io.StringIO(f"{typed or 'node1'}\n"))
+    results = []
+
+    def apply(on_progress: ProgressCallback) -> ApplyResult:
+        results.append(ApplyResult(changed=True))
+        return results[-1]
+
+    preview = DraftResult(command="", steps=[make_message("recover-step-resync", node="node2")])
+    with contextlib.suppress(ControlError):
+        review_plan(invocation, ChangePlan(preview, apply), confirm_name="node1")
+    assert bool(results) == is_applied
