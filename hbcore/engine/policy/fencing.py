@@ -205,6 +205,8 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
         return None
     if replication.needs_fencing(state, group, peer, now_ns):
         return FenceCause.REPLICA
+    if peer.state(now_ns) is PeerState.LOST and replication.is_peer_booting(state, group, peer, now_ns):
+        return None
     cause = None
     if _is_blocked_on(peer, group, now_ns):
         cause = FenceCause.STOP_FAILED if _is_expendable(state, peer, now_ns) else None

@@ -35,6 +35,7 @@ ASK, DONE = "ask:", "done:"
 REQUEST_TTL_NS = 15 * SECOND  # a handler that has not asked for this long has exited
 OUTDATE_RETRY_NS = SECOND
 CONFIRMATION_TTL_NS = 600 * SECOND  # long enough for fencing and a takeover
+BOOT_WAIT_NS = 30 * SECOND  # how long after DRBD a booting node may take to start hbcored
 HANDOVER_WAIT_NS = 20 * SECOND  # how long a shutdown waits for the peer's promotion
 
 _INACTIVE_STATES = frozenset({GroupRunState.STOPPED, GroupRunState.FAILED, GroupRunState.UNKNOWN})
@@ -258,6 +259,21 @@ def is_handover_pending(state: EngineState, group: Group, now_ns: int) -> bool:
         return False
     awaited = any(replica.state.connected and not replica.state.peer_primary for replica in group.replicas)
     return awaited and not state.find_blocker(find_peer(state, group).name, group, now_ns)
+
+
+def is_peer_booting(state: EngineState, group: Group, peer: PeerView, now_ns: int) -> bool:
+    """True if the silent peer's DRBD has just connected as Secondary, so that its hbcored is about to start.
+
+    A short resync can make this node eligible before that. Fencing the peer then would only interrupt its boot.
+    """
+    if not group.replicas or state.is_witness or peer is not find_peer(state, group):
+        return False
+    return all(
+        replica.state.connected
+        and not replica.state.peer_primary
+        and replica.connected_ns > max(peer.heard_ns, now_ns - BOOT_WAIT_NS)
+        for replica in group.replicas
+    )
 
 
 # -- The fence-peer handler --------------------------------------------------------------------------------------------
