@@ -35,7 +35,7 @@ def build_parser() -> argparse.ArgumentParser:
     commands = parser.add_subparsers(dest="command", required=True)
     up = commands.add_parser("up")
     up.add_argument("--default-policy", action="store_true", help="leave DRBD without a fencing policy and handler")
-    up.add_argument("--ocf-agents", action="store_true", help="use Debian's agents for the file system and MariaDB")
+    up.add_argument("--systemd", action="store_true", help="boot with systemd, and use the guide's resources")
     up.add_argument("--group-options", default=DrbdSetup().group_options, help="the group's settings in hbcore.yaml")
     for part in ("fencing", "database", "hbcored"):
         up.add_argument(f"--no-{part}", dest=part, action="store_false")
@@ -67,7 +67,7 @@ def execute(cluster: DrbdCluster, stopping: threading.Event, connection: socket.
 def run_lab(directory: Path, options: argparse.Namespace) -> None:
     policy = DEFAULT_POLICY if options.default_policy else RECOMMENDED_POLICY
     setup = DrbdSetup(
-        policy, options.fencing, options.database, options.ocf_agents, options.hbcored, options.group_options
+        policy, options.fencing, options.database, options.systemd, options.hbcored, options.group_options
     )
     for node in NODES:
         shutil.rmtree(directory / node, ignore_errors=True)

@@ -21,17 +21,22 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 from types import TracebackType
-from typing import NamedTuple, Self
+from typing import Any, NamedTuple, Self
 
+import msgspec
 from msgspec import Struct
 
+from hbcore.api.schema import ClusterStatus
 from hbcore.lab import fence_agent
 from tests.support.cluster import uml_agent
 from tests.support.cluster.database import AUTHKEYS
+from tests.support.cluster.harness import RunResult, call_api
 from tests.support.cluster.queries import until, write_file
-from tests.support.cluster.tutorial_setups import MOUNT_POINT, MYSQL_RESOURCE, init_database
+from tests.support.cluster.tutorial_setups import MOUNT_POINT, init_database
 from tests.support.cluster.uml import (
     BOOT_TIMEOUT_S,
+    EXEC_LOOP,
+    EXEC_SYSTEMD,
     GUEST_ENVIRONMENT,
     INIT_SCRIPT,
     LOAD_MODULES,
@@ -49,19 +54,18 @@ HBCTL = Path(sys.executable).with_name("hbctl")
 PROGRAMS = ("linux.uml", "cc", "modprobe", "drbdadm", "mariadbd", "mkfs.ext4")
 DISKS_MB = {"data": 96, "metadata": 4, "state": 64}  # /dev/ubda, /dev/ubdb and /dev/ubdc
 READ_TIMEOUT_S = 5.0
+INITDEAD_S = 6
 
-RECOMMENDED_POLICY = f"""net {{ protocol C; ping-int 3; }}
-disk {{ fencing resource-and-stonith; }}
-handlers {{ fence-peer "{HBCTL} drbd fence-peer"; }}
-"""
-DEFAULT_POLICY = "net { protocol C; ping-int 3; }\n"
-# By default, a node waits at boot until its peer connects. The timeouts let it go on, which is the riskier case.
+GUIDE = (ROOT / "docs/guide/drbd.md").read_text()
+GUIDE_RESOURCES = next(line for line in GUIDE.splitlines() if line.startswith("node1 ")).replace("eth0", "vec0")
+GUIDE_DATA_DIR = "/var/lib/mysql"
+# The first code block in the guide that names the handler.
+RECOMMENDED_POLICY = next(
+    block.partition("\n")[2] for block in GUIDE.split("```")[1::2] if '"/usr/bin/hbctl drbd fence-peer"' in block
+)
+DEFAULT_POLICY = re.sub(r"(fencing|fence-peer) [^;]+;", "", RECOMMENDED_POLICY)  # with the same timers
 DRBD_CONF = """global {{ usage-count no; }}
-common {{
-    disk {{ c-plan-ahead 0; resync-rate 50M; }}
-    net {{ connect-int 4; timeout 25; }}
-    startup {{ wfc-timeout 2; degr-wfc-timeout 2; outdated-wfc-timeout 2; }}
-}}
+common {{ disk {{ c-plan-ahead 0; resync-rate 50M; }} }}
 resource r0 {{
     device /dev/drbd0;
     disk /dev/ubda;
@@ -70,10 +74,12 @@ resource r0 {{
     on node2 {{ address 10.0.1.2:7788; }}
 {policy}}}
 """
-HA_CF = f"logfile /run/host/ha-log\nbcast vec0\nnode node1 node2\nping {PING}\ninitdead 8\n"
-MY_CNF = f"""[mysqld]
+HA_CF = f"logfile /run/host/ha-log\nbcast vec0\nnode node1 node2\nping {PING}\ninitdead {INITDEAD_S}\n"
+MY_CNF_PATH = "etc/mysql/mariadb.conf.d/99-lab.cnf"
+MY_CNF = """[mysqld]
 user=mysql
-datadir={MOUNT_POINT}/mysql
+datadir={data_dir}
+bind-address=0.0.0.0
 socket=/run/mysqld/mysqld.sock
 pid-file=/run/mysqld/mysqld.pid
 tmpdir=/run/mysqld
@@ -90,7 +96,7 @@ innodb_use_native_aio=0
 aria_pagecache_buffer_size=1M
 key_buffer_size=64K
 """
-# These two scripts replace the OCF agents, which start hundreds of processes.
+# These two scripts replace the OCF agent and systemd, which start hundreds of processes.
 MOUNT_SCRIPT = """#!/bin/sh
 mounted() { while read -r device _; do [ "$device" != "$1" ] || return 0; done </proc/mounts; return 1; }
 case $4 in
@@ -99,40 +105,46 @@ stop) ! mounted "$1" || exec umount "$2" ;;
 status) if mounted "$1"; then echo running; else echo stopped; fi ;;
 esac
 """
-MARIADB_SCRIPT = """#!/bin/bash
-alive() { read -r pid </run/mariadb.pid && kill -0 "$pid"; } 2>/dev/null
-pause() { read -r -t 0.1 <>/run/mysqld/pause || :; }
+MARIADB_SCRIPT = f"""#!/bin/bash
+alive() {{ read -r pid </run/mariadb.pid && kill -0 "$pid"; }} 2>/dev/null
+pause() {{ read -r -t 0.1 <>/run/mysqld/pause || :; }}
 case $1 in
 start)
     alive && exit
-    setsid mariadbd --defaults-file=/etc/ha.d/my.cnf </dev/null >>/run/host/mariadb.log 2>&1 &
+    setsid mariadbd --defaults-file=/{MY_CNF_PATH} </dev/null >>/run/host/mariadb.log 2>&1 &
     echo $! >/run/mariadb.pid
     until [ -s /run/mysqld/mysqld.pid ]; do alive || exit 1; pause; done ;;
 stop)
     if alive; then kill "$pid"; fi
     while alive; do pause; done
-    : >/run/mariadb.pid >/run/mysqld/mysqld.pid ;;
+    rm -f /run/mariadb.pid /run/mysqld/mysqld.pid ;;
 status) if alive; then echo running; else echo stopped; fi ;;
 esac
 """
 START_HBCORED = "setsid hbcored >>/run/host/hbcored.err 2>&1 </dev/null &"
-# Brings the volume up as drbd.service does. At the first boot, the test takes over after that.
-BOOT_SCRIPT = f"""export {shlex.join(f"{name}={value}" for name, value in GUEST_ENVIRONMENT.items())}
-cp -r /run/host/root/. /
-mkdir -p /dev/shm /run/lock /run/mysqld /var/lib/drbd /var/lib/hbcore /var/log {MOUNT_POINT}
+# Brings the volume up as drbd.service does, but does not sit out `wfc-timeout` if the peer is missing.
+BOOT_SCRIPT = f"""cp -r /run/host/root/. / && ln -sf {shlex.quote(str(HBCTL))} /usr/bin/hbctl
+mkdir -p /dev/shm /run/lock /run/mysqld /var/lib/drbd /var/lib/hbcore /var/log {MOUNT_POINT} {GUIDE_DATA_DIR}
 ln -s /run/lock /run /var/ && ln -s /proc/self/fd /dev/fd
 mkfifo /run/mysqld/pause && chown mysql /run/mysqld
 mount /dev/ubdc /var/lib/hbcore
 ip link set vec1 up && ip addr add 10.0.1.${{HOST_ADDRESS##*.}}/24 dev vec1
 {LOAD_MODULES % "drbd"}
 [ -e /run/host/installed ] || drbdadm create-md --force {RESOURCE}
+cat >/run/loop.sh <<'END'
+export {shlex.join(f"{name}={value}" for name, value in GUEST_ENVIRONMENT.items())}
 drbdadm up {RESOURCE}
 python -I -S {shlex.quote(uml_agent.__file__)} </dev/null &
 if [ -e /run/host/autostart ]; then
-    drbdadm wait-connect {RESOURCE}
+    timeout 2 drbdadm wait-connect {RESOURCE}
     {START_HBCORED}
 fi
 wait
+END
+"""
+# mariadb.service needs nothing of the usual boot, which takes many times as long.
+MINIMAL_SYSTEMD = """rm -rf /lib/systemd/system-generators /etc/systemd/system/*.wants /usr/bin/galera_recovery
+rm -rf /lib/systemd/system/sysinit.target.wants /lib/systemd/system/timers.target.wants
 """
 
 
@@ -143,7 +155,7 @@ class DrbdSetup(Struct, frozen=True):
         policy: The sections of the DRBD resource that decide whether it is protected.
         fencing: Each node has a fence device that switches it off.
         database: The group includes MariaDB.
-        ocf_agents: Use Debian's OCF agents for the file system and MariaDB.
+        systemd: Boot with systemd, and use the guide's line in haresources. The group is then named after its address.
         hbcored: Start hbcored at boot.
         group_options: The group's entry in hbcore.yaml, in flow style without the braces.
     """
@@ -151,27 +163,29 @@ class DrbdSetup(Struct, frozen=True):
     policy: str = RECOMMENDED_POLICY
     fencing: bool = True
     database: bool = True
-    ocf_agents: bool = False
+    systemd: bool = False
     hbcored: bool = True
     group_options: str = "failback: auto"
 
     def build_files(self) -> dict[str, str]:
         """Return the contents of the files that a guest installs at every boot, by relative path."""
-        database = (MYSQL_RESOURCE if self.ocf_agents else "mariadb") if self.database else ""
-        resources = f"drbddisk::{RESOURCE} Filesystem::/dev/drbd0::{MOUNT_POINT}::ext4 {database} {VIP}/24/vec0"
+        database = "mariadb" if self.database else ""
+        resources = f"node1 drbddisk::{RESOURCE} Filesystem::/dev/drbd0::{MOUNT_POINT}::ext4 {database} {VIP}/24/vec0"
+        group, resources = (VIP, GUIDE_RESOURCES) if self.systemd else (GROUP, resources)
         devices = ", ".join(f"{node}: {{agent: fence_lab, port: {node}, action: off}}" for node in NODES)
-        yaml = f"schema: 1\nprofile: vm\ngroups:\n  {GROUP}: {{{self.group_options}}}\n"
+        yaml = f"schema: 1\nprofile: vm\ngroups:\n  {group}: {{{self.group_options}}}\n"
         files = {
             "etc/hosts": f"127.0.0.1 localhost\n{NET}.1 node1\n{NET}.2 node2\n",
             "etc/drbd.conf": DRBD_CONF.format(policy=self.policy),
             "etc/ha.d/ha.cf": HA_CF,
             "etc/ha.d/authkeys": AUTHKEYS,
-            "etc/ha.d/haresources": f"node1 {resources}\n",
+            "etc/ha.d/haresources": f"{resources}\n",
             "etc/ha.d/hbcore.yaml": yaml + (f"fencing: {{{devices}}}\n" if self.fencing else ""),
-            "etc/ha.d/my.cnf": MY_CNF,
+            MY_CNF_PATH: MY_CNF.format(data_dir=f"{GUIDE_DATA_DIR if self.systemd else MOUNT_POINT}/mysql"),
+            "etc/mysql/debian-start": "#!/bin/sh\n",  # it would check all tables after each start
             "usr/sbin/fence_lab": Path(fence_agent.__file__).read_text(),
         }
-        if not self.ocf_agents:
+        if not self.systemd:
             files |= {"etc/ha.d/resource.d/Filesystem": MOUNT_SCRIPT, "etc/ha.d/resource.d/mariadb": MARIADB_SCRIPT}
         return files
 
@@ -195,7 +209,7 @@ class DrbdCluster(UmlCluster):
         self.setup = setup
         self.replication_hub = self.add_network()
         self.fenced: list[str] = []  # the nodes that were running when the fence device switched them off
-        self._init_script = INIT_SCRIPT + BOOT_SCRIPT
+        self._init_script = INIT_SCRIPT + BOOT_SCRIPT + (MINIMAL_SYSTEMD + EXEC_SYSTEMD if setup.systemd else EXEC_LOOP)
         self._disks: dict[str, dict[str, str]] = {}
         self._power_lock = threading.RLock()
         self._cleanup = ExitStack()
@@ -260,7 +274,8 @@ class DrbdCluster(UmlCluster):
         # Each system call of a guest switches between host processes, which is several times faster on one core.
         cores = sorted(os.sched_getaffinity(0))
         disks = [f"ubd{number}={path}" for number, path in enumerate(self._disks[name].values())]
-        return ["taskset", "-c", str(cores[NODES.index(name) % len(cores)]), *super()._kernel_command(name), *disks]
+        core = cores[(os.getpid() + NODES.index(name)) % len(cores)]
+        return ["taskset", "-c", str(core), *super()._kernel_command(name), *disks]
 
     # -- Faults --------------------------------------------------------------------------------------------------------
 
@@ -327,6 +342,22 @@ class DrbdCluster(UmlCluster):
     def socket_path(self, node: str) -> Path:
         """Return a path on the host that leads to the node's control socket."""
         return self._directory / f"{node}.sock"
+
+    def call_api(self, node: str, method: str, **params: Any) -> dict[str, Any]:
+        return call_api(str(self.socket_path(node)), method, READ_TIMEOUT_S, **params)
+
+    def status(self, node: str) -> ClusterStatus:
+        """Return the node's status. Raises OSError while hbcored is not running there."""
+        return msgspec.convert(self.call_api(node, "status"), ClusterStatus)
+
+    def hbctl(self, node: str, *arguments: str, stdin: str = "") -> RunResult:
+        argv = [str(HBCTL), "--socket", str(self.socket_path(node)), *arguments]
+        result = subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=RUN_TIMEOUT_S, check=False)
+        return RunResult(result.returncode, result.stdout, result.stderr)
+
+    def count_role_changes(self) -> int:
+        """Return how often the guests' kernels have logged a promotion or demotion."""
+        return sum((self.directory(node) / "console").read_bytes().count(b" role( ") for node in NODES)
 
     def volume(self, node: str) -> VolumeState:
         match = re.search(r"cs:(\S+) ro:(\S+) ds:(\S+) . (.)", self.read(node, "/proc/drbd"))

@@ -55,6 +55,25 @@ class RunResult(Struct, frozen=True):
     err: str
 
 
+def call_api(path: str, method: str, /, timeout: float = 2.0, **params: Any) -> dict[str, Any]:
+    """Call an API method on the control socket `path`. Raises LabError for an error response."""
+    with socket.socket(socket.AF_UNIX) as sock:
+        sock.settimeout(timeout)
+        sock.connect(path)
+        with sock.makefile("rwb") as stream:
+            stream.readline()  # skip the server's greeting
+            stream.write(json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).encode() + b"\n")
+            stream.flush()
+            while line := stream.readline():
+                message = json.loads(line)
+                if message.get("id") == 1:
+                    if "error" in message:
+                        raise LabError(message["error"].get("data", ""), message["error"]["message"])
+                    result: dict[str, Any] = message["result"]
+                    return result
+    raise ConnectionError("no answer")
+
+
 class Cluster:
     """A lab cluster whose nodes are powered off until `start` is called.
 
@@ -261,23 +280,7 @@ class Cluster:
 
     def call_api(self, node: str, method: str, /, timeout: float = 2.0, **params: Any) -> dict[str, Any]:
         """Call an API method (see `hbcore.api.schema`) on the node, bypassing the client under test."""
-        with socket.socket(socket.AF_UNIX) as sock:
-            sock.settimeout(timeout)
-            sock.connect(self.socket(node))
-            with sock.makefile("rwb") as stream:
-                stream.readline()  # skip the server's greeting
-                stream.write(
-                    json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).encode() + b"\n"
-                )
-                stream.flush()
-                while line := stream.readline():
-                    message = json.loads(line)
-                    if message.get("id") == 1:
-                        if "error" in message:
-                            raise LabError(message["error"].get("data", ""), message["error"]["message"])
-                        result: dict[str, Any] = message["result"]
-                        return result
-        raise ConnectionError("no answer")
+        return call_api(self.socket(node), method, timeout, **params)
 
     def apply_request(self, node: str, request: dict[str, Any], base: str, reason: str = "") -> dict[str, Any]:
         """Apply a previewed change through the node's API, and return the result of its job."""
