@@ -94,12 +94,12 @@ class ChangePlan(msgspec.Struct, frozen=True):
         preview: What the change would do.
         apply: Makes the change and waits for it to take effect, reporting progress through its argument. It is called
             only if the preview has changes and no errors, and raises `ControlError` on failure.
-        outdated_code: The message code of the refusal if the confirmed preview had another `base`.
+        base_changed_code: The message code of the refusal if the confirmed preview had another `base`.
     """
 
     preview: DraftResult
     apply: Callable[[ProgressCallback], ApplyResult]
-    outdated_code: str = "review-changed"
+    base_changed_code: str = "review-changed"
 
     def add_findings(self, findings: Sequence[ConfigFinding]) -> ChangePlan:
         """Return this plan with further findings, which concern all nodes."""
@@ -159,7 +159,7 @@ def apply_change(
         if not plan.preview.changed:
             return ApplyResult()
         if plan.preview.base != base:
-            raise ControlError(plan.outdated_code, name=context.config_dir)
+            raise ControlError(plan.base_changed_code, name=context.config_dir)
         with _convert_os_errors():
             return plan.apply(on_progress)
     except ControlError as error:

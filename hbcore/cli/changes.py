@@ -74,11 +74,12 @@ def _require_confirmation(invocation: Invocation, name: str) -> None:
     if not invocation.is_interactive:
         if name and not invocation.yes:
             raise ControlError("data-loss-unconfirmed")
-    elif not (
-        ask(format_message("action-type-name", name=name)) == name
-        if name
-        else ask_yes_no(format_message("action-confirm"))
-    ):
+        return
+    if name:
+        is_confirmed = ask(format_message("action-type-name", name=name)) == name
+    else:
+        is_confirmed = ask_yes_no(format_message("action-confirm"))
+    if not is_confirmed:
         raise ControlError("action-no-changes")
 
 

@@ -31,3 +31,13 @@ class ReplicaDetails(Struct, frozen=True):
     devices: tuple[str, ...] = ()
     error: str = ""
     config_problems: tuple[str, ...] = ()
+
+    @property
+    def is_down(self) -> bool:
+        """True if the resource is not up."""
+        return self.role == "Down"
+
+    @property
+    def is_standalone(self) -> bool:
+        """True if DRBD has no connection, and is not trying to establish one."""
+        return self.connection == "StandAlone"

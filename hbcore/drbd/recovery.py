@@ -17,7 +17,6 @@ from hbcore.drbd import config, operations, state, tools
 from hbcore.drbd.tools import DrbdError
 from hbcore.model.replication import DiskState
 
-STANDALONE = "StandAlone"
 COMMAND_TIMEOUT_S = 30.0
 
 # The current, bitmap and two historical UUIDs. The first of the flags that follow is set for consistent data.
@@ -90,7 +89,7 @@ async def disarm_discard(resource: str) -> None:
 
 
 async def _is_standalone(resource: str) -> bool:
-    return (await state.read_state(resource)).connection == STANDALONE
+    return (await state.read_state(resource)).is_standalone
 
 
 async def _disconnect(resource: str) -> None:

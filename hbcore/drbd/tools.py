@@ -1,4 +1,4 @@
-"""Locate the programs of drbd-utils, and report why DRBD could not be queried."""
+"""Locate the programs of drbd-utils, and run their queries."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _RESOURCE_NAME = re.compile(r"(?!all$)\w[\w.+@-]{0,127}", re.ASCII)  # the tools
 
 
 class DrbdError(Exception):
-    """A query has failed. `code` and `arguments` form its message, which also takes the argument `name`."""
+    """A DRBD tool has failed. `code` and `arguments` form its message, which also takes the argument `name`."""
 
     def __init__(self, code: str, **arguments: str) -> None:
         super().__init__(code)

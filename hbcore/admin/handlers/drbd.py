@@ -49,7 +49,7 @@ from hbcore.paths import get_runtime_dir
 
 CONNECT_TIMEOUT_S = 45.0  # for the other node's part, and for several of DRBD's attempts (connect-int is 10 s)
 FOLLOW_S = 30.0  # how long the progress of a resync is reported; a large one takes hours
-RETRY_S = 30.0
+QUERY_RETRY_S = 30.0  # how long a query that times out is repeated
 POLL_INTERVAL_S = 1.0
 MAX_EVENTS = 1000
 ACTIVE_STATES = ("started", "starting", "stopping", "blocked")
@@ -91,7 +91,7 @@ def _find_group(given: str) -> tuple[ClusterStatus, GroupStatus]:
     name = name_matching.resolve_cluster_group(given, status, allow_prefix=False)
     group = next(group for group in status.groups if group.name == name)
     if not status.list_group_replicas(group):
-        raise ControlError("promote-no-drbd", group=group.display_name)
+        raise ControlError("group-no-drbd", group=group.display_name)
     return status, group
 
 
@@ -172,7 +172,7 @@ def _run(function: Callable[[str], Coroutine[Any, Any, T]], name: str) -> T:
 
     This process has a low priority, so a query can time out on a busy host. That must not abort a recovery.
     """
-    deadline = time.monotonic() + RETRY_S
+    deadline = time.monotonic() + QUERY_RETRY_S
     while True:
         try:
             return asyncio.run(function(name))
@@ -352,7 +352,7 @@ def _await_resync(node: str, before: Sequence[ResourceCopy]) -> None:
                 return
             if all(now.connection == "Connected" for now in current):
                 raise ControlError("recover-wrong-direction", node=node)
-        elif any(now.connection == recovery.STANDALONE for now in current):
+        elif any(now.is_standalone for now in current):
             raise ControlError("recover-refused", node=node)
         elif any(now.state.primary and not now.state.connected for now in current):
             raise ControlError("recover-promoted", node=node)

@@ -19,7 +19,7 @@ from hbcore.messages import format_message
 
 EXIT_REFUSED = 1
 EXIT_STATUSES = {"peer-outdated": 4, "peer-off": 5}
-PATIENCE_S = 5.0  # how long a daemon may be unreachable unless I/O depends on its answer
+DAEMON_TIMEOUT_S = 5.0  # how long a daemon may be unreachable unless I/O depends on its answer
 RECONNECT_INTERVAL_S = 0.25
 TOKEN_BYTES = 8
 
@@ -56,12 +56,12 @@ async def _ask_daemon(resource: str) -> str:
                 return result
         except ControlError as error:
             if deadline is None:
-                deadline = time.monotonic() + PATIENCE_S
+                deadline = time.monotonic() + DAEMON_TIMEOUT_S
                 _log(format_message("fence-peer-retrying", name=resource, reason=error.text))
             elif time.monotonic() >= deadline:
                 if not (is_io_waiting := await _is_primary_alone(resource, default=is_io_waiting)):
                     raise
-                deadline = time.monotonic() + PATIENCE_S
+                deadline = time.monotonic() + DAEMON_TIMEOUT_S
         await asyncio.sleep(RECONNECT_INTERVAL_S)
 
 

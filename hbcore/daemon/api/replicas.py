@@ -29,8 +29,12 @@ _RESYNC_PAIRS = {
     "WFBitMapS": "WFBitMapT",
 }
 _RESYNC_STATES = frozenset({*_RESYNC_PAIRS, *_RESYNC_PAIRS.values(), "WFSyncUUID"})
-_PAIRS = {**_RESYNC_PAIRS, "VerifyS": "VerifyT", "Ahead": "Behind"}
-_PEER_CONNECTIONS = {**_PAIRS, **{target: source for source, target in _PAIRS.items()}, "WFSyncUUID": "WFBitMapS"}
+_CONNECTION_PAIRS = {**_RESYNC_PAIRS, "VerifyS": "VerifyT", "Ahead": "Behind"}
+_PEER_CONNECTIONS = {
+    **_CONNECTION_PAIRS,
+    **{target: source for source, target in _CONNECTION_PAIRS.items()},
+    "WFSyncUUID": "WFBitMapS",
+}
 _DISK_RANKS = {disk: rank for rank, disk in enumerate(DiskState)}  # 0 is the best
 
 
@@ -44,7 +48,7 @@ def classify_replica(details: ReplicaDetails) -> ReplicationState:
     if replica.suspended:
         return "io-suspended"
     if not replica.connected:
-        return "down" if details.role == "Down" else "disconnected"
+        return "down" if details.is_down else "disconnected"
     if replica.is_in_sync:
         return "in-sync"
     return "resyncing" if _is_resyncing(details) else "degraded"
@@ -147,14 +151,10 @@ def _find_problems(
             yield "alarm-drbd-unknown", "warning", {"error": details.error}
     elif local.split_brain:
         yield "alarm-drbd-split-brain", "critical", {}
-    elif details.role == "Down":
+    elif details.is_down:
         yield "alarm-drbd-down", "warning", {}
     elif not local.connected:
-        yield (
-            "alarm-drbd-standalone" if details.connection == "StandAlone" else "alarm-drbd-disconnected",
-            "warning",
-            {},
-        )
+        yield "alarm-drbd-standalone" if details.is_standalone else "alarm-drbd-disconnected", "warning", {}
     elif not local.is_in_sync:
         # Both nodes name the one with the worse disk.
         worse = state.node_name if _DISK_RANKS[local.disk] >= _DISK_RANKS[local.peer_disk] else peer

@@ -34,7 +34,7 @@ from hbcore.model.effects import LogCallback, OutdateReplica
 from hbcore.model.events import EngineStep, ExclusionRequested, OperationOutcome, OutdateFinished, ReplicaChanged, Tick
 from hbcore.model.replication import DiskState, ExclusionResult, PromotionMode, ReplicaState
 
-FOLLOWER_RETRY_S = 2.0
+RESUBSCRIBE_DELAY_S = 2.0  # before `drbdsetup events2` is started again
 RETRY_INTERVAL_S = 0.5
 PROMOTION_RETRY_S = 15.0  # DRBD notices a dead peer within `ping-int` plus `ping-timeout`, by default 10.5 s
 DEMOTION_RETRY_S = 5.0  # udev, for example, opens the device briefly after an unmount
@@ -118,7 +118,7 @@ class DrbdDriver:
         while True:
             await follow_changes(lambda: self._set_followed(True), self._on_change)
             self._set_followed(False)
-            await asyncio.sleep(FOLLOWER_RETRY_S)
+            await asyncio.sleep(RESUBSCRIBE_DELAY_S)
 
     def _set_followed(self, followed: bool) -> None:
         self._followed = followed
@@ -248,7 +248,7 @@ class DrbdDriver:
         details = await monitor.read()
         state = details.state
         # If the resource is down, drbdadm writes to its metadata, which decides the state when it comes up.
-        is_usable = state.disk in (DiskState.UP_TO_DATE, DiskState.CONSISTENT) or details.role == DOWN.role
+        is_usable = state.disk in (DiskState.UP_TO_DATE, DiskState.CONSISTENT) or details.is_down
         if is_usable and not (state.primary or state.connected):
             with contextlib.suppress(DrbdError):  # the monitor reports missing tools
                 result = await run_drbdadm("outdate", resource=monitor.name, timeout_s=COMMAND_TIMEOUT_S)

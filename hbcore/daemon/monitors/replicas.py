@@ -120,7 +120,8 @@ class ReplicaMonitor:
         changes, previous = self._changes, self._reading
         try:
             reading = await read_state(self.name)
-            self._reading = replace(reading, state=replace(reading.state, split_brain=await self._is_split(reading)))
+            await self._update_split_brain(reading)
+            self._reading = replace(reading, state=replace(reading.state, split_brain=self._split_brain))
         except DrbdError as error:
             self._reading = ReplicaDetails(error=self.describe_error(error))
         self._last_finished, self._changes_read = self._last_started, changes
@@ -158,11 +159,10 @@ class ReplicaMonitor:
         self._report(self.name, [*missed, self.details.state])
         return self.details
 
-    async def _is_split(self, reading: ReplicaDetails) -> bool:
+    async def _update_split_brain(self, reading: ReplicaDetails) -> None:
         logged = False if reading.state.connected or reading == DOWN else await read_split_brain(reading.devices)
         if logged is not None:
             self._set_split_brain(logged)
-        return self._split_brain
 
     def _set_split_brain(self, split_brain: bool) -> None:
         if split_brain != self._split_brain:

@@ -275,7 +275,7 @@ class Group:
         """Record the result of a resource operation or hook. Return False if it is not pending in this group."""
         if self.hooks.record_result(event, self.log):
             return True
-        if self._is_monitor_held_up(now_ns, event):
+        if self._has_monitor_failed_while_suspended(now_ns, event):
             event = replace(event, outcome=OperationOutcome.REMOTE_UNRESPONSIVE)
         if not self.lifecycle.record_result(now_ns, event):
             return False
@@ -283,7 +283,7 @@ class Group:
             self.environment = replace(self.environment, problem=Blocker.HOST_NOT_INSPECTED)
         return True
 
-    def _is_monitor_held_up(self, now_ns: int, event: OperationFinished) -> bool:
+    def _has_monitor_failed_while_suspended(self, now_ns: int, event: OperationFinished) -> bool:
         """True if a monitor failed while DRBD had suspended I/O. A restart would only hang as well."""
         return (
             self.phase is GroupPhase.RUNNING

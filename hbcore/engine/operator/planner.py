@@ -939,7 +939,7 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
     """
     group, node = _require_group(state, command), state.node_name
     if not group.replicas:
-        raise CommandRefusedError("promote-no-drbd", group=group.name)
+        raise CommandRefusedError("group-no-drbd", group=group.name)
     if command.node not in ("", node) or state.is_witness:
         target = command.node if command.node in group.definition.prefer else ", ".join(group.definition.prefer)
         raise CommandRefusedError("promote-other-node", node=target)

@@ -110,7 +110,7 @@ def collect_inputs(state: EngineState, group: Group, replica: Replica, now_ns: i
         peer_protected=replica.peer_protected,
         peer_disconnected=_is_probed(report) and not report.replicas_connected and peer.heard_ns > replica.connected_ns,
         peer_in_contact=in_contact,
-        peer_runs_group=in_contact and _is_running(report) and _has_outlived_connection(state, replica, peer),
+        peer_runs_group=in_contact and _is_running(report) and _is_report_current(state, replica, peer),
         peer_outdated=request is not None
         and answer is not None
         and (answer.value, answer.by) == (DONE + request.token, peer.name),
@@ -128,7 +128,7 @@ def _is_proved_by_device(state: EngineState, peer: PeerView) -> bool:
     return off is not None and off.by in state.config.nodes
 
 
-def _has_outlived_connection(state: EngineState, replica: Replica, peer: PeerView) -> bool:
+def _is_report_current(state: EngineState, replica: Replica, peer: PeerView) -> bool:
     """True unless the peer's last report may predate the loss of DRBD's connection.
 
     With a long deadtime, DRBD notices a dead peer first. The margin covers heartbeats that were only assumed.

@@ -160,7 +160,7 @@ MESSAGES: dict[str, str] = {
     "help-replicated-group": "show only the replicas of this group",
     "show-replicas": "DRBD replicas",
     "show-no-replicas": "No group has a DRBD resource (drbddisk::NAME).",
-    "show-group-no-replicas": "{group} has no DRBD resource.",
+    "group-no-drbd": "{group} has no DRBD resource",
     "replica-seen-from": "as DRBD on {node} sees it",
     "replica-no-report": "{node} has not reported its state",
     # The overview of the TUI, in at most 8 columns
@@ -168,7 +168,6 @@ MESSAGES: dict[str, str] = {
     "tui-no-sync": "no sync",
     # Promotion of stale data
     "asked-drbd-promote": "promotion of possibly stale DRBD data confirmed for {about}",
-    "promote-no-drbd": "{group} has no DRBD resource",
     "promote-other-node": "run this command on {node}, whose replica is to be promoted",
     "promote-not-needed": "the DRBD replica of {group} on {node} needs no confirmation",
     "promote-peer-current": "{other} has a current replica of {group}, and runs it or can start it",

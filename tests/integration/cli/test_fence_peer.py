@@ -38,7 +38,7 @@ def drbd(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[StandInDrb
     monkeypatch.setenv("HBCORE_RUNTIME", str(tmp_path))
     monkeypatch.setenv("DRBD_RESOURCE", "r0")
     monkeypatch.setattr(syslog, "syslog", lambda *_: None)
-    monkeypatch.setattr(fence_peer, "PATIENCE_S", 0.01)
+    monkeypatch.setattr(fence_peer, "DAEMON_TIMEOUT_S", 0.01)
     monkeypatch.setattr(fence_peer, "RECONNECT_INTERVAL_S", 0.01)
     yield (drbd := StandInDrbd(tmp_path, monkeypatch))
     drbd.close()

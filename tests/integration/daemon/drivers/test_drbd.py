@@ -48,7 +48,7 @@ class Host:
         self.node.slow = True
         monkeypatch.setattr(clock, "now_ns", lambda: self.node.now)
         monkeypatch.setattr(driver_module, "RETRY_INTERVAL_S", 0.01)
-        monkeypatch.setattr(driver_module, "FOLLOWER_RETRY_S", 0.01)
+        monkeypatch.setattr(driver_module, "RESUBSCRIBE_DELAY_S", 0.01)
         self.events: list[Event] = []
         self.tasks = DaemonTasks()
         self.is_watching = False
