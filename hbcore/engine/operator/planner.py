@@ -856,6 +856,11 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
     steps = [PlanStep("mode", command.node, command.node, "", -1, "declared-off", (("node", command.node),))]
     warnings: list[tuple[str, MessageArgs]] = [("confirm-off-warning", (("node", command.node),))]
     if state.uses_majority:  # the vote decides where the groups start
+        for name, blocker, node in _list_replica_obstacles(state, command.node, now_ns):
+            if node != state.node_name:  # its heartbeats do not tell whether it only waits for this confirmation
+                warnings.append(("fence-replica-blocked", (("group", name), ("node", node))))
+            elif blocker != Blocker.REPLICA_PEER_UNFENCED:
+                steps.append(PlanStep("blocked", name, node, code=blocker))
         incarnation = str(state.current_incarnation(state.peers[command.node], now_ns))
         return CommandPlan(
             command, tuple(steps), tuple(warnings), level=4, overrides=(("off", command.node, incarnation, 0),)
@@ -875,6 +880,15 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
     ]
     warnings += [("fence-host-responds", (("node", command.node), ("group", group.name))) for group in waiting_groups]
     return CommandPlan(command, tuple(steps), tuple(warnings), level=4, expected=tuple(expected))
+
+
+def _list_replica_obstacles(state: EngineState, lost_node: str, now_ns: int) -> list[tuple[str, str, str]]:
+    """Return (group, blocker, node) for each DRBD group of `lost_node` that the replica on `node` keeps down."""
+    return [
+        (group.name, *obstacle)
+        for group in state.groups.values()
+        if lost_node in group.definition.prefer and (obstacle := replication.find_start_obstacle(state, group, now_ns))
+    ]
 
 
 def _is_first_probe_pending(state: EngineState, group: Group, node: str, now_ns: int) -> bool:

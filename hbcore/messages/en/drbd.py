@@ -16,6 +16,8 @@ MESSAGES: dict[str, str] = {
     "why-peer-replica-not-in-sync": "the DRBD replica on {peer} is not connected and UpToDate",
     "why-start-replica-refused": "its DRBD replica could not be promoted safely",
     "cause-start-replica-refused": "DRBD replica not current",
+    "fence-replica-blocked": "{group} stays down unless the DRBD replica on {node} is known to be current: run `hbctl "
+    "status` there",
     "start-no-replica": "{group} cannot start: {reason}",
     # Why DRBD's configuration does not protect a resource
     "drbd-config-undefined": "DRBD resource {name} is not defined for this host: check the name and the `on` sections "

@@ -233,6 +233,20 @@ def test_survivors_say_why_the_group_stays_down_without_its_only_current_copy(wi
     if witnesses:
         reasons = [item.text for item in statuses[3].groups[0].reasons]
         assert reasons == [explain("why-peer-replica-not-in-sync", peer="node2")]
+    confirm_off = Action(verb="fence", node="node1", confirm_off=True)
+    effects = cluster.plan(2, confirm_off).effects
+    assert [effect.message.text for effect in effects if effect.kind == "blocked" and effect.message] == [reason]
+    if witnesses:
+        assert "fence-replica-blocked" in [warning.code for warning in cluster.plan(3, confirm_off).warnings]
+
+
+def test_preview_of_a_confirmation_does_not_block_the_group_that_waits_for_it() -> None:
+    cluster = Cluster(1, fencing=False)
+    cluster.machine(1).power_off()
+    cluster.until(lambda: not cluster.replica(2).connected)
+    plan = cluster.plan(2, Action(verb="fence", node="node1", confirm_off=True))
+    assert cluster.status(2).groups[0].reasons[0].code == "why-replica-peer-unfenced"
+    assert plan.refusal is None and [effect.kind for effect in plan.effects] == ["mode"]
 
 
 def test_group_that_is_started_again_is_expected_on_the_node_with_current_data() -> None:
@@ -275,6 +289,21 @@ def test_suspended_io_is_critical_and_says_what_it_waits_for(fencing: bool, main
     cluster.until(lambda: explain(code, peer="node2") in list_alarms(cluster.status(1)).get("alarm-drbd-suspended", ""))
     cluster.world.run(15)
     assert cluster.replica(1).suspended == (effect.kind == "blocked"), "as forecast"
+
+
+def test_promotion_that_waits_for_the_peer_is_critical_until_it_ends() -> None:
+    cluster = Cluster()
+    assert not cluster.machine(1).run_command("group-stop", "", GROUP)
+    cluster.until(lambda: not cluster.replica(1).primary)
+    cluster.world.network.cut_replication()
+    cluster.machine(1).replicas["r0"].disconnect()  # node2 cannot outdate its disk until it has noticed that too
+    assert not cluster.machine(1).run_command("group-start", "", GROUP)
+    cluster.until(lambda: "alarm-drbd-promotion-waits" in list_alarms(cluster.status(1)))
+    status = cluster.status(1)
+    assert explain("drbd-wait-answer", peer="node2") in list_alarms(status)["alarm-drbd-promotion-waits"]
+    assert [alarm.severity for alarm in status.alarms if alarm.code == "alarm-drbd-promotion-waits"] == ["critical"]
+    cluster.until(lambda: cluster.replica(1).primary)
+    assert "alarm-drbd-promotion-waits" not in list_alarms(cluster.status(1))
 
 
 def test_lost_replica_node_is_one_incident() -> None:

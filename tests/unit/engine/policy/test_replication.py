@@ -192,6 +192,15 @@ def test_disk_that_was_upgraded_by_a_peer_without_a_disk_stays_unverified() -> N
     assert replica.state.disk is DiskState.UP_TO_DATE
 
 
+@pytest.mark.rule("R5")
+def test_failed_reading_does_not_verify_a_disk() -> None:
+    replica = Replica(VOLUME)
+    upgraded = ReplicaState(DiskState.UP_TO_DATE, DiskState.DISKLESS, connected=True)
+    for state in (ReplicaState(DiskState.OUTDATED), upgraded, ReplicaState(), ReplicaState(DiskState.UP_TO_DATE)):
+        replica.record_state(state, 0, SECOND)
+    assert replica.unverified and replica.state.disk is DiskState.CONSISTENT
+
+
 def test_unverified_disk_is_outdated_so_that_a_restarted_daemon_does_not_trust_it() -> None:
     sim = ReplicatedSim(replicated_config())
     sim.lose(1)
