@@ -15,6 +15,13 @@ MESSAGES: dict[str, str] = {
     "and there is no power fence device for it. If it is off, run `hbctl fence confirm {partner_node}`",
     "why-peer-replica-not-in-sync": "the DRBD replica on {peer} is not connected and UpToDate",
     "why-start-replica-refused": "its DRBD replica could not be promoted safely",
+    "cause-replica-unknown": "DRBD state unknown",
+    "cause-replica-split-brain": "DRBD split brain",
+    "cause-replica-unusable": "DRBD replica unusable",
+    "cause-replica-stale": "DRBD replica outdated",
+    "cause-replica-unverified": "DRBD replica unverified",
+    "cause-replica-unconfirmed": "DRBD replica may be stale",
+    "cause-replica-peer-unfenced": "DRBD peer not known to be off",
     "cause-start-replica-refused": "DRBD replica not current",
     "fence-replica-blocked": "{group} stays down unless the DRBD replica on {node} is known to be current: run `hbctl "
     "status` there",

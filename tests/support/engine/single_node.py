@@ -206,6 +206,7 @@ class SingleNode:
             state,
             True,
             connectivity,
+            replicas_connected=bool(self.group.replicas),
         )
         report = NodeReport(
             mode, self.engine.state.config_sync.digest, (group_report,), (InterfaceInfo(PEER_MAC, PEER_IP),)
