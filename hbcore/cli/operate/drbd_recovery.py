@@ -8,20 +8,20 @@ from hbcore.api.requests.drbd import CompareCopies, RecoverSplitBrain
 from hbcore.api.schema import Action
 from hbcore.cli import render
 from hbcore.cli.changes import run_change, run_query
-from hbcore.cli.command import Invocation, action_options, command, job_options, option
-from hbcore.cli.operate.actions import THIS_NODE, group_argument, run_action
+from hbcore.cli.command import Invocation, action_options, argument, command, job_options, option
+from hbcore.cli.operate.actions import THIS_NODE, run_action
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, print_json, print_lines
 
 
 @command
-@group_argument
+@argument("group", help="help-drbd-group")
 @action_options
 def promote(invocation: Invocation, group: str) -> int:
     return run_action(invocation, Action(verb="drbd-promote", group=group, node=THIS_NODE))
 
 
 @command
-@group_argument
+@argument("group", help="help-drbd-group")
 @option("--discard", metavar="NODE", help="help-drbd-discard")
 @job_options
 def recover(invocation: Invocation, group: str, discard: str | None) -> int:

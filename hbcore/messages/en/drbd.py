@@ -186,6 +186,7 @@ MESSAGES: dict[str, str] = {
     "promote-may-split": "if the copies differ when {other} returns, DRBD reports a split brain, and one of them has "
     "to be discarded",
     "data-loss-unconfirmed": "this command can lose data and needs confirmation: run it in a terminal, or add --yes",
+    "help-drbd-group": "the full name of the group",
     "help-drbd-promote": "Start a group on this node although its DRBD replica may lack acknowledged writes. Use it "
     "only if the node with the current copy cannot be brought back.",
     "example-drbd-promote": "hbctl drbd promote db --dry-run\nhbctl drbd promote db --reason 'node1 is destroyed'",
