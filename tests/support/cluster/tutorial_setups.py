@@ -119,6 +119,7 @@ def populate_disk(setup: Setup, disk: SharedDisk) -> None:
 def init_database(data_dir: Path) -> None:
     """Create a MariaDB data directory with the web site's empty database."""
     options = ["--no-defaults", f"--datadir={data_dir}", "--user=mysql", "--innodb-log-file-size=16M"]
+    options += [f"--tmpdir={data_dir}"]  # a starting server deletes the temporary tables of any other in /tmp
     install = ["mariadb-install-db", *options, "--auth-root-authentication-method=normal", "--skip-test-db"]
     subprocess.run(install, check=True, capture_output=True, timeout=120)
     subprocess.run(
