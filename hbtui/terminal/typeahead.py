@@ -17,6 +17,7 @@ from textual.app import App
 from textual.await_complete import AwaitComplete
 from textual.command import CommandPalette
 from textual.dom import DOMNode
+from textual.errors import NoWidget
 from textual.message import Message
 from textual.worker import WorkerError
 
@@ -68,6 +69,8 @@ class TypeaheadApp(App[int]):
     async def on_event(self, event: events.Event) -> None:
         if isinstance(event, events.InputEvent | events.Paste) and not self.screen_stack:
             return  # the app is shutting down
+        if isinstance(event, events.MouseDown | events.MouseMove) and self._is_over_removed_widget(event):
+            return  # Textual's text selection would crash on a widget that has no parent
         is_input = isinstance(event, events.Key | events.Paste | events.CursorPosition) and not event.is_forwarded
         if is_input and event is not self._current_input:
             self._enqueue_input(event)
@@ -81,6 +84,14 @@ class TypeaheadApp(App[int]):
         if not getattr(self.screen, "keeps_typeahead", False):
             self.discard_typeahead()
         return super().pop_screen()
+
+    def _is_over_removed_widget(self, event: events.MouseEvent) -> bool:
+        """True if the pointer is over a removed widget, which remains on the screen until the next layout."""
+        try:
+            widget, _region = self.get_widget_at(event.x, event.y)
+        except NoWidget:
+            return False
+        return not event.is_forwarded and not widget.is_attached
 
     # -- Ordered delivery ----------------------------------------------------------------------------------------------
 
@@ -139,7 +150,8 @@ class TypeaheadApp(App[int]):
         self._marker_received.clear()
         self._marker_seq += 1
         while not self._marker_received.is_set() and self.screen_stack and self.is_running:
-            (self.focused or self.screen).post_message(self.Marker(self._marker_seq))
+            # A message stops bubbling at its sender, which defaults to the widget in whose context this task began.
+            (self.focused or self.screen).post_message(self.Marker(self._marker_seq).set_sender(self))
             with contextlib.suppress(TimeoutError):  # the marker is lost if its dialog closes
                 async with asyncio.timeout(MARKER_RETRY_S):
                     await self._marker_received.wait()

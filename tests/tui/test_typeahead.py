@@ -12,8 +12,8 @@ import pytest
 from textual.app import ComposeResult
 from textual.command import CommandPalette
 from textual.containers import Vertical
-from textual.events import Key
-from textual.widgets import Input
+from textual.events import Key, MouseDown, MouseMove
+from textual.widgets import Input, Label
 
 from hbcore.api.client.public import UnknownHostKey
 from hbtui.terminal.typeahead import TypeaheadApp
@@ -178,3 +178,39 @@ async def test_typeahead_after_enter_reaches_the_next_field() -> None:
             while app.is_input_pending:  # noqa: ASYNC110  # there is no event to wait for
                 await asyncio.sleep(0.01)
         assert [field.value for field in app.query(Input)] == ["ab", "cd"]
+
+
+async def test_key_is_delivered_when_a_screen_started_the_delivery() -> None:
+    """Without a terminal, a screen's `discard_typeahead` starts the delivery task, which inherits its context."""
+    app = TwoFields()
+    async with app.run_test() as pilot:
+        await pilot.pause()
+        with app.screen._context():
+            app._enqueue_input(Key("a", "a"))
+        assert app._input_task is not None
+        await asyncio.wait_for(app._input_task, 10)
+        assert app.query_one("#first", Input).value == "a"
+
+
+class TwoLabels(TypeaheadApp):
+    """An app with text that can be selected with the mouse."""
+
+    def compose(self) -> ComposeResult:
+        yield Label("first line")
+        yield Label("second line", id="second")
+
+
+@pytest.mark.parametrize("is_drag", [False, True], ids=["press", "drag"])
+async def test_mouse_on_a_removed_widget_is_ignored(is_drag: bool) -> None:
+    app = TwoLabels()
+    async with app.run_test() as pilot:
+        await pilot.pause()
+        label = app.query_one("#second")
+        if is_drag:
+            await app.on_event(MouseDown(None, 2, 0, 0, 0, 1, False, False, False))
+        with app.batch_update():  # postpones the layout, which therefore still contains the label
+            await label.remove()
+            assert app.get_widget_at(2, 1)[0] is label
+            await app.on_event((MouseMove if is_drag else MouseDown)(None, 2, 1, 0, 0, 1, False, False, False))
+        await pilot.pause()
+        assert app.is_running and not app.screen.selections
