@@ -48,8 +48,9 @@ def test_killed_tui_leaves_no_process() -> None:
 async def test_unknown_host_key_prompt_defaults_to_abort() -> None:
     question = UnknownHostKey(host="hb1", port=2222, key_type="ssh-ed25519", fingerprint="SHA256:abc[/x]")
     async with running_tui() as tui:
-        for keys, answer in ((["enter"], "abort"), (["escape"], "abort"), (["o"], "once"), (["w"], "save")):
+        for keys, answer in ((["enter"], "abort"), (["escape"], "abort"), (["w"], "save"), (["o"], "once")):
             prompt = asyncio.create_task(tui.app.prompt_host_key(question))
             await tui.shows("Unknown SSH host", "SHA256:abc[/x]", "[hb1]:2222")
             await tui.press(*keys)
             assert await asyncio.wait_for(prompt, 60) == answer
+        assert await asyncio.wait_for(tui.app.prompt_host_key(question), 60) == "once", "it must not prompt again"

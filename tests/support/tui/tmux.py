@@ -54,7 +54,8 @@ def parse_header(screen: str) -> Header | None:
 
 
 def has_dialog(screen: str) -> bool:
-    return any(DIALOG_CORNER in line[1:] for line in screen.splitlines())
+    """True if a dialog is open. A corner in the first column belongs to a pane, except that of a full-screen dialog."""
+    return screen.startswith(DIALOG_CORNER) or any(DIALOG_CORNER in line[1:] for line in screen.splitlines())
 
 
 def get_selected_rows(screen: str) -> list[str]:
