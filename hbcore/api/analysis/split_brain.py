@@ -26,6 +26,7 @@ ContradictionKind = Literal["owners", "cut", "one-way", "placement"]
 
 CONFIRM_GRACE_S = 0.5
 PLACEMENT_GRACE_S = 0.6  # a node's report of a remote group can be a second old, so wait for a later one
+ONE_WAY_EXPIRY_INTERVALS = 5  # without a newer status, nothing shows that one direction still works
 STALE_AFTER_INTERVALS = 1.5  # in multiples of `NodeView.interval_s`
 ACTIVE_STATES = ("starting", "started", "blocked")  # running or possibly running; a stopping group is being released
 IN_CONTACT_STATES = ("one-way", "two-way")
@@ -132,6 +133,10 @@ def find_contradictions(
     contradictions = []
     for first, second in combinations(sorted(alive, key=lambda view: view.node), 2):
         for detected in _compare_views(first, second, now):
+            if detected.kind == "one-way" and any(
+                now - view.received_at > ONE_WAY_EXPIRY_INTERVALS * view.interval_s for view in (first, second)
+            ):
+                continue
             tracked = known.get(detected.key, detected)
             # A stale view may no longer be true, so confirmation starts over.
             if not tracked.confirmed and (first.is_stale(now) or second.is_stale(now)):

@@ -181,6 +181,12 @@ def test_confirmed_contradiction_persists_until_silent_node_is_declared_off() ->
     assert client.hear(declared_off, seconds=5) == []
 
 
+def test_one_way_contact_is_no_longer_claimed_after_a_node_falls_silent() -> None:
+    client, deaf = FakeClient(), make_status("b", {"a": LOST})
+    assert client.hear(make_status("a", {"b": "one-way"}), deaf) == [("one-way", "")]
+    assert client.hear(deaf, seconds=6) == []
+
+
 @pytest.mark.system
 def test_transient_disagreement_during_takeover_is_never_confirmed() -> None:
     """Run 1,000 takeovers with random release times, start times and status delays."""
