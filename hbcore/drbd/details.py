@@ -18,7 +18,7 @@ class ReplicaDetails(Struct, frozen=True):
         resync_percent: How much of a running resync is complete, from 0 to 100; None if there is none.
         out_of_sync_bytes: The amount of data that DRBD has marked as different from the peer's.
         devices: The block devices of its volumes, such as "/dev/drbd0".
-        error: Why the state could not be read, as a coded message; otherwise "".
+        error: Why the state or the configuration could not be read, as a coded message; otherwise "".
         config_problems: Why `state.protected` is false, as coded messages.
     """
 

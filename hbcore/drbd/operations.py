@@ -1,10 +1,11 @@
-"""Run the drbdadm commands that change a DRBD resource.
+"""Run the commands that change a DRBD resource.
 
 An exit status of 0 does not prove that a command had any effect, so the caller must read the state back.
 """
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -53,8 +54,24 @@ async def run_drbdadm(
     Raises:
         DrbdError: drbdadm is not installed, or the name is invalid.
     """
-    argv = tools.build_command("drbdadm", *args, resource=resource)
+    return await _run("drbdadm", args, resource, timeout_s, pid_dir, labels)
+
+
+async def run_drbdsetup(command: str, devices: Sequence[str], timeout_s: float) -> None:
+    """Run `drbdsetup COMMAND MINOR` for each device, such as "/dev/drbd0", within `timeout_s` each.
+
+    Unlike drbdadm, this works while any of DRBD's configuration files has an error. Failures are not reported.
+    """
+    with contextlib.suppress(tools.DrbdError):
+        for device in devices:
+            await _run("drbdsetup", (command,), device.removeprefix("/dev/drbd"), timeout_s, None, ())
+
+
+async def _run(
+    program: str, args: Sequence[str], resource: str, timeout_s: float, pid_dir: Path | None, labels: Sequence[str]
+) -> CommandResult:
+    argv = tools.build_command(program, *args, resource=resource)
     run = ScriptRun.for_command(argv, tools.build_environment(), None)
     result = await run.execute(int(timeout_s * 1e9), None, pid_dir, labels)
     output = tools.summarize_error(result.output) or result.reason or "-"
-    return CommandResult(" ".join(("drbdadm", *args, resource)), result.exit_code, output, result.hung)
+    return CommandResult(" ".join((program, *args, resource)), result.exit_code, output, result.hung)

@@ -21,6 +21,9 @@ class DiskState(StrEnum):
     UNKNOWN = "DUnknown"
 
 
+UNUSABLE_DISKS = frozenset({DiskState.INCONSISTENT, DiskState.DISKLESS})
+
+
 class ReplicaState(Struct, frozen=True):
     """One DRBD resource on this node. The defaults mean that its state could not be read.
 
@@ -64,6 +67,11 @@ class ReplicaState(Struct, frozen=True):
     def is_compared(self) -> bool:
         """True if DRBD is connected and has compared both disks, which it cannot do if the peer has none."""
         return self.connected and self.peer_disk not in (DiskState.DISKLESS, DiskState.UNKNOWN)
+
+    @property
+    def is_cut_off_from_data(self) -> bool:
+        """True if this primary depended on its peer's disk and has lost the connection, so that its I/O fails."""
+        return self.primary and not self.connected and self.disk in UNUSABLE_DISKS
 
     @property
     def is_peer_excluded(self) -> bool:

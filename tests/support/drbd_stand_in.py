@@ -14,9 +14,11 @@ CAPTURED = ROOT / "tests/data/drbd"
 DUMP = "resource r0 { on node1 { } on node2 { } }\n"  # DRBD's default policy
 DRBDSETUP = """#!/bin/sh
 cd {directory}
+become() {{ /bin/cp {captured}/events2/$1.txt state.new; /bin/mv state.new state; }}
 case $* in
 *--now*) . ./on-read; exec /bin/cat state ;;
 events2*) echo $$ >follower; echo 'exists -'; exec /bin/cat notifications ;;
+secondary*|outdate*) echo "drbdsetup $*" >>commands; . ./on-drbdsetup ;;
 esac
 """
 DRBDADM = """#!/bin/sh
@@ -39,6 +41,7 @@ class StandInDrbd:
         (directory / "dump").write_text(DUMP)
         (directory / "commands").touch()
         self.on(read="", dump="", primary="become primary", secondary="become connected", outdate="become outdated")
+        self.on(drbdsetup="", disconnect="", connect="")
         self.become("connected")
         os.mkfifo(directory / "notifications")
         self._notifications = os.open(directory / "notifications", os.O_RDWR)
@@ -65,5 +68,5 @@ class StandInDrbd:
 
     @property
     def commands(self) -> list[str]:
-        """The arguments of each drbdadm command that changes something."""
+        """The arguments of each command that changes something. Those of drbdsetup follow its name."""
         return (self.directory / "commands").read_text().splitlines()

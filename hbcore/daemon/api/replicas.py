@@ -49,7 +49,7 @@ def classify_replica(details: ReplicaDetails) -> ReplicationState:
         return "io-suspended"
     if not replica.connected:
         return "down" if details.is_down else "disconnected"
-    if replica.is_in_sync:
+    if replica.is_in_sync and not details.out_of_sync_bytes:
         return "in-sync"
     return "resyncing" if _is_resyncing(details) else "degraded"
 
@@ -146,11 +146,15 @@ def _find_problems(
     if local.suspended or replica.is_handler_waiting:
         code = "alarm-drbd-suspended" if local.suspended else "alarm-drbd-promotion-waits"
         yield code, "critical", {"reason": coded(_explain_wait(state, group, replica, now_ns), peer=peer)}
+    if details.error:
+        code = "alarm-drbd-unknown" if local.disk is DiskState.UNKNOWN else "alarm-drbd-config"
+        yield code, "warning", {"error": details.error}
     if local.disk is DiskState.UNKNOWN:
-        if details.error:
-            yield "alarm-drbd-unknown", "warning", {"error": details.error}
-    elif local.split_brain:
+        return
+    if local.split_brain:
         yield "alarm-drbd-split-brain", "critical", {}
+    elif local.is_cut_off_from_data:
+        yield "alarm-drbd-no-data", "critical", {"disk": local.disk.value}
     elif details.is_down:
         yield "alarm-drbd-down", "warning", {}
     elif not local.connected:
@@ -165,6 +169,8 @@ def _find_problems(
             yield "alarm-drbd-resync", "warning", {"node": worse}
         else:
             yield "alarm-drbd-not-in-sync", "warning", {"node": worse, "disk": disk.value}
+    elif details.out_of_sync_bytes:  # DRBD calls both disks UpToDate nevertheless
+        yield "alarm-drbd-blocks-differ", "warning", {}
 
 
 def _explain_wait(state: EngineState, group: Group, replica: Replica, now_ns: int) -> str:

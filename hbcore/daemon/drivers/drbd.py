@@ -21,7 +21,7 @@ from hbcore.agents.orphans import HungOperation
 from hbcore.agents.runner import OperationResult
 from hbcore.daemon.monitors.replicas import ReplicaMonitor
 from hbcore.drbd.details import ReplicaDetails
-from hbcore.drbd.operations import CommandResult, run_drbdadm
+from hbcore.drbd.operations import CommandResult, run_drbdadm, run_drbdsetup
 from hbcore.drbd.state import DOWN, StateChange, follow_changes
 from hbcore.drbd.tools import DrbdError
 from hbcore.engine.groups.replicas import Replica
@@ -29,7 +29,7 @@ from hbcore.engine.policy import replication
 from hbcore.engine.policy.replication_rules import is_promotion_valid
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
-from hbcore.model.config import DRBD_AGENT
+from hbcore.model.config import DRBD_AGENT, SECOND
 from hbcore.model.effects import LogCallback, OutdateReplica
 from hbcore.model.events import EngineStep, ExclusionRequested, OperationOutcome, OutdateFinished, ReplicaChanged, Tick
 from hbcore.model.replication import DiskState, ExclusionResult, PromotionMode, ReplicaState
@@ -40,6 +40,8 @@ PROMOTION_RETRY_S = 15.0  # DRBD notices a dead peer within `ping-int` plus `pin
 DEMOTION_RETRY_S = 5.0  # udev, for example, opens the device briefly after an unmount
 COMMAND_TIMEOUT_S = 10.0  # for a command that has no time limit of its own
 EXCLUSION_POLL_S = 2.0  # how long one request of the handler waits; well below `replication.REQUEST_TTL_NS`
+HANDLER_EXIT_NS = 5 * SECOND  # from a handler's last request until DRBD has acted on its answer
+HANDLER_START_S = 10.0  # how long I/O may be suspended without a request from a handler
 
 _STATUS_BY_ROLE = {
     "Primary": OperationOutcome.RUNNING,
@@ -76,6 +78,7 @@ class DrbdDriver:
         self._monitors: dict[str, ReplicaMonitor] = {}
         self._replicas: dict[str, Replica] = {}  # the engine's latest object for each resource that is watched
         self._hung: dict[str, HungOperation] = {}  # commands that survived SIGKILL, by resource
+        self._recalls: set[str] = set()  # the resources for which `_recall_handler` is running
         self._followed = False
         self._stepped = asyncio.Event()
         marker_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -86,6 +89,9 @@ class DrbdDriver:
         """Watch the engine's new replicas, and wake waiting handlers. Call this after each step of the engine."""
         self._stepped.set()
         for _, replica in replication.iter_replicas(self._state):
+            if replica.reported.suspended and replica.name not in self._recalls:
+                self._recalls.add(replica.name)
+                self._spawn(self._recall_handler(replica.name))
             if self._replicas.get(replica.name) is replica:
                 continue
             monitor = self._get_monitor(replica.name)
@@ -153,6 +159,8 @@ class DrbdDriver:
         details = await monitor.read_if_stale()
         if details.role not in _STATUS_BY_ROLE and time.monotonic() < deadline:
             details = await monitor.read()  # one reading that timed out, as in a stall, must not restart the group
+        if details.state.is_cut_off_from_data:
+            return OperationOutcome.FAILED, "drbd-no-data", {"disk": details.state.disk.value}
         return _describe_role(_STATUS_BY_ROLE.get(details.role, OperationOutcome.UNKNOWN), details)
 
     async def _start(self, monitor: ReplicaMonitor, deadline: float) -> OperationResult:
@@ -210,6 +218,8 @@ class DrbdDriver:
         details = await monitor.read()
         while _STATUS_BY_ROLE.get(details.role) is not OperationOutcome.STOPPED:
             result = await self._run(monitor, "stop", deadline, "secondary")
+            if result.exit_code and not result.is_device_in_use:
+                await run_drbdsetup("secondary", monitor.kernel_state.devices, COMMAND_TIMEOUT_S)
             details = await monitor.read()
             if result.exit_code is None or details.role not in _STATUS_BY_ROLE:
                 return _describe_failure(OperationOutcome.UNKNOWN, result, details)
@@ -246,16 +256,37 @@ class DrbdDriver:
         """Mark the local disk as outdated if it could be promoted, and report the state that results."""
         monitor = self._get_monitor(effect.resource)
         details = await monitor.read()
-        state = details.state
+        kernel = monitor.kernel_state
         # If the resource is down, drbdadm writes to its metadata, which decides the state when it comes up.
-        is_usable = state.disk in (DiskState.UP_TO_DATE, DiskState.CONSISTENT) or details.is_down
-        if is_usable and not (state.primary or state.connected):
+        is_usable = kernel.state.disk in (DiskState.UP_TO_DATE, DiskState.CONSISTENT) or kernel.is_down
+        if is_usable and not (kernel.state.primary or kernel.state.connected):
             with contextlib.suppress(DrbdError):  # the monitor reports missing tools
                 result = await run_drbdadm("outdate", resource=monitor.name, timeout_s=COMMAND_TIMEOUT_S)
                 if result.exit_code != 0:
                     self._log("drbd-command-failed", {"command": result.command, "output": result.output}, "warning")
-            state = (await monitor.read()).state
-        self._step(OutdateFinished(effect.resource, effect.token, state))
+                    await run_drbdsetup("outdate", kernel.devices, COMMAND_TIMEOUT_S)
+            details = await monitor.read()
+        self._step(OutdateFinished(effect.resource, effect.token, details.state))
+
+    async def _recall_handler(self, name: str) -> None:
+        """While I/O is suspended, have DRBD call the handler again if it has exited without an answer.
+
+        DRBD calls it only when it gives up a connection, which includes one that it is still waiting for. Unlike
+        `drbdadm resume-io`, this leaves it to the kernel to discard an answer that a new connection has made obsolete.
+        """
+        monitor, was_missing = self._get_monitor(name), False
+        while (found := replication.find_replica(self._state, name)) is not None and found[1].reported.suspended:
+            is_missing = replication.lacks_handler(self._state, name)
+            if is_missing and was_missing:
+                is_missing = False
+                if (await monitor.read()).connection == "WFConnection" and replication.lacks_handler(self._state, name):
+                    self._log("drbd-handler-recalled", {"name": name}, "warning")
+                    with contextlib.suppress(DrbdError):  # the monitor reports missing tools, and StandAlone
+                        for command in ("disconnect", "connect"):
+                            await run_drbdadm(command, resource=name, timeout_s=COMMAND_TIMEOUT_S)
+            was_missing = is_missing
+            await asyncio.sleep(HANDLER_START_S)
+        self._recalls.discard(name)
 
     async def request_exclusion(self, name: str, token: str) -> ExclusionResult | None:
         """Return the answer for one call of the fence-peer handler, or None if it has to ask again.
@@ -281,7 +312,7 @@ class DrbdDriver:
                     if request is not None and is_own and request.result is not None:
                         return request.result
                     # A handler that DRBD called for an earlier connection may still run. They take turns.
-                    if not is_renewed and (is_own or not replica.is_handler_waiting):
+                    if not is_renewed and (is_own or not _is_answering(replica)):
                         is_renewed = True
                         self._step(ExclusionRequested(name, token))
                         continue
@@ -289,6 +320,14 @@ class DrbdDriver:
                     await self._stepped.wait()
                 return ExclusionResult.REFUSED
         return None
+
+
+def _is_answering(replica: Replica) -> bool:
+    """True if a handler waits, or is about to report that the peer is off. The next would have it fenced again."""
+    request = replica.request
+    if request is not None and request.result is ExclusionResult.PEER_OFF:
+        return not replica.reported.is_peer_excluded and clock.now_ns() - request.renewed_ns < HANDLER_EXIT_NS
+    return replica.is_handler_waiting
 
 
 def _describe_role(outcome: OperationOutcome, details: ReplicaDetails) -> OperationResult:

@@ -33,7 +33,8 @@ class ReplicaMonitor:
 
     Attributes:
         name: The name of the resource.
-        details: The latest reading; None before the first. If only drbd.conf is at fault, it still has the `role`.
+        details: The latest reading; None before the first. While drbd.conf cannot be read, it has an `error`, and a
+            replica that could be promoted has only its `role`.
     """
 
     def __init__(self, name: str, marker: Path, report: Callable[[str, Sequence[ReplicaState]], None]) -> None:
@@ -97,6 +98,11 @@ class ReplicaMonitor:
             await asyncio.sleep(BURST_S)
 
     @property
+    def kernel_state(self) -> ReplicaDetails:
+        """The latest reading, regardless of the configuration."""
+        return self._reading
+
+    @property
     def _needs_polling(self) -> bool:
         return not self._followed or bool(self._reading.error) or self._reading.resync_percent is not None
 
@@ -150,12 +156,14 @@ class ReplicaMonitor:
 
     def _publish(self, missed: Sequence[ReplicaState] = ()) -> ReplicaDetails:
         reading, problems = self._reading, self._config_problems or ()
-        if error := reading.error or self._config_error:
+        error = reading.error or self._config_error
+        is_promotable = not reading.state.primary and reading.state.disk in (DiskState.UP_TO_DATE, DiskState.CONSISTENT)
+        if error and (reading.error or is_promotable or reading.is_down):
             self.details = ReplicaDetails(role=reading.role, error=error, config_problems=problems)
             missed = ()
         else:
             state = replace(reading.state, protected=self._protected)
-            self.details = replace(reading, state=state, config_problems=problems)
+            self.details = replace(reading, state=state, error=error, config_problems=problems)
         self._report(self.name, [*missed, self.details.state])
         return self.details
 

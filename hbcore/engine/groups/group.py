@@ -275,7 +275,7 @@ class Group:
         """Record the result of a resource operation or hook. Return False if it is not pending in this group."""
         if self.hooks.record_result(event, self.log):
             return True
-        if self._has_monitor_failed_while_suspended(now_ns, event):
+        if self._is_monitor_inconclusive(now_ns, event):
             event = replace(event, outcome=OperationOutcome.REMOTE_UNRESPONSIVE)
         if not self.lifecycle.record_result(now_ns, event):
             return False
@@ -283,13 +283,19 @@ class Group:
             self.environment = replace(self.environment, problem=Blocker.HOST_NOT_INSPECTED)
         return True
 
-    def _has_monitor_failed_while_suspended(self, now_ns: int, event: OperationFinished) -> bool:
-        """True if a monitor failed while DRBD had suspended I/O. A restart would only hang as well."""
-        return (
-            self.phase is GroupPhase.RUNNING
-            and event.outcome not in (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED)
-            and any(replica.was_suspended_since(now_ns - event.duration_ns) for replica in self.replicas)
-            and any(entry.op == event.op and entry.operation == MONITOR for entry in self.lifecycle.resources)
+    def _is_monitor_inconclusive(self, now_ns: int, event: OperationFinished) -> bool:
+        """True if a monitor failed because DRBD had suspended I/O, or because its role could not be read.
+
+        A restart would hang as well, or end in a stop that cannot be verified, and so in fencing.
+        """
+        is_running = event.outcome in (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED)
+        if not self.replicas or is_running or self.phase is not GroupPhase.RUNNING:
+            return False
+        was_suspended = any(replica.was_suspended_since(now_ns - event.duration_ns) for replica in self.replicas)
+        return any(
+            was_suspended or (entry.resource.drbd_resource and event.outcome is OperationOutcome.UNKNOWN)
+            for entry in self.lifecycle.resources
+            if entry.op == event.op and entry.operation == MONITOR
         )
 
     def record_check_result(self, now_ns: int, event: CheckChanged) -> None:

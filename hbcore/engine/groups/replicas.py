@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.model.replication import DiskState, ExclusionResult, ReplicaState
+from hbcore.model.replication import UNUSABLE_DISKS, DiskState, ExclusionResult, ReplicaState
 
 
 class ExclusionRequest(Struct):
@@ -39,6 +39,8 @@ class Replica(Struct):
         confirmed_until_ns: Until when an operator permits a promotion although the data may be stale.
         request: The latest call of the fence-peer handler.
         peer_protected: The peer's DRBD configuration was protected when the peer last reported on it.
+        peer_lacks_data: The peer was primary without a usable disk when it was last connected, and has not stopped the
+            group since. It depends on this replica.
         outdating: An `OutdateReplica` effect is in progress.
         next_outdate_ns: The earliest time for another one.
     """
@@ -54,6 +56,7 @@ class Replica(Struct):
     confirmed_until_ns: int = 0
     request: ExclusionRequest | None = None
     peer_protected: bool = False
+    peer_lacks_data: bool = False
     outdating: bool = False
     next_outdate_ns: int = 0
 
@@ -77,6 +80,8 @@ class Replica(Struct):
         if is_new_connection:
             self.connected_ns = now_ns
         self.disconnected_ns = 0 if new.connected else self.disconnected_ns or now_ns
+        if new.connected:
+            self.peer_lacks_data = new.peer_primary and new.peer_disk in UNUSABLE_DISKS
         if is_new_connection or new.primary:
             self.confirmed_until_ns = 0
         if previous.suspended and not new.suspended:

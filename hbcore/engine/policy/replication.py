@@ -100,6 +100,7 @@ def collect_inputs(state: EngineState, group: Group, replica: Replica, now_ns: i
     can_fence = state.config.has_power_fencing(peer.name)
     # A fenced machine may answer again because it has rebooted. Without a device, an answer disproves the operator.
     host_answers = group.address_probe.peer_host_answered and not (can_fence and _is_proved_by_device(state, peer))
+    can_peer_write = _is_running(report) and (replica.state.connected or not replica.peer_lacks_data)
     return ReplicaInputs(
         replica.state,
         unverified=replica.unverified,
@@ -110,7 +111,7 @@ def collect_inputs(state: EngineState, group: Group, replica: Replica, now_ns: i
         peer_protected=replica.peer_protected,
         peer_disconnected=_is_probed(report) and not report.replicas_connected and peer.heard_ns > replica.connected_ns,
         peer_in_contact=in_contact,
-        peer_runs_group=in_contact and _is_running(report) and _is_report_current(state, replica, peer),
+        peer_runs_group=in_contact and can_peer_write and _is_report_current(state, replica, peer),
         peer_outdated=request is not None
         and answer is not None
         and (answer.value, answer.by) == (DONE + request.token, peer.name),
@@ -293,6 +294,15 @@ def needs_fencing(state: EngineState, group: Group, peer: PeerView, now_ns: int)
     )
 
 
+def lacks_handler(state: EngineState, name: str) -> bool:
+    """True if I/O is suspended until a handler succeeds, and none is waiting although one could succeed."""
+    if (found := find_replica(state, name)) is None or found[0].frozen:
+        return False
+    replica = found[1].state
+    is_waiting = replica.primary and replica.suspended and not (replica.connected or replica.is_peer_excluded)
+    return is_waiting and replica.protected and replica.disk is DiskState.UP_TO_DATE and not found[1].is_handler_waiting
+
+
 def awaits_off_proof(state: EngineState, node: str, now_ns: int) -> bool:
     """True if a replica needs a new confirmation that `node` is off, because the existing one no longer counts."""
     return any(
@@ -357,6 +367,8 @@ def advance(state: EngineState, now_ns: int) -> Iterator[OutdateReplica]:
         report = peer.group_report(group.wire_id)
         if report is not None and (report.replicas_protected or _is_probed(report)):
             replica.peer_protected = report.replicas_protected
+        if not replica.state.connected and not _is_running(report):
+            replica.peer_lacks_data = False
         inputs = collect_inputs(state, group, replica, now_ns)
         if inputs.peer_runs_group or now_ns >= replica.confirmed_until_ns:
             replica.confirmed_until_ns = 0
@@ -373,8 +385,9 @@ def _advance_request(state: EngineState, group: Group, replica: Replica, inputs:
     request = replica.request
     if request is None or request.result is not None:
         return ""
-    # DRBD ignores the answer once it has reconnected.
-    step = ExclusionStep.REFUSE if inputs.replica.connected else rules.decide_exclusion(inputs)
+    # DRBD needs no answer once it has reconnected, or once another call of the handler has succeeded.
+    is_obsolete = inputs.replica.connected or inputs.replica.is_peer_excluded
+    step = ExclusionStep.REFUSE if is_obsolete else rules.decide_exclusion(inputs)
     request.result = _RESULTS.get(step)
     if request.result in (ExclusionResult.PEER_OUTDATED, ExclusionResult.PEER_OFF):
         peer = find_peer(state, group)

@@ -11,7 +11,7 @@ from enum import StrEnum
 from msgspec import Struct
 
 from hbcore.engine.groups.blockers import Blocker
-from hbcore.model.replication import DiskState, PromotionMode, ReplicaState
+from hbcore.model.replication import UNUSABLE_DISKS, DiskState, PromotionMode, ReplicaState
 
 
 class ReplicaInputs(Struct, frozen=True):
@@ -28,7 +28,7 @@ class ReplicaInputs(Struct, frozen=True):
         peer_disconnected: The peer has reported, during the current connection, that its DRBD has none.
         peer_in_contact: The peer's daemon and this one hear each other.
         peer_runs_group: The peer is in contact, and reports that it runs the group. If DRBD has no connection, the
-            report is newer than its loss.
+            report is newer than its loss, and the peer had a usable disk, without which it cannot write alone.
         peer_outdated: The peer has answered the current call of the handler: it has read back that it is outdated.
         peer_off: A power fence device or an operator has confirmed, since the last connection, that the peer is off.
         peer_silent: The peer has left, or has been unreachable for the grace period, and its host does not answer.
@@ -83,7 +83,7 @@ def find_promotion_blocker(inputs: ReplicaInputs) -> str:
         return Blocker.REPLICA_UNKNOWN
     if replica.split_brain:
         return Blocker.REPLICA_SPLIT_BRAIN
-    if replica.disk in (DiskState.INCONSISTENT, DiskState.DISKLESS):
+    if replica.disk in UNUSABLE_DISKS:
         return Blocker.REPLICA_UNUSABLE
     if inputs.peer_runs_group and not replica.connected:
         return Blocker.REPLICA_STALE

@@ -49,6 +49,9 @@ MESSAGES: dict[str, str] = {
     "drbd-promotion-refused": "DRBD resource {name} was not promoted ({disk}, {connection}): see `hbctl drbd status`",
     "drbd-promotion-reverted": "DRBD resource {name} was demoted again, because it lost its connection during the "
     "promotion",
+    "drbd-no-data": "DRBD resource {name} has no access to its data: it is {disk}, and has lost its connection",
+    "drbd-handler-recalled": "DRBD resource {name} has suspended I/O, but its fence-peer handler has exited. "
+    "Disconnecting and reconnecting it, so that DRBD calls the handler again",
     "drbd-command-failed": "`{command}` failed: {output}",
     "drbd-command-ineffective": "`{command}` succeeded, but the role is still {role}",
     "drbd-command-pending": "a role change of DRBD resource {name} has timed out, and is still waiting in the kernel",
@@ -128,6 +131,11 @@ MESSAGES: dict[str, str] = {
     "alarm-drbd-not-in-sync": "{group}: DRBD resource {resource} is {disk} on {node}, and no resync is running. See "
     "`hbctl drbd status` and the kernel log",
     "alarm-drbd-unknown": "{group}: the state of DRBD resource {resource} on {node} cannot be read: {error}",
+    "alarm-drbd-config": "{group}: the configuration of DRBD resource {resource} on {node} cannot be read: {error}",
+    "alarm-drbd-no-data": "{group}: DRBD resource {resource} is {disk} on {node} and not connected to {peer}, so its "
+    "services have no access to their data. Check the disk and the replication link",
+    "alarm-drbd-blocks-differ": "{group}: DRBD resource {resource} has blocks that differ between {node} and {peer}, "
+    "as `drbdadm verify` reports. Find the cause, then resync them with `drbdadm disconnect` and `drbdadm connect`",
     "alarm-drbd-split-brain": "{group}: DRBD resource {resource} has a split brain, with different changes on {node} "
     "and {peer}. Choose the copy to keep with `hbctl drbd recover {group}`",
     "alarm-drbd-suspended": "{group}: DRBD resource {resource} has suspended I/O on {node}, so its services hang. "
@@ -145,8 +153,8 @@ MESSAGES: dict[str, str] = {
     "drbd-wait-silence": "It continues once {peer} has been silent for the grace period. If its host still answers, "
     "restore the replication link or power it off",
     "drbd-wait-state": "It waits until the state of DRBD can be read",
-    "drbd-wait-no-handler": "No fence-peer handler is running. Restore the replication link to {peer}, and check the "
-    "kernel log and `hbctl check`",
+    "drbd-wait-no-handler": "No fence-peer handler is running. If that lasts, check the kernel log and `hbctl check`. "
+    "Then restore the replication link to {peer}, or run `drbdadm disconnect` and `drbdadm connect` to call it again",
     "unverified-drbd": "The state of DRBD resource {resource} has not been read on {node} yet.",
     "health-drbd": "DRBD resource {resource} on {node}: {state}. See `hbctl drbd status`.",
     "plan-replica-pauses": "DRBD suspends writes until {partner_node} is known to be off, then continues without a "

@@ -14,17 +14,20 @@ import pytest
 
 from hbcore.agents.orphans import HungOperation
 from hbcore.agents.script import ScriptRun
+from hbcore.daemon.api.replicas import add_replica_alarms, classify_replica
 from hbcore.daemon.drivers import drbd as driver_module
 from hbcore.daemon.drivers.drbd import DrbdDriver
+from hbcore.daemon.monitors import replicas as monitor_module
 from hbcore.daemon.tasks import DaemonTasks
 from hbcore.drbd import tools
+from hbcore.drbd.config import ConfigReport
 from hbcore.drbd.details import ReplicaDetails
 from hbcore.engine.groups.replicas import Replica
 from hbcore.host import clock
 from hbcore.messages.coded_text import ref_of
 from hbcore.model.config import Resource
 from hbcore.model.effects import OutdateReplica
-from hbcore.model.events import Event, OperationOutcome, OutdateFinished, ReplicaChanged
+from hbcore.model.events import Event, ExclusionRequested, OperationOutcome, OutdateFinished, ReplicaChanged
 from hbcore.model.heartbeat import OwnershipState
 from hbcore.model.replication import DiskState, ExclusionResult, ReplicaState
 from tests.support.drbd_stand_in import CAPTURED, StandInDrbd
@@ -32,6 +35,7 @@ from tests.support.engine.single_node import SingleNode
 from tests.support.wait import async_until
 
 IN_SYNC = ReplicaState(DiskState.UP_TO_DATE, DiskState.UP_TO_DATE, connected=True)
+SYNTAX_ERROR = "echo '/etc/drbd.conf:17: Parse error' >&2; exit 10"
 IN_USE = "echo '0: State change failed: (-12) Device is held open by someone' >&2; exit 11"
 
 
@@ -84,6 +88,21 @@ class Host:
     @property
     def details(self) -> ReplicaDetails:
         return self.driver.list_details()["r0"]
+
+    @property
+    def alarms(self) -> dict[str, str]:
+        """The severity of each alarm, by code."""
+        alarms: dict[str, str] = {}
+        state, details = self.node.engine.state, self.driver.list_details()
+        add_replica_alarms(
+            state, self.node.group, details, self.node.now, lambda *args, **_: alarms.update({args[0]: args[2]})
+        )
+        return alarms
+
+    def edit_state(self, old: str, new: str) -> None:
+        path = self.drbd.directory / "state"
+        assert old in path.read_text()
+        path.write_text(path.read_text().replace(old, new))
 
     @property
     def reported(self) -> list[ReplicaState]:
@@ -174,8 +193,7 @@ async def test_promotion_is_judged_by_the_state_read_back(
 
 
 async def test_promotion_is_retried_while_the_peer_appears_primary(host: Host) -> None:
-    state = host.drbd.directory / "state"
-    state.write_text(state.read_text().replace("Connected role:Secondary", "Connected role:Primary"))
+    host.edit_state("Connected role:Secondary", "Connected role:Primary")
     host.drbd.on(primary="echo 'become primary' >next; /bin/mv next on-primary; exit 11")
     assert (await host.run("start"))[0] is OperationOutcome.OK
     assert host.drbd.commands == ["primary r0"] * 2
@@ -293,3 +311,60 @@ async def test_handler_gets_only_the_answer_to_its_own_call(host: Host, monkeypa
     host.driver.sync()
     assert (await first or await host.driver.request_exclusion("r0", "a1")) is ExclusionResult.PEER_OFF
     assert await host.driver.request_exclusion("r0", "b2") is None
+    assert host.replica.request is request, "another request would have the peer fenced again"
+    host.drbd.become("peer-outdated")
+    assert await host.driver.request_exclusion("r0", "b2") is ExclusionResult.REFUSED
+
+
+async def test_handler_that_has_exited_is_called_again(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def examine(name: str) -> ConfigReport:
+        return ConfigReport(readable=True)
+
+    monkeypatch.setattr(monitor_module, "examine_resource", examine)
+    monkeypatch.setattr(driver_module, "HANDLER_START_S", 0.01)
+    host.drbd.become("suspended")
+    host.edit_state("StandAlone", "Connecting")
+    host.step(ReplicaChanged("r0", ReplicaState()), ExclusionRequested("r0", "a1"))
+    await host.watch()
+    await asyncio.sleep(0.1)
+    assert host.replica.is_handler_waiting and not host.drbd.commands
+    host.drbd.on(connect="become peer-outdated")
+    host.replica.request = None  # it has expired
+    await async_until(lambda: len(host.drbd.commands) == 2)
+    assert host.drbd.commands == ["disconnect r0", "connect r0"]
+
+
+async def test_error_in_the_configuration_hides_no_suspension_and_prevents_no_demotion(host: Host) -> None:
+    host.drbd.on(dump=SYNTAX_ERROR, secondary=SYNTAX_ERROR, drbdsetup="become connecting")
+    host.drbd.become("suspended")
+    assert (await host.run("status"))[0] is OperationOutcome.RUNNING
+    assert host.alarms.items() >= {("alarm-drbd-suspended", "critical"), ("alarm-drbd-config", "warning")}
+    assert (await host.run("stop"))[0] is OperationOutcome.OK and host.replica.reported == ReplicaState()
+    assert host.drbd.commands == ["secondary r0", "drbdsetup secondary 0"]
+
+
+async def test_error_in_the_configuration_does_not_keep_the_peer_waiting(host: Host) -> None:
+    host.drbd.on(dump=SYNTAX_ERROR, outdate=SYNTAX_ERROR, drbdsetup="become outdated")
+    host.drbd.become("connecting")
+    await host.driver.outdate(OutdateReplica("r0", "a1"))
+    assert host.events[-1] == OutdateFinished("r0", "a1", ReplicaState(DiskState.OUTDATED))
+
+
+@pytest.mark.parametrize(
+    ("state", "outcome"), [("primary", OperationOutcome.RUNNING), ("peer-outdated", OperationOutcome.FAILED)]
+)
+async def test_primary_without_a_disk_fails_once_it_is_disconnected(
+    host: Host, state: str, outcome: OperationOutcome
+) -> None:
+    host.drbd.become(state)
+    host.edit_state(" disk:UpToDate", " disk:Diskless")
+    assert (await host.run("status"))[0] is outcome
+    assert ("critical" in host.alarms.values()) is (outcome is OperationOutcome.FAILED)
+
+
+async def test_differences_found_by_a_verification_are_an_alarm(host: Host) -> None:
+    await host.run("status")
+    assert not host.alarms
+    host.edit_state("out-of-sync:0", "out-of-sync:8")
+    await host.run("status")
+    assert host.alarms == {"alarm-drbd-blocks-differ": "warning"} and classify_replica(host.details) == "degraded"

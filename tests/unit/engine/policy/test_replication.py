@@ -14,7 +14,8 @@ from hbcore.engine.policy.replication import ASK, DONE, OUTDATE_OVERRIDE
 from hbcore.engine.policy.replication_rules import select_promotion_mode
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import SECOND, AllFail, CheckDef, CheckKind, FenceDevice, StaleData, Timing
-from hbcore.model.events import OutdateFinished, ReplicaChanged
+from hbcore.model.effects import RunOperation
+from hbcore.model.events import OperationOutcome, OutdateFinished, ReplicaChanged
 from hbcore.model.replication import DiskState, PromotionMode, ReplicaState
 from hbcore.sim.cluster.daemon import AgentBehavior
 from tests.support.engine.replicated import GROUP, VOLUME, ReplicatedSim, replicated_config
@@ -209,6 +210,29 @@ def test_unverified_disk_is_outdated_so_that_a_restarted_daemon_does_not_trust_i
     for state in (ReplicaState(DiskState.OUTDATED), upgraded, sim.drbd(2).state):
         sim.node(2).send_event(ReplicaChanged(VOLUME, state))
     sim.until(lambda: sim.drbd(2).disk is DiskState.OUTDATED, 1)
+
+
+def test_only_copy_is_not_outdated_because_a_primary_without_a_disk_runs_the_group() -> None:
+    sim = ReplicatedSim(replicated_config())
+    sim.drbd(1).disk = DiskState.DISKLESS
+    sim.run(1)
+    sim.cut_replication()
+    sim.run(4)
+    assert sim.drbd(2).disk is DiskState.UP_TO_DATE and not sim.blocker(2)
+
+
+def test_monitor_that_cannot_read_the_role_does_not_restart_the_group(monkeypatch: pytest.MonkeyPatch) -> None:
+    sim, monitors = ReplicatedSim(replicated_config()), []
+    driver = sim.node(1).daemon.drbd  # type: ignore[union-attr]
+
+    def fail(run: RunOperation, replica: object) -> None:
+        monitors.append(run)
+        driver._finish(run, OperationOutcome.UNKNOWN)
+
+    monkeypatch.setattr(driver, "_read_status", fail)
+    sim.until(lambda: len(monitors) == 2)
+    sim.run(1)
+    assert sim.writers() == [1] and not any(entry.failures for entry in sim.group(1).lifecycle.resources)
 
 
 # -- Outdating the peer ------------------------------------------------------------------------------------------------
