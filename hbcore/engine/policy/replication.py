@@ -35,6 +35,7 @@ ASK, DONE = "ask:", "done:"
 REQUEST_TTL_NS = 15 * SECOND  # a handler that has not asked for this long has exited
 OUTDATE_RETRY_NS = SECOND
 CONFIRMATION_TTL_NS = 600 * SECOND  # long enough for fencing and a takeover
+MANUAL_PROMOTION_WAIT_NS = 8 * SECOND  # how long `drbdadm primary` in maintenance waits for the peer, per attempt
 BOOT_WAIT_NS = 30 * SECOND  # how long after DRBD a booting node may take to start hbcored
 HANDOVER_WAIT_NS = 20 * SECOND  # how long a shutdown waits for the peer's promotion
 
@@ -388,6 +389,10 @@ def _advance_request(state: EngineState, group: Group, replica: Replica, inputs:
     # DRBD needs no answer once it has reconnected, or once another call of the handler has succeeded.
     is_obsolete = inputs.replica.connected or inputs.replica.is_peer_excluded
     step = ExclusionStep.REFUSE if is_obsolete else rules.decide_exclusion(inputs)
+    is_manual = inputs.in_maintenance and not inputs.replica.primary
+    if step is ExclusionStep.ASK_PEER and is_manual and now_ns - request.started_ns >= MANUAL_PROMOTION_WAIT_NS:
+        # A peer that is primary never answers, and its own handler waits too: a promotion blocks `drbdadm outdate`.
+        step = ExclusionStep.REFUSE
     request.result = _RESULTS.get(step)
     if request.result in (ExclusionResult.PEER_OUTDATED, ExclusionResult.PEER_OFF):
         peer = find_peer(state, group)

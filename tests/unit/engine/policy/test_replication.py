@@ -15,8 +15,8 @@ from hbcore.engine.policy.replication_rules import select_promotion_mode
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import SECOND, AllFail, CheckDef, CheckKind, FenceDevice, StaleData, Timing
 from hbcore.model.effects import RunOperation
-from hbcore.model.events import OperationOutcome, OutdateFinished, ReplicaChanged
-from hbcore.model.replication import DiskState, PromotionMode, ReplicaState
+from hbcore.model.events import ExclusionRequested, OperationOutcome, OutdateFinished, ReplicaChanged
+from hbcore.model.replication import DiskState, ExclusionResult, PromotionMode, ReplicaState
 from hbcore.sim.cluster.daemon import AgentBehavior
 from tests.support.engine.replicated import GROUP, VOLUME, ReplicatedSim, replicated_config
 
@@ -503,3 +503,18 @@ def test_allowing_stale_data_does_not_promote_an_outdated_replica() -> None:
     sim.outdate_node2()
     sim.lose(1)
     assert_never_promoted(sim, 2, Blocker.REPLICA_STALE)
+
+
+def test_manual_promotion_beside_a_primary_fails_instead_of_suspending_io_forever() -> None:
+    sim = ReplicatedSim(replicated_config())
+    assert sim.node(1).run_command("maintenance-on", group=GROUP) == ""
+    sim.until(lambda: sim.group(1).frozen and sim.group(2).frozen)
+    sim.world.network.cut_replication()
+    sim.drbd(2).disconnect()
+    sim.node(2).send_event(ReplicaChanged(VOLUME, sim.drbd(2).state))
+    sim.drbd(2).promoting = True  # this blocks `drbdadm outdate`
+    sim.node(2).send_event(ExclusionRequested(VOLUME, "a1"))
+    request = sim.group(2).replicas[0].request
+    assert request is not None
+    sim.until(lambda: request.result, 10)
+    assert request.result is ExclusionResult.REFUSED
