@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from hbcore.model.replication import ReplicaState
+from hbcore.model.replication import UNUSABLE_DISKS, ReplicaState
 
 
 class ReplicaDetails(Struct, frozen=True):
@@ -41,3 +41,12 @@ class ReplicaDetails(Struct, frozen=True):
     def is_standalone(self) -> bool:
         """True if DRBD has no connection, and is not trying to establish one."""
         return self.connection == "StandAlone"
+
+    @property
+    def is_cut_off_from_data(self) -> bool:
+        """True if this primary depended on its peer's disk and has lost the connection, so that its I/O fails.
+
+        With several volumes, the summary does not prove that: one that is being added is Inconsistent and unconnected.
+        """
+        state = self.state
+        return state.primary and not state.connected and state.disk in UNUSABLE_DISKS and len(self.devices) == 1

@@ -69,11 +69,6 @@ class ReplicaState(Struct, frozen=True):
         return self.connected and self.peer_disk not in (DiskState.DISKLESS, DiskState.UNKNOWN)
 
     @property
-    def is_cut_off_from_data(self) -> bool:
-        """True if this primary depended on its peer's disk and has lost the connection, so that its I/O fails."""
-        return self.primary and not self.connected and self.disk in UNUSABLE_DISKS
-
-    @property
     def is_peer_excluded(self) -> bool:
         """True if the local metadata records that the peer's data is not current, so that it cannot be promoted."""
         return self.peer_disk in (DiskState.OUTDATED, DiskState.INCONSISTENT)

@@ -153,7 +153,7 @@ def _find_problems(
         return
     if local.split_brain:
         yield "alarm-drbd-split-brain", "critical", {}
-    elif local.is_cut_off_from_data:
+    elif details.is_cut_off_from_data:
         yield "alarm-drbd-no-data", "critical", {"disk": local.disk.value}
     elif details.is_down:
         yield "alarm-drbd-down", "warning", {}

@@ -159,7 +159,7 @@ class DrbdDriver:
         details = await monitor.read_if_stale()
         if details.role not in _STATUS_BY_ROLE and time.monotonic() < deadline:
             details = await monitor.read()  # one reading that timed out, as in a stall, must not restart the group
-        if details.state.is_cut_off_from_data:
+        if details.is_cut_off_from_data:
             return OperationOutcome.FAILED, "drbd-no-data", {"disk": details.state.disk.value}
         return _describe_role(_STATUS_BY_ROLE.get(details.role, OperationOutcome.UNKNOWN), details)
 

@@ -362,6 +362,12 @@ async def test_primary_without_a_disk_fails_once_it_is_disconnected(
     assert ("critical" in host.alarms.values()) is (outcome is OperationOutcome.FAILED)
 
 
+async def test_volume_that_is_being_added_does_not_fail_the_primary(host: Host) -> None:
+    host.drbd.become("primary")
+    host.edit_state("exists -", "exists device name:r0 volume:1 minor:1 disk:Inconsistent\nexists -")
+    assert (await host.run("status"))[0] is OperationOutcome.RUNNING and "critical" not in host.alarms.values()
+
+
 async def test_differences_found_by_a_verification_are_an_alarm(host: Host) -> None:
     await host.run("status")
     assert not host.alarms
