@@ -78,7 +78,7 @@ class OutputCapture:
         self.enforce_limit()
 
     def enforce_limit(self) -> None:
-        """Empty the file if it exceeds MAX_FILE_BYTES, keeping its tail in memory."""
+        """Empty the file if it exceeds MAX_FILE_BYTES, keeping its tail in memory. Concurrent writes may be lost."""
         if os.fstat(self.fd).st_size > MAX_FILE_BYTES:
             self._saved_tail = self._read()
             os.ftruncate(self.fd, 0)

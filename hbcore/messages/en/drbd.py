@@ -195,14 +195,14 @@ MESSAGES: dict[str, str] = {
     "to be discarded",
     "data-loss-unconfirmed": "this command can lose data and needs confirmation: run it in a terminal, or add --yes",
     "help-drbd-group": "the full name of the group",
-    "help-drbd-promote": "Start a group on this node although its DRBD replica may lack acknowledged writes. Use it "
-    "only if the node with the current copy cannot be brought back.",
+    "help-drbd-promote": "Start a group here on a replica that may be stale. It may lack acknowledged writes, so use "
+    "this only if the node with the current copy cannot be brought back.",
     "example-drbd-promote": "hbctl drbd promote db --dry-run\nhbctl drbd promote db --reason 'node1 is destroyed'",
     "tui-title-drbd-promote": "Promote stale data of {group} on {node}",
     "tui-promote-other-node": "Only the node itself can promote its replica. Connect to {node} to do that.",
     # Recovery from a split brain
-    "help-drbd-recover": "Compare the two copies after a DRBD split brain, and discard the one that you name. Without "
-    "--discard, nothing is changed.",
+    "help-drbd-recover": "Resolve a DRBD split brain. It compares the two copies, and discards the one that you name. "
+    "Without --discard, nothing is changed.",
     "help-drbd-discard": "the node whose changes since the split are lost; its copy is overwritten with the other one",
     "example-drbd-recover": "hbctl drbd recover db\nhbctl drbd recover db --discard node2",
     "copy-runs-group": "Runs the group",

@@ -193,12 +193,10 @@ async def test_background_service_does_not_block_start_and_can_keep_writing(scri
 
 async def test_output_is_bounded_while_the_script_runs(scripts: ScriptSandbox) -> None:
     output_file = output.build_path(scripts.folder, "httpd")
-    result = await scripts.run(
-        "yes 0123456789 & echo $! >> pids; sleep 0.5; kill $!; wait; echo end; exit 1".replace(
-            "pids", f"{scripts.folder}/pids"
-        ),
-        "start",
-    )
+    flood = f"yes 0123456789 & echo $! >> {scripts.folder}/pids; sleep 0.5; kill $!; wait"
+    # What is written at the moment when the file is emptied is lost, so the last line waits for that.
+    drain = f"while [ $(stat -c %s {output_file}) -gt {output.MAX_FILE_BYTES} ]; do sleep 0.02; done"
+    result = await scripts.run(f"{flood}; {drain}; echo end; exit 1", "start")
     assert result.outcome is OperationOutcome.FAILED
     assert len(result.output) <= output.TAIL_BYTES
     assert result.output.endswith("end")

@@ -33,6 +33,7 @@ from hbcore.api.schema import (
     LvsService,
     NodeStatus,
     PingNodeStatus,
+    ReplicaStatus,
 )
 from hbcore.messages import CATALOG
 from tests.support.api.hbctl import HBCTL, NODE1, NODE2, ServerThread, runtime, served
@@ -93,6 +94,21 @@ def full_status() -> ClusterStatus:
         ],
         groups=[replace(status.groups[0], title="shop")],
         checks=[CheckStatus(node=NODE1, group="vip", name="page", state="failing", checked_at=1.0, output="refused")],
+        replicas=[
+            ReplicaStatus(
+                node=NODE1,
+                group="vip",
+                resource="r0",
+                reported_by=NODE1,
+                state="resyncing",
+                role="Primary",
+                disk="UpToDate",
+                connection="SyncSource",
+                resync_percent=50.0,
+                out_of_sync_bytes=4096,
+                protected=True,
+            )
+        ],
     )
 
 
