@@ -408,7 +408,8 @@ class AppModel(Struct):
             except ControlError as error:  # the node may have made the change, so this is logged too
                 result = ApplyResult(refusal=error.message)
             refusal = result.refusal.text if result.refusal else ""
-            self.log.record_config_change(time.time(), target, draft.command, refusal, reason, changed=result.changed)
+            changed = result.changed and request.IS_UNDOABLE
+            self.log.record_config_change(time.time(), target, draft.command, refusal, reason, changed=changed)
             self.log.entries[-1].config_digest = "" if refusal else result.config_digest
             return result
 

@@ -201,7 +201,7 @@ class Operation:
             return Outcome("failed", result.refusal.text)
         caveats = validation.list_caveats(result)
         entry.caveat = " ".join(caveats)
-        code = "tui-plan-done" if caveats else "tui-change-done"
+        code = "tui-change-done" if request.IS_UNDOABLE and not caveats else "tui-plan-done"
         return Outcome("done", self._format_elapsed(code, started_at), caveats)
 
     def _format_elapsed(self, code: str, started_at: float) -> str:

@@ -384,7 +384,7 @@ class ConfirmDialog(ModalScreen[bool]):
         if preview is None:
             return [] if self.is_loading else [KeyHint("r", _("Retry"), self.action_reason_or_retry)]
         hints = self.options.list_hints() if self.options is not None and self.sent_at is None else []
-        if isinstance(preview, DraftResult) and preview.changed:
+        if isinstance(preview, DraftResult) and preview.files:
             hints.append(KeyHint("d", _("Diff"), self.action_toggle_details))
         if self.is_confirmable:
             hints.append(KeyHint("r", _("Reason"), self.action_reason_or_retry))

@@ -7,7 +7,8 @@ from msgspec.structs import replace
 
 from hbcore.api.errors import make_message
 from hbcore.api.requests.drbd import RecoverSplitBrain
-from hbcore.api.schema import Action, ApiStruct, DraftResult, ReplicaStatus
+from hbcore.api.schema import Action, ApiStruct, ApplyResult, DraftResult, ReplicaStatus
+from hbtui.state.operation import Operation
 from screens.dialogs.split_brain import SplitBrainDialog
 from tests.support.tui.memory_cluster import NODE1, NODE2
 from tests.support.tui.pilot import NARROW, TuiDriver, running_tui
@@ -53,3 +54,16 @@ async def test_actions_are_offered_only_where_they_apply(monkeypatch: pytest.Mon
         dialog = await tui.wait_for_preview()
         assert dialog.operation.command == RecoverSplitBrain(group=GROUP, discard=NODE1)
         assert dialog.accepted_names == ["node1"] and dialog.find_blocker() is not None
+
+
+async def test_discarding_a_copy_is_not_offered_for_undo(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def apply_and_follow(*args: object) -> ApplyResult:
+        return ApplyResult(changed=True)
+
+    monkeypatch.setattr("hbtui.state.model.apply_and_follow", apply_and_follow)
+    async with running_tui(NARROW) as tui:
+        operation = Operation(tui.app.model, RecoverSplitBrain(group=GROUP, discard=NODE1))
+        operation.preview = DraftResult(command="")
+        outcome = await operation.execute("")
+        assert outcome.kind == "done" and "Configuration" not in outcome.text
+        assert tui.app.model.log.last_undoable is None

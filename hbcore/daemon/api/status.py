@@ -44,7 +44,7 @@ from hbcore.engine.policy.protection_gaps import find_protection_gaps, protectio
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.host.storage.atomic_file import QuarantinedFile
-from hbcore.messages.coded_text import coded, join_reasons
+from hbcore.messages.coded_text import coded, get_argument, join_reasons
 from hbcore.messages.time_format import format_duration, format_time
 from hbcore.model.config import MANUAL_TAKEOVER, MS, RELATIONS, SECOND, AcceptedRisk, FenceDevice, Resource
 from hbcore.model.heartbeat import AlarmFlag, CheckHealth, Connectivity, GroupRunState, NodeMode
@@ -1010,8 +1010,10 @@ def _add_replication_alarms(
     if replicas.list_unread_resources(state, group, inputs.replicas):
         return
     if reason := _explain_missing_replica(state, group, inputs, now_ns):
-        display_name = group.definition.display_name
-        alarm("alarm-drbd-no-eligible-node", group.name, "critical", group=display_name, reason=reason.coded)
+        display_name, text = group.definition.display_name, reason.coded
+        if reason.code in ("why-replica-stale", "why-replica-unverified"):
+            text = coded("drbd-or-promote", reason=text, group=display_name, node=get_argument(text, "replica_node"))
+        alarm("alarm-drbd-no-eligible-node", group.name, "critical", group=display_name, reason=text)
 
 
 def _add_check_alarms(state: EngineState, group: Group, now_ns: int, alarm: Callable[..., None]) -> None:

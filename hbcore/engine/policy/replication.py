@@ -324,19 +324,18 @@ def apply_event(state: EngineState, event: ReplicaChanged | ExclusionRequested |
             replica.request = ExclusionRequest(event.token, now_ns, now_ns)
         replica.request.renewed_ns = now_ns
         return
-    _log_state_change(group, replica, event.state, find_peer(state, group).name)
+    _log_state_change(group, replica, event.state, state.node_name, find_peer(state, group).name)
     replica.record_state(event.state, find_off_proof(state, find_peer(state, group), now_ns), now_ns)
     if isinstance(event, OutdateFinished):
         replica.outdating, replica.next_outdate_ns = False, now_ns + OUTDATE_RETRY_NS
         if not rules.is_excluded(event.state):
             return
-        group.log.add("replica-outdated", "warning", "failure", resource=replica.name)
         replica.next_outdate_ns = 0
         if event.token and state.overrides.value(OUTDATE_OVERRIDE, replica.name) == ASK + event.token:
             _put_override(state, replica, DONE + event.token, now_ns)
 
 
-def _log_state_change(group: Group, replica: Replica, new: ReplicaState, peer: str) -> None:
+def _log_state_change(group: Group, replica: Replica, new: ReplicaState, node: str, peer: str) -> None:
     """Log how the state `new` differs from the one last read. A state that could not be read is not a change."""
     old, args = replica.reported, {"resource": replica.name, "peer": peer}
     if new.split_brain and not old.split_brain:
@@ -347,6 +346,8 @@ def _log_state_change(group: Group, replica: Replica, new: ReplicaState, peer: s
         group.log.add("replica-connected", "info", "link", **args)
     elif old.connected and not new.connected:
         group.log.add("replica-disconnected", "warning", "link", **args)
+    if new.disk is DiskState.OUTDATED and old.disk is not DiskState.OUTDATED and not new.connected:
+        group.log.add("replica-outdated", "warning", "failure", resource=replica.name, replica_node=node)
     if new.suspended and not old.suspended:
         group.log.add("replica-suspended", "warning", "failure", **args)
     elif old.suspended and not new.suspended:

@@ -13,7 +13,7 @@ MESSAGES: dict[str, str] = {
     "promote it anyway, run `hbctl drbd promote {group}` on {replica_node}",
     "why-replica-peer-unfenced": "the DRBD replica on {replica_node} may be promoted only once {partner_node} is off, "
     "and there is no power fence device for it. If it is off, run `hbctl fence confirm {partner_node}`",
-    "why-peer-replica-not-in-sync": "the DRBD replica on {peer} is not connected and UpToDate",
+    "why-peer-replica-not-in-sync": "the DRBD replica on {peer} is disconnected or not UpToDate",
     "why-start-replica-refused": "its DRBD replica could not be promoted safely",
     "cause-replica-unknown": "DRBD state unknown",
     "cause-replica-split-brain": "DRBD split brain",
@@ -101,7 +101,8 @@ MESSAGES: dict[str, str] = {
     "report-drbd-replica": "{name} on {node}: {state}",
     "report-drbd-protected": "configured with protocol C, resource-and-stonith and the fence-peer handler",
     # Events of the engine
-    "replica-outdated": "{group}: DRBD resource {resource} is disconnected, and was marked as outdated on this node",
+    "replica-outdated": "{group}: DRBD resource {resource} is disconnected, and was marked as outdated on "
+    "{replica_node}",
     "replica-connected": "{group}: DRBD resource {resource} has connected to {peer}",
     "replica-disconnected": "{group}: DRBD resource {resource} has lost its connection to {peer}",
     "replica-resync-to-peer": "{group}: DRBD resource {resource} has begun a resync to {peer}",
@@ -142,6 +143,8 @@ MESSAGES: dict[str, str] = {
     "{reason}",
     "alarm-drbd-promotion-waits": "{group}: DRBD resource {resource} cannot be promoted on {node} yet. {reason}",
     "alarm-drbd-no-eligible-node": "{group} cannot start on any reachable node: {reason}",
+    "drbd-or-promote": "{reason}. If that is impossible and you accept losing the latest writes, run `hbctl drbd "
+    "promote {group}` on {node}",
     "drbd-wait-answer": "It waits for {peer} to mark its replica as outdated. If that takes long, run `hbctl status` "
     "on {peer}",
     "drbd-wait-fencing": "It waits until {peer} has been fenced. If fencing fails, verify that {peer} is off, then run "

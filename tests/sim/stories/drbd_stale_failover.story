@@ -14,7 +14,7 @@ ends 34
     3.000  *      DRBD's replication link is cut
     5.800  node1  drbd0: DRBD resource r0 has lost its connection to node2
    12.600  node2  drbd0: DRBD resource r0 has lost its connection to node1
-   13.040  node2  drbd0: DRBD resource r0 is disconnected, and was marked as outdated on this node
+   13.040  node2  drbd0: DRBD resource r0 is disconnected, and was marked as outdated on node2
    15.000  *      node1 loses power
    15.000  *      node1 stopped serving drbd0
    15.400  node2  node1 is unreachable (no heartbeat within deadtime)

@@ -84,7 +84,7 @@ replica-resync-to-peer  info     other    group resource peer
 replica-resync-from-peer info    other    group resource peer
 replica-in-sync         info     other    group resource peer
 replica-split-brain     error    failure  group resource peer
-replica-outdated        warning  failure  group resource
+replica-outdated        warning  failure  group resource replica_node
 replica-peer-outdated   warning  failure  group resource peer
 replica-peer-off        warning  failure  group resource peer
 fencing-replica         warning  fence    node

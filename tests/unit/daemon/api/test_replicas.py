@@ -229,7 +229,8 @@ def test_survivors_say_why_the_group_stays_down_without_its_only_current_copy(wi
     assert cluster.health() == {"critical"}
     reason = explain("why-replica-stale", replica_node="node2", partner_node="node1")
     assert [item.text for item in statuses[2].groups[0].reasons] == [reason]
-    assert reason in list_alarms(statuses[2])["alarm-drbd-no-eligible-node"]
+    alarm = list_alarms(statuses[2])["alarm-drbd-no-eligible-node"]
+    assert reason in alarm and "`hbctl drbd promote " in alarm and alarm.endswith("` on node2")
     if witnesses:
         reasons = [item.text for item in statuses[3].groups[0].reasons]
         assert reasons == [explain("why-peer-replica-not-in-sync", peer="node2")]

@@ -278,6 +278,15 @@ def test_request_is_void_once_its_author_is_lost() -> None:
     assert "replica-outdated" not in sim.codes(2)
 
 
+def test_outdating_is_logged_once_if_the_peer_asks_after_the_replica_has_outdated_itself() -> None:
+    sim = ReplicatedSim(replicated_config())
+    sim.world.network.cut_replication()
+    sim.drbd(2).disconnect()
+    sim.until(lambda: sim.drbd(2).disk is DiskState.OUTDATED)
+    sim.run(20)
+    assert "replica-peer-outdated" in sim.codes(1) and sim.codes(2).count("replica-outdated") == 1
+
+
 def test_replica_outdates_itself_if_its_peer_has_no_handler() -> None:
     sim = ReplicatedSim(replicated_config(), protected=False)
     sim.cut_replication()
