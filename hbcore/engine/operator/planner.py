@@ -957,8 +957,8 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
     if command.node not in ("", node) or state.is_witness:
         target = command.node if command.node in group.definition.prefer else ", ".join(group.definition.prefer)
         raise CommandRefusedError("promote-other-node", node=target)
-    other = replication.find_peer(state, group).name
-    blocker = replication.find_local_blocker(state, group, now_ns)
+    peer = replication.find_peer(state, group)
+    other, blocker = peer.name, replication.find_local_blocker(state, group, now_ns)
     if not blocker:
         raise CommandRefusedError("promote-not-needed", group=group.name, node=node)
     if state.running_node(group.name, now_ns) == other or not state.find_blocker(other, group, now_ns):
@@ -967,9 +967,13 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
         raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=reason)
     args = (("node", node), ("other", other))
     loss = "promote-loses-writes" if blocker == Blocker.REPLICA_STALE else "promote-may-lose-writes"
+    steps = [PlanStep("start", group.name, node)]
+    is_off = peer.fenced or state.is_confirmed_off(peer)
+    if peer.state(now_ns) is PeerState.LOST and other in state.config.fenceable_nodes and not is_off:
+        steps.insert(0, PlanStep("mode", other, other, code="plan-fence-first", args=(("node", other),)))
     return CommandPlan(
         command,
-        (PlanStep("start", group.name, node),),
+        tuple(steps),
         ((loss, args), ("promote-may-split", args)),
         level=4,
         expected=((group.name, node),),

@@ -473,7 +473,8 @@ def test_outdated_replica_is_promoted_on_command_only_while_the_current_one_is_d
     assert sim.node(2).run_command("drbd-promote", group=GROUP) == "promote-peer-current"
     sim.lose(1)
     sim.run(SETTLE_S)
-    assert "promote-loses-writes" in dict(plan(sim, 2, Command(CommandVerb.DRBD_PROMOTE, group=GROUP)).warnings)
+    preview = plan(sim, 2, Command(CommandVerb.DRBD_PROMOTE, group=GROUP))
+    assert "promote-loses-writes" in dict(preview.warnings) and preview.steps[0].code == "plan-fence-first"
     assert sim.node(2).run_command("drbd-promote", group=GROUP) == ""
     sim.until(lambda: sim.writers() == [2])
 
