@@ -43,10 +43,12 @@ class TuiDriver(Struct):
         return "\n".join(self.lines)
 
     async def press(self, *keys: str) -> None:
-        """Press keys one at a time, waiting before each until the display is current and no plan is loading."""
+        """Press keys one at a time. Each waits for the display and for any plan, and is handled before the next."""
         for key in keys:
             await self.until(lambda: not self.app.is_display_pending and not self._is_plan_pending)
             await self.pilot.press(key)
+            if self.app.is_input_pending:  # the pilot does not know of the app's own input queue
+                await self.until(lambda: not self.app.is_input_pending)
 
     @property
     def _is_plan_pending(self) -> bool:
