@@ -62,6 +62,8 @@ def boot_stale_node_alone(c: DrbdCluster, current: str, stale: str) -> None:
     c.power_off(current)
     c.power_on(stale)
     wait(lambda: "why-replica-unverified" in {reason.code for reason in c.status(stale).groups[0].reasons})
+    # The end of initdead would invalidate an open preview.
+    wait(lambda: any(node.name == current and node.contact == "lost" for node in c.status(stale).nodes))
 
 
 def let_old_primary_return(c: DrbdCluster, old: str, promoted: str) -> None:
