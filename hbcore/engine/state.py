@@ -290,6 +290,10 @@ class EngineState:
         confirmed_incarnation = self.overrides.value("off", peer.name)
         return confirmed_incarnation.isdecimal() and int(confirmed_incarnation) >= max(incarnation, peer.incarnation, 1)
 
+    def is_known_off(self, peer: PeerView) -> bool:
+        """True if the peer is confirmed off, either on this node or by an override that a majority replicates."""
+        return peer.fenced or self.is_confirmed_off(peer)
+
     def is_down(self, peer: PeerView, group: Group, now_ns: int, incarnation: int = 0) -> bool:
         """True if a silent node cannot be running the exclusive group: it is fenced, or its watchdog has reset it.
 

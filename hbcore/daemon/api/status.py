@@ -200,7 +200,7 @@ def _build_node(state: EngineState, name: str, inputs: StatusInputs, now_ns: int
         reasons.append(make_message(code, by=override.by or "-", reason=override.reason))
     if peer is not None and peer.left:
         reasons.append(make_message("node-stopped", node=name))
-    if peer is not None and contact is PeerState.LOST and (peer.fenced or state.is_confirmed_off(peer)):
+    if peer is not None and contact is PeerState.LOST and state.is_known_off(peer):
         reasons.append(make_message("declared-off", node=name))
     if peer is None:
         unverified = list(_unverified_checks(state, inputs))
@@ -883,7 +883,7 @@ def _add_peer_alarms(
     for name, (code, args) in causes.items() if contact is PeerState.LOST else ():
         since, reason = peer.links[name].heard_ns, coded(code, **args)
         alarm("alarm-no-heartbeat", name, severity, since, node=peer.name, link=name, reason=reason)
-    if peer.fence_attempt.error and contact is PeerState.LOST and not (peer.fenced or state.is_confirmed_off(peer)):
+    if peer.fence_attempt.error and contact is PeerState.LOST and not state.is_known_off(peer):
         code = "alarm-not-confirmed-off" if peer.fence_attempt.status_only else "alarm-fence-failed"
         alarm(code, peer.name, "critical", node=peer.name, error=peer.fence_attempt.error)
     if contact is PeerState.LOST and state.uses_majority and peer.heard_ns:

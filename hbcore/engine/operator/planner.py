@@ -968,9 +968,8 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
     args = (("node", node), ("other", other))
     loss = "promote-loses-writes" if blocker == Blocker.REPLICA_STALE else "promote-may-lose-writes"
     steps = [PlanStep("start", group.name, node)]
-    is_off = peer.fenced or state.is_confirmed_off(peer)
     is_silent = peer.state(now_ns) in (PeerState.LOST, PeerState.NEVER_SEEN)
-    if is_silent and other in state.config.fenceable_nodes and not is_off:
+    if is_silent and other in state.config.fenceable_nodes and not state.is_known_off(peer):
         steps.insert(0, PlanStep("mode", other, other, code="plan-fence-first", args=(("node", other),)))
     return CommandPlan(
         command,

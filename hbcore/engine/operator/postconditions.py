@@ -331,7 +331,7 @@ def _check_node_off(state: EngineState, pending: PendingCommand, now_ns: int) ->
         yield _unmet("fence-pending", node=peer.name)
     elif command.device and attempt.error:
         yield _unmet("fence-device-failed", final=True, node=peer.name, error=attempt.error)
-    elif has_rebooted or (is_silent and (peer.fenced or state.is_confirmed_off(peer))):
+    elif has_rebooted or (is_silent and state.is_known_off(peer)):
         pending.node_off = True
     else:
         yield _unmet("fence-disproved", final=True, node=peer.name)

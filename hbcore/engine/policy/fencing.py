@@ -242,7 +242,7 @@ def _is_expendable(state: EngineState, peer: PeerView, now_ns: int) -> bool:
 def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
     """True if the group may be running on the unreachable peer, and fencing it would let this node take over."""
     contact = peer.state(now_ns)
-    if group.is_owner or contact is PeerState.NEVER_SEEN or peer.fenced or state.is_confirmed_off(peer):
+    if group.is_owner or contact is PeerState.NEVER_SEEN or state.is_known_off(peer):
         return False
     report = peer.group_report(group.wire_id)
     if contact is not PeerState.LOST and (report is None or report.state not in ACTIVE_STATES):

@@ -86,7 +86,7 @@ def _is_off(state: EngineState, peer: PeerView, now_ns: int) -> bool:
     A watchdog proves nothing here, because a frozen group does not arm it. Nor does a clean shutdown of hbcored,
     because the administrator may have started the service on that machine since.
     """
-    return peer.state(now_ns) in (PeerState.LOST, PeerState.LEFT) and (peer.fenced or state.is_confirmed_off(peer))
+    return peer.state(now_ns) in (PeerState.LOST, PeerState.LEFT) and state.is_known_off(peer)
 
 
 def _can_freeze(state: EngineState, group: Group, override: MaintenanceOverride, now_ns: int) -> bool:
