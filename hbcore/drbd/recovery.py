@@ -52,7 +52,7 @@ def parse_volumes(devices: str, backing_devices: str, generations: str) -> list[
 
 
 async def read_policies(resource: str) -> dict[str, str]:
-    """Return the `after-sb-*` options that let DRBD resolve a split brain by itself, in its files or in the kernel."""
+    """Return the `after-sb-*` options that let DRBD resolve a split brain by itself, in drbd.conf or in the kernel."""
     report = await config.examine_resource(resource)
     if not report.readable:
         problem = report.problems[0]

@@ -302,7 +302,7 @@ class Group:
         """Record a change in a health check of the group or of one of its resources."""
         if not event.resource:
             self.checks.record_result(event, self.log, now_ns)
-        elif not self.io_suspended:  # the check begins anew when I/O resumes
+        elif not self.io_suspended:  # the check restarts when I/O resumes
             self.lifecycle.record_check_result(now_ns, event)
 
     def record_takeover(self, lost_owner: str) -> None:

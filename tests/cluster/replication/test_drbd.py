@@ -307,7 +307,7 @@ FAULTS = (
 
 
 class Runner:
-    """Runs scenarios, and boots new guests only for another setup or after a failure."""
+    """A scenario runner that reuses its guests until the setup changes or a scenario fails."""
 
     def __init__(self, directories: pytest.TempPathFactory) -> None:
         self._directories = directories

@@ -167,7 +167,7 @@ async def test_resource_is_stopped_without_the_module(host: Host, monkeypatch: p
     assert await host.run("start") == (OperationOutcome.NOT_READY, "drbd-promotion-refused")
 
 
-async def test_start_reads_the_state_anew(host: Host) -> None:
+async def test_start_rereads_the_state(host: Host) -> None:
     await host.watch()
     host.drbd.become("outdated")
     assert await host.run("start") == (OperationOutcome.NOT_READY, "drbd-promotion-refused")
