@@ -240,7 +240,7 @@ def test_expired_lease_does_not_affect_other_leases() -> None:
     valid, expired = (V4, OTHER4), (V6,)
     open_gates(guard, *valid)
     open_gates(guard, *expired, ns=20 * MS)
-    sleep_ticks(20 * MS)
+    sleep_ticks(20 * MS + JIFFY_NS)  # the timeout counts jiffies, which may lag this clock by one tick
     rejections = record_rejections(guard)
     for _ in range(2):  # in the second round, the expired lease still has its token
         assert guard.begin_renewal([valid, expired], LONG_NS) is RenewalResult.DONE
