@@ -157,7 +157,8 @@ class GroupWizard(ModalScreen[None]):
         self.model = model
         status = model.status
         self.other_groups = [item.display_name for item in status.groups if item.name != group] if status else []
-        self.catalog = ResourceCatalog([node.name for node in status.nodes] if status else [])
+        nodes = [node.name for node in status.nodes] if status else []
+        self.catalog = ResourceCatalog(nodes, can_promote=model.source.has_option("clone"))
         self.templates = {item.name: item for item in templates.TEMPLATES if model.source.supports(item.requires)}
         kept = model.group_drafts.get(group)
         self.draft = kept or self.begin_draft(group, config)
@@ -307,7 +308,9 @@ class GroupWizard(ModalScreen[None]):
     def _build_fields(self, page: Page) -> list[FormField]:
         draft, source = self.draft, self.model.source
         if isinstance(page, WizardResource):
-            return fields.build_resource_fields(page, self.catalog, has_checks=draft.has_checks)
+            return fields.build_resource_fields(
+                page, self.catalog, has_checks=draft.has_checks, has_meta=source.has_option("meta")
+            )
         if page == "policy":
             return fields.build_policy_fields(draft, self.other_groups, source.has_option)
         requires_node = draft.config is not None and source.has_option("failback")  # every line of haresources has one
@@ -568,6 +571,8 @@ class GroupWizard(ModalScreen[None]):
         settings = {key: value for key, value in service.values.items() if not key.startswith(ARGUMENT)}
         service.kind, service.agent, service.values = choice.kind, choice.agent, settings | choice.values
         service.problems = None
+        if self.catalog.can_promote and self.catalog.needs_promotion(choice.program) and len(self.draft.resources) == 1:
+            self.draft.options["clone"] = "promotable"
         await self.show_page(service)
         self.note_edit()
 

@@ -1621,6 +1621,8 @@ class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
         checks: The group's health checks by name, each as in `ResourceConfigInfo.check`.
         all_fail: That setting in hbcore.yaml; "" if it is omitted.
         stale_data: That setting in hbcore.yaml; "" if it is omitted.
+        clone: "yes" for a Pacemaker clone, "promotable" for a promotable one, and otherwise "".
+        meta: Its meta attributes with Pacemaker. Those of a standalone resource are in the policy of its member.
     """
 
     preferred_node: str
@@ -1634,6 +1636,8 @@ class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
     checks: dict[str, dict[str, str]] = {}
     all_fail: str = ""
     stale_data: str = ""
+    clone: str = ""
+    meta: dict[str, str] = {}
 
 
 class RequestParams(ApiStruct, frozen=True, kw_only=True):

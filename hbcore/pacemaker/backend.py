@@ -74,7 +74,7 @@ ABILITIES = BackendCapabilities(
     scopes=["all"],
     edits=["add", "edit", "delete"],
     queries=["fence-agents"],
-    options=["prefer", "name", "note", *constraint_edit.RELATION_FORMS],
+    options=["prefer", "name", "note", "clone", "meta", *constraint_edit.RELATIONS],
 )
 
 

@@ -19,6 +19,13 @@ VERSION_COLUMNS = (Column("VERSION", 11), Column("TIME", 19), Column("BY", 10), 
 SETTING_COLUMNS = (Column("SETTING", 16), Column("VALUE", 30), Column("SOURCE", 0))
 RECIPIENT_COLUMNS = (Column("NAME", 16), Column("TARGET", 0), Column("LAST TEST", 16))
 CONSTRAINT_COLUMNS = (Column("GROUP", 22), Column("CONSTRAINT", 16), Column("OTHER GROUP", 0))
+PACEMAKER_SETTING_COLUMNS = (Column("SETTING", 26), Column("VALUE", 16), Column("SOURCE", 11), Column("SCOPE", 0))
+PACEMAKER_CONSTRAINT_COLUMNS = (
+    Column("GROUP", 24),
+    Column("CONSTRAINT", 13),
+    Column("GROUP OR NODE", 0),
+    Column("SCORE", 9),
+)
 FILE_COLUMNS = (Column("FILE", 16), Column("LINES", 0))
 
 
@@ -39,23 +46,36 @@ def build_version_rows(history: ConfigHistory) -> list[Row]:
     return rows
 
 
-def build_setting_rows(settings: Sequence[SettingInfo]) -> list[Row]:
+def format_setting_key(setting: SettingInfo) -> str:
+    scope = f"node {setting.node}" if setting.node else setting.defaults
+    return f"setting:{setting.key} {scope}" if scope else f"setting:{setting.key}"
+
+
+def describe_scope(defaults: str | None, node: str) -> str:
+    """Return what kind of Pacemaker setting it is. The arguments are the fields of `SettingInfo`."""
+    return format_message("tui-scope-node", node=node) if node else format_message(f"tui-scope-{defaults or 'cluster'}")
+
+
+def build_setting_rows(settings: Sequence[SettingInfo], *, with_scope: bool = False) -> list[Row]:
     return [
         Row(
-            f"setting:{setting.key}",
+            format_setting_key(setting),
             (
                 cell(setting.key, "strong"),
                 cell(setting.effective or "-"),
                 cell(_("configured"), "text") if setting.values else cell(_("default"), "muted"),
+                *([cell(describe_scope(setting.defaults, setting.node), "muted")] if with_scope else []),
             ),
         )
         for setting in settings
     ]
 
 
-def describe_setting(key: str) -> str:
+def describe_setting(setting: SettingInfo) -> str:
     """Return what a setting does, or "" for one that only a newer daemon knows."""
-    code = f"tui-setting-{key.replace('_', '-')}"
+    if setting.summary or setting.defaults or setting.node:
+        return setting.summary
+    code = f"tui-setting-{setting.key.replace('_', '-')}"
     return format_message(code) if code in CATALOG else ""
 
 
@@ -86,14 +106,15 @@ def describe_delivery(result: AlertRecipient) -> str:
 
 
 def format_constraint_key(constraint: ConstraintInfo) -> str:
-    return f"constraint:{constraint.group} {constraint.kind} {constraint.other}"
+    return f"constraint:{constraint.id or f'{constraint.group} {constraint.kind} {constraint.other}'}"
 
 
 def build_constraint_rows(constraints: Sequence[ConstraintInfo]) -> list[Row]:
-    return [
-        Row(format_constraint_key(item), (cell(item.group, "strong"), cell(item.kind), cell(item.other, "strong")))
-        for item in constraints
-    ]
+    rows = []
+    for item in constraints:
+        cells = cell(item.sides[0], "strong"), cell(item.kind), cell(item.sides[1], "strong")
+        rows.append(Row(format_constraint_key(item), (*cells, cell(item.score or "-")) if item.id else cells))
+    return rows
 
 
 def build_file_rows(config: ConfigFiles) -> list[Row]:

@@ -18,13 +18,15 @@ class ResourceCatalog:
 
     Attributes:
         nodes: The names of all nodes, including those that have sent no inventory.
+        can_promote: Whether the backend can run agents that need promotion.
         services: The scripts, units and agents that any node has, by their name in haresources.
         drbd_devices: The devices of each DRBD resource that any node has, by its name.
         agents: The metadata of the agents that have been described so far, by name.
     """
 
-    def __init__(self, nodes: Sequence[str]) -> None:
+    def __init__(self, nodes: Sequence[str], *, can_promote: bool = False) -> None:
         self.nodes = nodes
+        self.can_promote = can_promote
         self.services: dict[str, ServiceInfo] = {}
         self.agents: dict[str, AgentDetails] = {}
         self.drbd_devices: dict[str, list[str]] = {}
@@ -72,6 +74,13 @@ class ResourceCatalog:
             and not self.list_nodes_without(spec)
         ]
 
+    def needs_promotion(self, name: str) -> bool:
+        return name in self.services and self.services[name].restriction == "promotable"
+
+    def _get_restriction(self, name: str) -> str:
+        is_usable = name not in self.services or (self.can_promote and self.needs_promotion(name))
+        return "" if is_usable else self.services[name].restriction
+
     # -- Searching -----------------------------------------------------------------------------------------------------
 
     def list_entries(self, built_in: Sequence[str]) -> Iterator[tuple[str, str, str]]:
@@ -79,8 +88,8 @@ class ResourceCatalog:
         for part in built_in:
             yield build_part(part).title, format_message(f"tui-wizard-about-{part}"), ""
         for name, service in sorted(self.services.items(), key=lambda item: (":" in item[0], item[0].lower())):
-            if service.restriction:
-                yield name, format_message(f"tui-wizard-restricted-{service.restriction}"), ""
+            if restriction := self._get_restriction(name):
+                yield name, format_message(f"tui-wizard-restricted-{restriction}"), ""
             else:
                 yield name, service.summary, self.format_availability(name)
 
@@ -91,7 +100,6 @@ class ResourceCatalog:
 
     def build_resource(self, name: str, built_in: Sequence[str]) -> WizardResource | None:
         """Return a new resource for an entry of `list_entries` or any other spec, or None if it cannot be used."""
-        restriction = self.services[name].restriction if name in self.services else ""
-        if restriction:
+        if restriction := self._get_restriction(name):
             return build_part("address") if restriction == "address" else None
         return next((resource for resource in map(build_part, built_in) if resource.title == name), parse_spec(name))

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings, ResourceAddition
+from hbcore.api.requests.resource import META_PREFIX
 from hbcore.api.schema import GroupConfigInfo
 from hbtui.views.formatting import split_names
 from hbtui.wizard.resources import (
@@ -153,7 +154,7 @@ class GroupDraft:
         prefixes = dict(zip([*config.checks, ""], draft.check_prefixes, strict=True))
         for key, value in _compare(_read_options(self.config), self.options).items():
             head, dot, setting = key.partition(".")
-            if not dot:
+            if not dot or key.startswith(META_PREFIX):
                 draft.options[key] = value
             elif prefix := prefixes.get(names[head + dot]):
                 draft.options[prefix + setting] = value
@@ -240,6 +241,11 @@ class GroupDraft:
                 resource_checks += [(subject, text) for text in texts]
         if "all-fail" in changed:
             settings["all_fail"] = changed["all-fail"]
+        if "clone" in changed:
+            settings["clone"] = changed["clone"] or "no"
+        settings["meta"] = [
+            f"{k.removeprefix(META_PREFIX)}={v}" for k, v in changed.items() if k.startswith(META_PREFIX)
+        ]
         checks = list(self._list_group_check_changes(old_options))
         return GroupSettings(**settings, policy=policy, resource_check=resource_checks, check=checks)
 
@@ -267,7 +273,9 @@ def _read_options(config: GroupConfigInfo) -> dict[str, str]:
         "failback-delay": delay.strip(),
         "exclusive": "" if config.exclusive is None else str(config.exclusive).lower(),
         "all-fail": config.all_fail,
+        "clone": config.clone,
         **config.relations,
+        **{META_PREFIX + name: value for name, value in config.meta.items()},
     }
     for index, check in enumerate(config.checks.values()):
         options |= build_check_values(check, f"check{index}.")

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
 from hbcore.api.client.public import is_secret_name, split_parameters
+from hbcore.api.requests.resource import META_PREFIX
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.views.formatting import split_names
@@ -19,14 +20,17 @@ from hbtui.wizard.resources import (
     ARGUMENT,
     CHECK,
     DRBD_KEY,
+    POLICY,
     SERVERS_KEY,
     SERVICE_KEY,
     WizardResource,
     is_address,
+    select_values,
 )
 from hbtui.wizard.templates import DEFAULT_URL
 
 COMMON_PARAMETERS = 5  # agents list their most important parameters first
+COMMON_META_ATTRIBUTES = ("resource-stickiness", "priority", "multiple-active", "requires", "critical")
 _GROUP_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,31}")  # as hbcore.yaml requires
 
 
@@ -57,7 +61,7 @@ def build_basics_fields(
 def build_policy_fields(
     draft: GroupDraft, other_groups: Sequence[str], has_option: Callable[[str], bool]
 ) -> list[FormField]:
-    """Return the group's checks, failback, exclusivity and constraints, as far as the backend has them."""
+    """Return the checks, failback, exclusivity, constraints and clone settings that the backend has."""
     fields: list[FormField] = []
     if has_option("check"):
         for prefix in draft.check_prefixes:
@@ -95,7 +99,43 @@ def build_policy_fields(
         if has_option(field.key):
             validate = _build_groups_validator([*other_groups, *configured])
             fields.append(replace(field, hint="none", validate=validate, suggestions=other_groups))
-    return fields
+    return [*fields, *(_build_clone_fields(draft) if has_option("clone") else ())]
+
+
+def _build_clone_fields(draft: GroupDraft) -> list[FormField]:
+    """Return whether the group is a Pacemaker clone, and its meta attributes."""
+    configured = draft.config.meta if draft.config else {}
+
+    def show_for(name: str, *modes: str) -> Callable[[Mapping[str, str]], bool]:
+        return lambda values: values["clone"] in modes or name in configured
+
+    modes = (("", _("no: one node")), ("yes", _("yes: every node")), ("promotable", _("promotable: with a primary")))
+    count = build_range_validator(0, 1000)
+    fields = [
+        FormField("clone", "Clone", kind="choice", choices=modes,
+                  help="A clone runs on several nodes at once. Replicated databases are promotable clones."),
+        FormField("meta.clone-max", "Instances", "one per node", validate=count,
+                  visible_if=show_for("clone-max", "yes", "promotable"), help="The meta attribute clone-max."),
+        FormField("meta.promoted-max", "Primaries", hint="1", validate=count,
+                  visible_if=show_for("promoted-max", "promotable"), help="The meta attribute promoted-max."),
+    ]  # fmt: skip
+    fields += [
+        replace(field, visible_if=show_for(field.label, "yes", "promotable"))
+        for field in _build_meta_fields(META_PREFIX, ("notify", "interleave", "ordered"))
+    ]
+    if draft.config is not None and not draft.config.clone and len(draft.config.resources) == 1 and not configured:
+        return fields  # a standalone resource has its meta attributes on its own page
+    names = (*COMMON_META_ATTRIBUTES, "migration-threshold", "failure-timeout", *configured)
+    keys = [field.key for field in fields]
+    return fields + [field for field in _build_meta_fields(META_PREFIX, names) if field.key not in keys]
+
+
+def _build_meta_fields(prefix: str, names: Sequence[str]) -> list[FormField]:
+    return [
+        FormField(prefix + name, name, _("default"), kind="secret" if is_secret_name(name) else "text", advanced=True,
+                  help=format_message("tui-wizard-meta"), translate=False)
+        for name in dict.fromkeys(names)
+    ]  # fmt: skip
 
 
 def _build_leader_field(prefix: str) -> FormField:
@@ -157,11 +197,15 @@ def _build_check_fields(kind_field: FormField, prefix: str) -> list[FormField]:
 # -- Resources ---------------------------------------------------------------------------------------------------------
 
 
-def build_resource_fields(resource: WizardResource, catalog: ResourceCatalog, *, has_checks: bool) -> list[FormField]:
+def build_resource_fields(
+    resource: WizardResource, catalog: ResourceCatalog, *, has_checks: bool, has_meta: bool = False
+) -> list[FormField]:
     """Return a resource's arguments, check and policy. An agent's rarely used parameters come last."""
     arguments = _build_argument_fields(resource, catalog)
     kind = FormField("kind", "Health check", help="Notices a service that runs but no longer answers.")
     settings = [*(_build_check_fields(kind, CHECK) if has_checks else ()), *_build_resource_policy_fields()]
+    if has_meta:
+        settings += _build_pacemaker_fields(resource)
     if resource.kind not in ("service", "agent"):
         settings = [replace(field, advanced=True) for field in settings]
     return [*(f for f in arguments if not f.advanced), *settings, *(f for f in arguments if f.advanced)]
@@ -242,6 +286,20 @@ def _build_resource_policy_fields() -> list[FormField]:
         FormField("policy.status", "Monitor timeout", help="By default, at least what the agent recommends."),
     )
     return fields + [replace(field, hint="default", advanced=True, validate=validate_duration) for field in durations]
+
+
+def _build_pacemaker_fields(resource: WizardResource) -> list[FormField]:
+    """Return the operations of an agent that may be promoted, and the resource's meta attributes."""
+    durations = (
+        FormField("policy.promoted_monitor", "Monitor primary every", help="Must differ from the other interval."),
+        FormField("policy.promote", "Promote timeout", help="By default, at least what the agent recommends."),
+        FormField("policy.demote", "Demote timeout", help="By default, at least what the agent recommends."),
+    )
+    fields = [replace(field, hint="default", advanced=True, validate=validate_duration) for field in durations]
+    prefix = POLICY + META_PREFIX
+    configured = select_values((resource.original or resource).values, prefix)
+    meta = _build_meta_fields(prefix, (*COMMON_META_ATTRIBUTES, *configured))
+    return [*fields, *meta] if resource.kind == "agent" else meta
 
 
 def _validate_address(value: str) -> str | None:

@@ -106,6 +106,9 @@ TEMPLATES = (
     GroupTemplate("vip", "Virtual IP", "Only an address", ("address",)),
     GroupTemplate("lb", "Load balancer", "Virtual IP, real servers (LVS)", ("address", "balancer"), "directors"),
     CUSTOM,
+    GroupTemplate(
+        "clone", "Clone", "A service on every node, or with a primary", ("service",), "group-promote", {"clone": "yes"}
+    ),
     GroupTemplate("fence", "Fence device", "Powers off a failed node", ("service",), "fence-agents"),
 )
 

@@ -51,7 +51,10 @@ COLUMNS: dict[Section, tuple[Column, ...]] = {
     "constraints": configuration.CONSTRAINT_COLUMNS,
     "files": configuration.FILE_COLUMNS,
 }
-PACEMAKER_SECTIONS: tuple[Section, ...] = ("constraints",)
+PACEMAKER_COLUMNS: dict[Section, tuple[Column, ...]] = {
+    "settings": configuration.PACEMAKER_SETTING_COLUMNS,
+    "constraints": configuration.PACEMAKER_CONSTRAINT_COLUMNS,
+}
 RELOAD_INTERVAL_S = 60.0  # the status does not show manual edits of the files
 DIFF_RETRY_S = 5.0
 DIFF_DELAY_S = 0.15  # avoids a query for each version that the cursor passes
@@ -112,6 +115,9 @@ class ConfigurationTab(TableDetailView):
         UiAction("setting.edit", "e", "Edit", lambda app: _get_tab(app).edit_setting(),
                  "Change timing, failback or another setting on all nodes", "configuration", ("setting",),
                  mutates=True, footer=1),
+        UiAction("setting.add", "a", "Add", lambda app: _get_tab(app).add_setting(),
+                 "Set a node attribute, a default or a cluster property (Pacemaker)", "configuration", mutates=True,
+                 footer=3, when=lambda app: app.model.is_pacemaker and _get_tab(app).section == "settings"),
         UiAction("setting.reset", "delete", "Reset", lambda app: _get_tab(app).reset_setting(),
                  "Restore the default of the setting", "configuration", ("setting",), mutates=True, footer=2),
         UiAction("alert.add", "a", "Add", lambda app: _get_tab(app).open_recipient_form(),
@@ -126,6 +132,9 @@ class ConfigurationTab(TableDetailView):
         UiAction("constraint.add", "a", "Add", lambda app: _get_tab(app).add_constraint(),
                  "Add a colocation or ordering constraint between groups", "configuration", mutates=True, footer=1,
                  when=_in_section("constraints"), blocker=lambda app: _get_tab(app).find_constraint_blocker()),
+        UiAction("constraint.edit", "e", "Edit", lambda app: _get_tab(app).edit_constraint(),
+                 "Change the role or score of the constraint (Pacemaker)", "configuration", ("constraint",),
+                 mutates=True, footer=3, when=lambda app: _get_tab(app).can_edit_constraint),
         UiAction("constraint.remove", "delete", "Remove", lambda app: _get_tab(app).remove_constraint(),
                  "Remove the constraint", "configuration", ("constraint",), mutates=True, footer=2),
         UiAction("file.edit", "e", "Edit", lambda app: _get_tab(app).edit_file(),
@@ -148,8 +157,13 @@ class ConfigurationTab(TableDetailView):
     # -- Sections ------------------------------------------------------------------------------------------------------
 
     @property
+    def columns(self) -> dict[Section, tuple[Column, ...]]:
+        """The columns of each section that the backend has."""
+        return PACEMAKER_COLUMNS if self.model.is_pacemaker else COLUMNS
+
+    @property
     def sections(self) -> Sequence[Section]:
-        return PACEMAKER_SECTIONS if self.model.is_pacemaker else list(COLUMNS)
+        return list(self.columns)
 
     def compose(self) -> ComposeResult:
         labels = (_("History"), _("Settings"), _("Alerts"), _("Constraints"), _("Files"))
@@ -169,7 +183,7 @@ class ConfigurationTab(TableDetailView):
     def show_section(self, section: Section) -> None:
         if section != self.section:
             self.section, self.error = section, ""
-            self.table.show(COLUMNS[section], [])  # the cursor starts at the top
+            self.table.show(self.columns[section], [])  # the cursor starts at the top
             self.start_polling()
             self.app.repaint()
 
@@ -237,7 +251,7 @@ class ConfigurationTab(TableDetailView):
         super().update_content()
 
     def build_columns(self, view: ViewContext) -> tuple[Column, ...]:
-        return COLUMNS[self.section]
+        return self.columns.get(self.section, ())
 
     def build_rows(self, view: ViewContext) -> list[Row]:
         data = self.data
@@ -247,7 +261,7 @@ class ConfigurationTab(TableDetailView):
             case "history":
                 return configuration.build_version_rows(data.history) if data.history else []
             case "settings":
-                return configuration.build_setting_rows(data.settings)
+                return configuration.build_setting_rows(data.settings, with_scope=self.model.is_pacemaker)
             case "alerts":
                 return configuration.build_recipient_rows(data.recipients, data.tests, view.glyphs)
             case "constraints":
@@ -260,8 +274,10 @@ class ConfigurationTab(TableDetailView):
         match self.selection.partition(":")[0]:
             case "version" | "edits":
                 return self._build_version_detail()
-            case "setting":
-                return [cell(configuration.describe_setting(name))]
+            case "setting" if (setting := self.selected_setting) is not None:
+                return [cell(configuration.describe_setting(setting))]
+            case "constraint" if (constraint := self.selected_constraint) is not None and constraint.id:
+                return [cell(f"ID: {constraint.id}", "muted")]
             case "recipient":
                 results = [*(item for item in data.recipients if item.name == name and item.error)]
                 results += data.tests.get(name) or ()
@@ -310,15 +326,25 @@ class ConfigurationTab(TableDetailView):
         title = format_message("tui-config-rollback", version=self.selected_name)
         self.app.confirm(RollBack(version=int(self.selected_name)), title, target=self.data.target)
 
+    @property
+    def selected_setting(self) -> SettingInfo | None:
+        return {configuration.format_setting_key(item): item for item in self.data.settings}.get(self.selection)
+
+    def add_setting(self) -> None:
+        from screens.dialogs.config_forms import build_new_setting_form
+
+        self.app.push_screen(build_new_setting_form(self.list_nodes(), self.data.settings))
+
     def edit_setting(self) -> None:
         from screens.dialogs.config_forms import build_setting_form
 
-        if (setting := next((item for item in self.data.settings if item.key == self.selected_name), None)) is not None:
-            self.app.push_screen(build_setting_form(setting))
+        if (setting := self.selected_setting) is not None:
+            self.app.push_screen(build_setting_form(setting, is_pacemaker=self.model.is_pacemaker))
 
     def reset_setting(self) -> None:
-        title = format_message("tui-setting-reset", key=self.selected_name)
-        self.app.confirm(SetSetting(key=self.selected_name, unset=True), title)
+        if (setting := self.selected_setting) is not None:
+            request = SetSetting(key=setting.key, unset=True, defaults=setting.defaults, node=setting.node)
+            self.app.confirm(request, format_message("tui-setting-reset", key=setting.key))
 
     def open_recipient_form(self, name: str = "") -> None:
         from screens.dialogs.config_forms import build_recipient_form
@@ -347,23 +373,46 @@ class ConfigurationTab(TableDetailView):
         groups = self.model.status.groups if self.model.status else ()
         return [group.display_name for group in groups if group.kind != "fencing"]
 
+    def list_nodes(self) -> list[str]:
+        return [node.name for node in self.model.status.nodes] if self.model.status else []
+
+    @property
+    def selected_constraint(self) -> ConstraintInfo | None:
+        return {configuration.format_constraint_key(item): item for item in self.data.constraints}.get(self.selection)
+
+    @property
+    def can_edit_constraint(self) -> bool:
+        """True if a simple Pacemaker constraint is selected that is not left from a move or ban."""
+        item = self.selected_constraint
+        return item is not None and bool(item.score) and not item.id.startswith("cli-")
+
     def find_constraint_blocker(self) -> str | None:
-        return format_message("tui-constraint-one-group") if len(self.list_groups()) < 2 else None
+        minimum = 1 if self.model.is_pacemaker else 2  # a location needs only one
+        return format_message("tui-constraint-one-group") if len(self.list_groups()) < minimum else None
 
     def add_constraint(self) -> None:
         from screens.dialogs.config_forms import build_constraint_form
 
-        self.app.push_screen(build_constraint_form(self.list_groups()))
+        nodes = self.list_nodes() if self.model.is_pacemaker else []
+        self.app.push_screen(build_constraint_form(self.list_groups(), nodes, self.list_promotable()))
+
+    def edit_constraint(self) -> None:
+        from screens.dialogs.config_forms import build_constraint_edit_form
+
+        if (item := self.selected_constraint) is not None:
+            self.app.push_screen(build_constraint_edit_form(item, self.list_promotable()))
+
+    def list_promotable(self) -> list[str]:
+        groups = self.model.status.groups if self.model.status else ()
+        return [group.display_name for group in groups if group.kind == "promotable"]
 
     def remove_constraint(self) -> None:
-        by_key = {configuration.format_constraint_key(item): item for item in self.data.constraints}
-        if (item := by_key.get(self.selection)) is None:
+        if (item := self.selected_constraint) is None:
             return
-        if item.kind == "other":
-            text = format_message("pcmk-use-instead", command=f"pcs constraint delete {item.id}")
-            self.notify(text, severity="warning", markup=False)
-            return
-        request = RemoveConstraint(group=item.group, kind=cast(ConstraintKind, item.kind), other=item.other)
+        if item.id:
+            request = RemoveConstraint(id=item.id)
+        else:
+            request = RemoveConstraint(group=item.group, kind=cast(ConstraintKind, item.kind), other=item.other)
         self.app.confirm(request, format_message("tui-constraint-remove", constraint=self.selected_name))
 
     def edit_file(self) -> None:

@@ -1,8 +1,9 @@
-"""Preview and apply a change of the groups of a Pacemaker cluster.
+"""Preview and apply a change of the configuration of a Pacemaker cluster.
 
 An edit is turned into one CIB patch, which is applied only if it still matches the preview. Concurrent changes by
 others are preserved. Resources are stopped before they are removed, because Pacemaker forgets their stop order along
-with their definition.
+with their definition. So is a clone that ceases to be one or to be promotable, because Pacemaker would take its running
+instances for failures.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ from msgspec.structs import replace
 
 from hbcore.admin.check import preflight
 from hbcore.admin.check.addresses import find_used_addresses
+from hbcore.admin.check.clones import check_clone_member
 from hbcore.admin.diff import format_diff
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
 from hbcore.agents import metadata
@@ -40,9 +42,10 @@ from hbcore.messages.coded_text import coded
 from hbcore.model.config import Address, Problem, Resource
 from hbcore.pacemaker import fence_agents, history, planner, snapshot, tools
 from hbcore.pacemaker.backend import PacemakerBackend
-from hbcore.pacemaker.cib import groups, primitives
+from hbcore.pacemaker.cib import attributes, groups, primitives, roles
 from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
 from hbcore.pacemaker.planner import MAX_PATCH_ATTEMPTS, POLL_INTERVAL_S
+from hbcore.pacemaker.snapshot import PacemakerSnapshot
 from hbcore.pacemaker.status import build_status
 from hbcore.pacemaker.stop_reasons import find_cluster_blocker, strip_clone_suffix
 from hbcore.redact import is_secret_name, mask_parameter, mask_secrets
@@ -68,9 +71,9 @@ class CibChange(Struct, frozen=True):
     """A planned change of the CIB.
 
     Attributes:
-        group: The group's name after the change, or "" if it is deleted.
+        group: The group's name after the change; "" if it is deleted, or if the change concerns no single group.
         patch: The CIB patch to apply.
-        diffs: The diff of each changed group, with passwords masked.
+        diffs: The diff of each changed part of `describe_cib`, with passwords masked.
         digest: The digest of the diffs before masking. It ties the change to its preview.
         effects: The actions that Pacemaker's scheduler would take.
         findings: The errors and warnings for the new configuration.
@@ -113,11 +116,15 @@ def plan_cib_change(context: AdminContext, edit: CibEdit) -> ChangePlan:
 async def _apply_change(
     edit: CibEdit, change: CibChange, context: AdminContext, on_progress: ProgressCallback
 ) -> ApplyResult:
+    def release_and_edit(draft: CibDraft) -> str:
+        groups.release_holds(draft.cib, change.to_stop)
+        return edit(draft)
+
     try:
         if change.to_stop:
             on_progress(make_message("pcmk-stopping", names=", ".join(change.to_stop)))
         await _stop_resources(change.to_stop)
-        group = await _commit_change(edit, change.digest)
+        group = await _commit_change(release_and_edit, change.digest)
     except BaseException:
         if change.to_stop:
             with contextlib.suppress(ControlError):  # if this fails, the holds expire by themselves
@@ -162,7 +169,7 @@ async def _build_change(edit: CibEdit) -> CibChange:
     before, after = state.cib, copy.deepcopy(state.cib)
     draft = CibDraft(after, [node.name for node in status.nodes], [])
     group = edit(draft)
-    if not (diffs := dict(_diff_groups(before, after))):
+    if not (diffs := dict(_diff_cibs(before, after))):
         return CibChange(group, "", {}, "", (), draft.notes, {}, status.node)
     to_stop = _find_resources_to_stop(
         before, after, {item.name.partition("@")[0] for g in status.groups for item in g.resources if item.node}
@@ -174,7 +181,14 @@ async def _build_change(edit: CibEdit) -> CibChange:
         (actions, patch), old_problems, new_problems = await asyncio.gather(
             planner.simulate_change(old_path, new_path, status), _run_crm_verify(old_path), _run_crm_verify(new_path)
         )
-        interrupted = await _simulate_interruptions(before, to_stop, temp_dir)
+        if to_stop.keys() & _list_downgraded_clones(before, after):
+            interrupted, (actions, new_problems) = (
+                list[Element](),
+                await _simulate_restart(before, after, to_stop, temp_dir),
+            )
+        else:
+            interrupted = await _simulate_interruptions(before, to_stop, temp_dir)
+        new_state = replace(state, cib=after, mon=await _predict_options(state, after, new_path))
         rejected = not await planner.try_patch(patch, old_path)
     findings = [*draft.notes, *_check_changed_resources(before, after, group)]
     for text in [item for item in new_problems if item not in old_problems] or ["-"] * rejected:
@@ -182,7 +196,7 @@ async def _build_change(edit: CibEdit) -> CibChange:
         findings.append(
             ConfigFinding(severity="error" if rejected else "warning", code="pcmk-verify", text=text, location=group)
         )
-    blocker = find_cluster_blocker(replace(state, cib=after))
+    blocker = find_cluster_blocker(new_state)
     is_relevant = blocker is not None and (bool(group) or blocker != find_cluster_blocker(state))
     if blocker is not None and is_relevant and not any(item.severity == "error" for item in findings):
         findings.append(ConfigFinding(severity="warning", code=blocker.code, text=blocker.coded, location=group))
@@ -192,10 +206,18 @@ async def _build_change(edit: CibEdit) -> CibChange:
         item for item in planner.actions_to_effects(interrupted, group_by_resource, operations) if item not in effects
     ]
     digest = hashlib.sha256(msgspec.json.encode(diffs)).hexdigest()
-    redacted = _mask_diffs(diffs, before, after)
+    redacted = mask_cib_secrets(diffs, before, after)
     old_addresses = _collect_addresses(before)
     new_addresses = [address for ip, address in _collect_addresses(after).items() if ip not in old_addresses]
     return CibChange(group, patch, redacted, digest, effects, findings, to_stop, status.node, new_addresses)
+
+
+async def _predict_options(state: PacemakerSnapshot, after: Element, path: Path) -> Element:
+    """Return crm_mon's output with the cluster options of the CIB `after`, which is stored at `path`."""
+    if attributes.SettingScope().read(state.cib) == attributes.SettingScope().read(after):
+        return state.mon
+    mon = tools.parse_xml((await tools.run(*snapshot.CRM_MON_ARGV, cib=path)).stdout)
+    return state.mon if mon is None or mon.find("summary") is None else mon
 
 
 def _collect_addresses(cib: Element) -> dict[str, Address]:
@@ -239,9 +261,14 @@ def _spec_to_resource(spec: PrimitiveSpec) -> Resource | None:
 # -- Diffs and validation ----------------------------------------------------------------------------------------------
 
 
-def _diff_groups(before: Element, after: Element) -> Iterator[tuple[str, list[str]]]:
-    """Yield the name and unified diff of each changed group, without file and hunk headers."""
-    old, new = groups.describe_all(before), groups.describe_all(after)
+def describe_cib(cib: Element) -> dict[str, list[str]]:
+    """Return readable lines for each group and each kind of settings, by name. Passwords are not masked."""
+    return attributes.describe_settings(cib) | groups.describe_all(cib)
+
+
+def _diff_cibs(before: Element, after: Element) -> Iterator[tuple[str, list[str]]]:
+    """Yield the name and unified diff of each changed part of `describe_cib`, without file and hunk headers."""
+    old, new = describe_cib(before), describe_cib(after)
     for name in dict.fromkeys([*new, *old]):
         old_text, new_text = ("\n".join(descriptions.get(name, ())).encode() for descriptions in (old, new))
         if old_text != new_text:
@@ -255,8 +282,8 @@ def _diff_groups(before: Element, after: Element) -> Iterator[tuple[str, list[st
             )
 
 
-def _mask_diffs(diffs: Mapping[str, list[str]], *cibs: Element) -> dict[str, list[str]]:
-    """Mask the passwords of these CIBs in the diffs, including those that contain `::`."""
+def mask_cib_secrets(parts: Mapping[str, list[str]], *cibs: Element) -> dict[str, list[str]]:
+    """Mask the passwords of these CIBs in their descriptions or diffs, including those that contain `::`."""
     pairs = {(pair.get("name", ""), pair.get("value", "")) for cib in cibs for pair in cib.iter("nvpair")}
     secrets = sorted((pair for pair in pairs if is_secret_name(pair[0])), key=lambda pair: -len(pair[1]))
 
@@ -265,7 +292,7 @@ def _mask_diffs(diffs: Mapping[str, list[str]], *cibs: Element) -> dict[str, lis
             line = line.replace(f"{name}={value}", mask_parameter(name, value))
         return mask_secrets(line)
 
-    return {name: [mask(line) for line in lines] for name, lines in diffs.items()}
+    return {name: [mask(line) for line in lines] for name, lines in parts.items()}
 
 
 def _check_changed_resources(before: Element, after: Element, group: str) -> Iterator[ConfigFinding]:
@@ -277,8 +304,10 @@ def _check_changed_resources(before: Element, after: Element, group: str) -> Ite
         member: item for name in groups.list_names(after) for member, item in groups.get_members(after, name).items()
     }
     group_by_resource = groups.map_resources_to_groups(after)
+    old_modes, new_modes = _map_clone_modes(before), _map_clone_modes(after)
     for member, spec in (groups.get_members(after, group) if group else {}).items():
-        if old_members.get(member) == spec:
+        is_changed, mode = old_members.get(member) != spec, new_modes.get(member, "no")
+        if not is_changed and old_modes.get(member, "no") == mode:
             continue
         subjects = [value for name, value in spec.parameters.items() if not is_secret_name(name)]
         if len(subjects) == len(spec.parameters):  # --json prints the subjects
@@ -290,11 +319,16 @@ def _check_changed_resources(before: Element, after: Element, group: str) -> Ite
         if duplicate is not None:
             text = coded("pcmk-address-used", ip=ip, group=group_by_resource[duplicate])
             yield ConfigFinding(severity="error", code="pcmk-address-used", text=text, location=group, values=subjects)
-        for item in _check_resource(spec):
+        problems = _check_resource(spec) if is_changed else ()
+        for item in (*problems, *check_clone_member(member, spec, _find_agent(spec), mode)):
             text = coded(item.code, **dict(item.args))
             yield ConfigFinding(
                 severity=item.severity.value, code=item.code, text=text, location=group, values=subjects
             )
+
+
+def _map_clone_modes(cib: Element) -> dict[str, roles.CloneMode]:
+    return {name: roles.get_clone_mode(clone) for name, clone in roles.map_clones(cib).items()}
 
 
 def _check_resource(spec: PrimitiveSpec) -> Sequence[Problem]:
@@ -332,21 +366,65 @@ async def _run_crm_verify(cib_path: Path) -> list[str]:
 
 
 def _find_resources_to_stop(before: Element, after: Element, running: Set[str]) -> dict[str, list[str]]:
-    """Return the running resources that the change removes, keyed by the group or resource to stop.
+    """Return the running resources that the change removes or takes out of a clone or role, keyed by what to stop.
 
     They must be stopped before the change, while Pacemaker still knows their stop order. An IP address that is removed
     from a group that remains is not included: it depends on nothing, and stopping it first would interrupt every
     resource that starts after it.
     """
     remaining, to_stop = groups.map_resources_to_groups(after), dict[str, list[str]]()
+    downgraded = _list_downgraded_clones(before, after)
     for name in groups.list_names(before):
         members = groups.get_members(before, name)
         removed = [member for member in members if member not in remaining and member in running]
-        if removed and not any(member in remaining for member in members):
+        if name in downgraded and running & members.keys():
+            to_stop[name] = [member for member in members if member in running]
+        elif removed and not any(member in remaining for member in members):
             to_stop[name] = removed
         else:
             to_stop |= {member: [member] for member in removed if members[member].agent != VIP_AGENT}
     return to_stop
+
+
+def _list_downgraded_clones(before: Element, after: Element) -> set[str]:
+    """Return the clones of `before` whose resources remain, but are no longer cloned or no longer promotable."""
+    remaining, new_modes = groups.map_resources_to_groups(after), _map_clone_modes(after)
+    return {
+        clone.get("id", "")
+        for name, clone in roles.map_clones(before).items()
+        if name in remaining and new_modes.get(name) not in ("promotable", roles.get_clone_mode(clone))
+    }
+
+
+def _write_held_cib(cib: Element, to_stop: Mapping[str, Sequence[str]], path: Path) -> None:
+    held_cib = copy.deepcopy(cib)
+    for name in to_stop:
+        groups.hold_stopped(held_cib, name, _compute_hold_expiry())
+    path.write_text(ElementTree.tostring(held_cib, encoding="unicode"))
+
+
+async def _simulate_restart(
+    before: Element, after: Element, to_stop: Mapping[str, Sequence[str]], temp_dir: Path
+) -> tuple[list[Element], list[str]]:
+    """Return the scheduler's actions for stopping `to_stop` and then making the change, and crm_verify's messages.
+
+    Raises:
+        ControlError: The simulation failed.
+    """
+    held_path, path = temp_dir / "held.xml", temp_dir / "stopped.xml"
+    _write_held_cib(before, to_stop, held_path)
+    _, stops = await planner.run_scheduler("--xml-file", str(held_path))
+    result = await tools.run("crm_simulate", "--xml-file", str(held_path), "--simulate", "--save-output", str(path))
+    stopped = None if result.exit_code else tools.parse_xml(path.read_text())
+    if stopped is None:
+        raise ControlError.from_message(planner.describe_refusal(result))
+    changed = Element(after.tag, after.attrib)
+    changed.extend([*after.findall("configuration"), *stopped.findall("status")])
+    path.write_text(ElementTree.tostring(changed, encoding="unicode"))
+    (_, starts), problems = await asyncio.gather(planner.run_scheduler("--xml-file", str(path)), _run_crm_verify(path))
+    for action in stops or ():
+        action.attrib.pop("reason", None)  # the scheduler blames the temporary stop on node availability
+    return [*(stops or ()), *(starts or ())], problems
 
 
 async def _simulate_interruptions(cib: Element, to_stop: Mapping[str, Sequence[str]], temp_dir: Path) -> list[Element]:
@@ -356,10 +434,8 @@ async def _simulate_interruptions(cib: Element, to_stop: Mapping[str, Sequence[s
     """
     if not to_stop:
         return []
-    held_cib, path = copy.deepcopy(cib), temp_dir / "held.xml"
-    for name in to_stop:
-        groups.hold_stopped(held_cib, name, _compute_hold_expiry())
-    path.write_text(ElementTree.tostring(held_cib, encoding="unicode"))
+    path = temp_dir / "held.xml"
+    _write_held_cib(cib, to_stop, path)
     _, actions = await planner.run_scheduler("--xml-file", str(path))
     removed = {member for members in to_stop.values() for member in members}
     interruptions = [

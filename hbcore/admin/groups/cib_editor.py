@@ -6,20 +6,21 @@ This module resolves names and refuses what only hbcored supports. `hbcore.pacem
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from xml.etree import ElementTree
+from xml.etree.ElementTree import Element
 
 from hbcore.admin import name_matching
 from hbcore.admin.change.cib import CibDraft, read_advised_timeouts
-from hbcore.admin.groups import settings
+from hbcore.admin.groups import cib_settings, settings
 from hbcore.admin.groups.settings import Member, Policy
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings
-from hbcore.api.requests.resource import AddResource
+from hbcore.api.requests.resource import META_PREFIX, AddResource
 from hbcore.api.schema import GroupConfigInfo, ResourceConfigInfo
 from hbcore.config.parsers.haresources import ADDRESS_KINDS
 from hbcore.pacemaker import snapshot
-from hbcore.pacemaker.cib import constraint_edit, groups, policies, primitives
+from hbcore.pacemaker.cib import clones, constraint_edit, groups, policies, primitives, roles
 from hbcore.pacemaker.cib.groups import CibGroupSettings, CibMemberEdits
 from hbcore.redact import MASK
 
@@ -32,18 +33,20 @@ async def read_group_definition(name: str) -> GroupConfigInfo:
     """
     cib = (await snapshot.capture()).cib
     group = name_matching.resolve_name("group", name, groups.list_names(cib))
-    relations = constraint_edit.read_relations(cib, group)
+    relations, item = constraint_edit.read_relations(cib, group), groups.find_element(cib, group)
     specs = [primitives.format_spec(member) for member in groups.get_members(cib, group).values()]
     return GroupConfigInfo(
         preferred_node=" ".join(relations.pop(constraint_edit.PREFERRED_NODE)),
         resources=specs,
-        note=groups.find_element(cib, group).get("description", ""),
+        note=item.get("description", ""),
         title=group,
         relations={kind: " ".join(others) for kind, others in relations.items()},
         members=[
             ResourceConfigInfo(name=primitive.get("id", ""), policy=policies.read_policy(primitive))
-            for primitive in groups.find_element(cib, group).iter("primitive")
+            for primitive in item.iter("primitive")
         ],
+        clone="" if (mode := roles.get_clone_mode(item)) == "no" else mode,
+        meta={} if item.tag == "primitive" else groups.read_meta(item),
     )
 
 
@@ -52,14 +55,16 @@ def find_group(draft: CibDraft, query: str) -> str:
 
 
 def find_extended_group(draft: CibDraft, query: str) -> str:
-    """Like `find_group`, but also find the group in which adding a resource has wrapped a standalone one."""
+    """Like `find_group`, but also find the group or clone in which an earlier edit has wrapped what `query` names."""
+    if (clone := roles.map_clones(draft.cib).get(query)) is not None and clones.get_content(clone).get("id") == query:
+        return clone.get("id", "")
     wrapper = f"{query}{groups.WRAPPER_ID_SUFFIX}"
     return wrapper if groups.map_resources_to_groups(draft.cib).get(query) == wrapper else find_group(draft, query)
 
 
 def find_constraint_subject(draft: CibDraft, query: str) -> str:
     """Return the ID of a group or of a resource in one, as a constraint may name either."""
-    known = [*groups.list_names(draft.cib), *groups.map_resources_to_groups(draft.cib)]
+    known = [*groups.list_names(draft.cib), *groups.map_resources_to_groups(draft.cib), *roles.map_clones(draft.cib)]
     return name_matching.resolve_full_name("group", query, known)
 
 
@@ -93,18 +98,22 @@ def add_group(draft: CibDraft, request: AddGroup) -> str:
             if not has_resources or ElementTree.tostring(draft.cib) != before:
                 raise ControlError("group-exists", group=name)
             return name
+    promotable = groups.list_promotable_members(draft.cib)
     name = groups.add(draft.cib, request.resources, _resolve_settings(draft, given), read_advised_timeouts)
-    _apply_policy_options(draft, name, given.policy)
+    _finish_edit(draft, name, given, promotable)
     return name
 
 
 def edit_named_group(draft: CibDraft, request: EditGroup) -> str:
     """Like `edit_group`, for the group that the request names. A rename that has already been made changes nothing."""
+    names, content = groups.list_names(draft.cib), request.group.removesuffix(clones.ID_SUFFIX)
+    if request.settings.clone == "no" and request.group not in names and content in names:  # already taken out
+        return edit_group(draft, content, request)
     try:
         group = find_extended_group(draft, request.group)
     except ControlError:
         name, before = request.settings.name or "", ElementTree.tostring(draft.cib)
-        if name not in groups.list_names(draft.cib):
+        if name not in names:
             raise
         edit_group(draft, name, request)
         if ElementTree.tostring(draft.cib) != before:
@@ -116,7 +125,7 @@ def edit_named_group(draft: CibDraft, request: EditGroup) -> str:
 
 def edit_group(draft: CibDraft, name: str, request: EditGroup) -> str:
     """Edit a group and return its name after the change."""
-    specs = groups.get_members(draft.cib, name)
+    specs, promotable = groups.get_members(draft.cib, name), groups.list_promotable_members(draft.cib)
     ids, changes = list(specs), settings.resolve_changes(request, list_members(draft, name), draft.notes)
     if changes.moved:
         moves = CibMemberEdits(
@@ -137,13 +146,13 @@ def edit_group(draft: CibDraft, name: str, request: EditGroup) -> str:
         ],
     )
     name = groups.edit(draft.cib, name, edits, _resolve_settings(draft, request.settings), read_advised_timeouts)
-    _apply_policy_options(draft, name, request.settings.policy)
+    _finish_edit(draft, name, request.settings, promotable)
     return name
 
 
 def add_resource(draft: CibDraft, request: AddResource) -> str:
     """Add a resource, unless it exists exactly as requested. Return the name that its group then has."""
-    params, policy = settings.decode_params(request.params), settings.parse_policy(request.policy)
+    params, policy = settings.decode_params(request.params), settings.parse_policy(request.policy, is_pacemaker=True)
     refuse_masked([request.resource])
     wanted, group = (
         primitives.parse(request.resource).with_parameters(params),
@@ -163,15 +172,19 @@ def add_resource(draft: CibDraft, request: AddResource) -> str:
         draft.notes.append(settings.make_instance_warning(instances[0], group, "CIB"))
     predecessor = groups.choose_predecessor(draft.cib, group, request.resource) if after is None else ids[after]
     edits = CibMemberEdits(added=[(predecessor, request.resource)])
+    promotable = groups.list_promotable_members(draft.cib)
     group = groups.edit(draft.cib, group, edits, CibGroupSettings(), read_advised_timeouts)
     (added,) = groups.get_members(draft.cib, group).keys() - specs.keys()
     set_resource(draft, added, params, policy)
+    _prepare_promotion(draft, promotable)
     return group
 
 
 def set_resource(draft: CibDraft, resource: str, params: Mapping[str, str], policy: Policy) -> None:
     """Change some parameters and the policy of a resource. An empty value removes a parameter."""
-    refuse_masked(f"={value}" for value in params.values())
+    refuse_masked(f"={value}" for value in (*params.values(), *policy.values()))
+    meta = {key.removeprefix(META_PREFIX): value for key, value in policy.items() if key.startswith(META_PREFIX)}
+    cib_settings.check_meta(draft, groups.find_primitive(draft.cib, resource), meta)
     groups.update_member(draft.cib, resource, params, policy)
 
 
@@ -181,10 +194,19 @@ def refuse_masked(texts: Iterable[str]) -> None:
         raise ControlError("group-masked", mask=MASK)
 
 
-def _apply_policy_options(draft: CibDraft, group: str, texts: Sequence[str]) -> None:
+def _finish_edit(draft: CibDraft, group: str, given: GroupSettings, promotable: set[Element]) -> None:
+    """Check and apply what depends on the group's final form. `promotable` is as for `_prepare_promotion`."""
+    cib_settings.check_meta(draft, groups.find_element(draft.cib, group), settings.parse_meta(given.meta))
     members = list_members(draft, group)
-    for index, policy in settings.parse_policy_options(texts, members).items():
+    for index, policy in settings.parse_policy_options(given.policy, members, is_pacemaker=True).items():
         set_resource(draft, members[index].name, {}, policy)
+    _prepare_promotion(draft, promotable)
+
+
+def _prepare_promotion(draft: CibDraft, promotable: set[Element]) -> None:
+    """Complete the members of promotable clones, except those in `promotable`, which were members before the edit."""
+    for primitive in sorted(groups.list_promotable_members(draft.cib) - promotable, key=lambda item: item.attrib["id"]):
+        groups.prepare_promotion(draft.cib, primitive, read_advised_timeouts)
 
 
 def _resolve_settings(draft: CibDraft, given: GroupSettings) -> CibGroupSettings:
@@ -206,4 +228,5 @@ def _resolve_settings(draft: CibDraft, given: GroupSettings) -> CibGroupSettings
     if given.prefer is not None:
         nodes = [name_matching.resolve_name("node", given.prefer, draft.nodes)] if given.prefer else []
         relations[constraint_edit.PREFERRED_NODE] = nodes
-    return CibGroupSettings(name=given.name, note=given.note, relations=relations)
+    refuse_masked(given.meta)
+    return CibGroupSettings(given.name, given.note, relations, given.clone, settings.parse_meta(given.meta))

@@ -380,6 +380,7 @@ class GroupFileEditor:
         The `changed` resources get their `params` and `policy`. The `new` ones among them also get the timeouts that
         their agents recommend, if those exceed the defaults.
         """
+        settings.refuse_pacemaker_options({"--clone": given.clone, "--meta": given.meta})
         lines, problems = haresources.parse(self.files.haresources)
         if any(problem.severity is Severity.ERROR for problem in problems):
             return  # the preview reports the errors

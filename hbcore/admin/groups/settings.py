@@ -12,7 +12,7 @@ from msgspec import Struct
 from hbcore.admin import name_matching
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.group import EditGroup
-from hbcore.api.requests.resource import PolicySettings
+from hbcore.api.requests.resource import META_PREFIX, PolicySettings
 from hbcore.api.schema import ConfigFinding
 from hbcore.config.parsers import hbcore_yaml, params
 from hbcore.config.syntax.values import ParseFailure, format_config_time, parse_int, parse_long_time_ns
@@ -21,7 +21,7 @@ from hbcore.redact import mask_secrets
 
 Policy = dict[str, str]  # values by key in hbcore.yaml; "" restores the default
 
-_POLICY_OPTION = re.compile(r"(.+):([a-z_]+)=(.*)")
+_POLICY_OPTION = re.compile(r"(.+):([a-z_]+|meta\.[\w.-]+)=(.*)")
 _POLICY_KEYS = {  # by field of `PolicySettings`
     "monitor_interval": "monitor",
     "start_timeout": "start",
@@ -30,6 +30,11 @@ _POLICY_KEYS = {  # by field of `PolicySettings`
     "failure_timeout": "failure_timeout",
     "restarts": "restarts",
     "on_fail": "on_fail",
+}
+_PACEMAKER_POLICY_KEYS = {
+    "promote_timeout": "promote",
+    "demote_timeout": "demote",
+    "promoted_monitor_interval": "promoted_monitor",
 }
 
 
@@ -203,28 +208,53 @@ def make_absence_note(error: ControlError, location: str) -> ConfigFinding:
     return ConfigFinding(severity="note", code="nothing-to-remove", text=text, location=location)
 
 
-def parse_policy(settings: PolicySettings) -> Policy:
+def parse_policy(settings: PolicySettings, *, is_pacemaker: bool = False) -> Policy:
     """Return the given settings in the notation of hbcore.yaml. Raises ControlError if one is invalid."""
-    return {
-        key: _parse_policy_value(key, value, f"--{field.replace('_', '-')}")
-        for field, key in _POLICY_KEYS.items()
+    options = {
+        key: (value, f"--{field.replace('_', '-')}")
+        for field, key in (_POLICY_KEYS | _PACEMAKER_POLICY_KEYS).items()
         if (value := getattr(settings, field)) is not None
     }
+    options |= {META_PREFIX + name: (value, "--meta") for name, value in parse_meta(settings.meta).items()}
+    return {key: _parse_policy_value(key, *given, is_pacemaker=is_pacemaker) for key, given in options.items()}
 
 
-def parse_policy_options(texts: Sequence[str], members: Sequence[Member]) -> dict[int, Policy]:
+def parse_meta(texts: Sequence[str]) -> dict[str, str]:
+    """Parse the NAME=VALUE texts of `--meta`. Raises ControlError if one has another form."""
+    if not all("=" in text[1:] for text in texts):
+        raise ControlError("pcmk-meta-form")
+    return {name: value for name, _, value in (text.partition("=") for text in texts)}
+
+
+def parse_policy_options(
+    texts: Sequence[str], members: Sequence[Member], *, is_pacemaker: bool = False
+) -> dict[int, Policy]:
     """Parse RESOURCE:KEY=VALUE texts into the policy of each resource, by index. Raises ControlError."""
     policies: dict[int, Policy] = {}
     for text in texts:
-        if (match := _POLICY_OPTION.fullmatch(text)) is None or match[2] not in _POLICY_KEYS.values():
-            raise ControlError("group-bad-policy", value=text, keys=", ".join(_POLICY_KEYS.values()))
+        match = _POLICY_OPTION.fullmatch(text)
+        if match is None or not (match[2] in _POLICY_KEYS.values() or _is_pacemaker_key(match[2])):
+            extra = [*_PACEMAKER_POLICY_KEYS.values(), f"{META_PREFIX}NAME"] if is_pacemaker else []
+            raise ControlError("group-bad-policy", value=text, keys=", ".join([*_POLICY_KEYS.values(), *extra]))
         resource, key, value = match.groups()
-        policies.setdefault(find_member_or_position(resource, members), {})[key] = _parse_policy_value(key, value, key)
+        policy = policies.setdefault(find_member_or_position(resource, members), {})
+        policy[key] = _parse_policy_value(key, value, key, is_pacemaker=is_pacemaker)
     return policies
 
 
-def _parse_policy_value(key: str, value: str, option: str) -> str:
-    if not value or (key, value) == ("monitor", hbcore_yaml.MONITOR_NEVER):
+def refuse_pacemaker_options(given: Mapping[str, object]) -> None:
+    """Raise ControlError if any of these options, which hbcored does not have, has a value."""
+    if option := next((option for option, value in given.items() if value), None):
+        raise ControlError("only-pacemaker", option=option)
+
+
+def _is_pacemaker_key(key: str) -> bool:
+    return key in _PACEMAKER_POLICY_KEYS.values() or key.startswith(META_PREFIX)
+
+
+def _parse_policy_value(key: str, value: str, option: str, *, is_pacemaker: bool) -> str:
+    refuse_pacemaker_options({option: _is_pacemaker_key(key) and not is_pacemaker})
+    if not value or (key, value) == ("monitor", hbcore_yaml.MONITOR_NEVER) or key.startswith(META_PREFIX):
         return value
     if key == "on_fail":
         if value not in hbcore_yaml.ON_FAIL_CHOICES:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import hashlib
 from collections.abc import Mapping
@@ -10,13 +11,16 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from hbcore.admin.change import ha_cf_change, manual_edits
+from hbcore.admin.change.cib import CibDraft, describe_cib, mask_cib_secrets, plan_cib_change
 from hbcore.admin.change.file_change import apply_settings, plan_file_change
 from hbcore.admin.change.ha_cf_change import build_edits, build_sync_edit, decode_file
 from hbcore.admin.change.staging import problem_to_api
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.check.report import check_path
 from hbcore.admin.diff import format_config_diff
-from hbcore.admin.dispatch import AdminContext, ChangePlan, answer_query, plan_change
+from hbcore.admin.dispatch import AdminContext, ChangePlan, answer_query, plan_change, plan_pacemaker_change
+from hbcore.admin.groups import cib_settings
+from hbcore.admin.groups.settings import refuse_pacemaker_options
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.config import (
     ApplyFiles,
@@ -51,6 +55,7 @@ from hbcore.host.storage.config_versions import (
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import Severity, is_shared_secret
 from hbcore.model.timing import PROFILES
+from hbcore.pacemaker import options, snapshot
 from hbcore.redact import MASK, mask_config_line
 
 # -- Queries -----------------------------------------------------------------------------------------------------------
@@ -58,6 +63,10 @@ from hbcore.redact import MASK, mask_config_line
 
 @answer_query.register
 def show_config(request: ShowConfig, context: AdminContext) -> ConfigFiles:
+    if context.is_pacemaker and request == ShowConfig():  # a summary, which cannot be edited or applied
+        cib = asyncio.run(snapshot.capture()).cib
+        parts = mask_cib_secrets(describe_cib(cib), cib)
+        return ConfigFiles(version=None, files={name: "\n".join(lines).encode() for name, lines in parts.items()})
     files, number = _read_files(context), request.version
     if number is not None:
         files = _get_version(context, number).files
@@ -172,6 +181,9 @@ def plan_rollback(request: RollBack, context: AdminContext) -> ChangePlan:
 
 @answer_query.register
 def list_settings(request: ListSettings, context: AdminContext) -> list[SettingInfo]:
+    if context.is_pacemaker:
+        cib = asyncio.run(snapshot.capture()).cib
+        return cib_settings.list_settings(cib, asyncio.run(options.fetch_cluster_properties()))
     files, config = _read_files(context), context.load_draft()[0]
     editor = settings_edit.SettingsEditor(decode_file(files), decode_file(files, "hbcore.yaml"))
     effective = editor.get_effective_values(config)
@@ -184,6 +196,7 @@ def list_settings(request: ListSettings, context: AdminContext) -> list[SettingI
 
 @plan_change.register
 def plan_setting(request: SetSetting, context: AdminContext) -> ChangePlan:
+    refuse_pacemaker_options({"--defaults": request.defaults, "--node": request.node})
     key, keys = request.key, settings_edit.KEYS
     if key not in keys:
         raise ControlError("setting-unknown", key=key, closest=find_closest(key, keys, 0.0), keys=", ".join(keys))
@@ -200,6 +213,17 @@ def plan_setting(request: SetSetting, context: AdminContext) -> ChangePlan:
     editor.set_values(key, request.values)
     change = HaCfChange(edits=build_edits(editor.edits))
     return plan_file_change(context, before, apply_settings(before, editor), ha_cf=change)
+
+
+@plan_pacemaker_change.register
+def plan_pacemaker_setting(request: SetSetting, context: AdminContext) -> ChangePlan:
+    properties = {} if request.defaults or request.node else asyncio.run(options.fetch_cluster_properties())
+
+    def update(draft: CibDraft) -> str:
+        cib_settings.set_setting(draft, request, properties)
+        return ""
+
+    return plan_cib_change(context, update)
 
 
 # -- Whole files -------------------------------------------------------------------------------------------------------

@@ -87,7 +87,8 @@ def plan_pacemaker_add(request: AddResource, context: AdminContext) -> ChangePla
 def plan_pacemaker_set(request: SetResource, context: AdminContext) -> ChangePlan:
     def update(draft: CibDraft) -> str:
         group, resource = cib_editor.find_resource(draft, request.resource, request.group)
-        cib_editor.set_resource(draft, resource, decode_params(request.params), parse_policy(request.policy))
+        policy = parse_policy(request.policy, is_pacemaker=True)
+        cib_editor.set_resource(draft, resource, decode_params(request.params), policy)
         return group
 
     return plan_cib_change(context, update)

@@ -13,6 +13,7 @@ from hbcore.api.schema import ApiStruct, ConfigFinding
 VersionNumber = Annotated[int, Meta(ge=1, le=2**31)]
 FileName = Literal["ha.cf", "haresources", "hbcore.yaml", "ldirectord.cf"]
 FileData = Annotated[bytes, Meta(max_length=256 * 1024)]
+DefaultsKind = Literal["resource", "operation"]
 Word = Annotated[str, Meta(pattern=r"^[^\s#]+$", max_length=255)]
 
 
@@ -119,16 +120,25 @@ class SettingInfo(ApiStruct, frozen=True, kw_only=True):
         values: Its value as it is written in the files; empty if the default applies.
         effective: The resulting value, for display; "" if there is none.
         choices: The valid values, if there is a fixed set of them.
+        defaults: As in `SetSetting`.
+        node: As in `SetSetting`.
+        summary: Pacemaker's description of a cluster property.
     """
 
     key: str
     values: list[str]
     effective: str = ""
     choices: list[str] = []
+    defaults: DefaultsKind | None = None
+    node: str = ""
+    summary: str = ""
 
 
 class ListSettings(QueryRequest[list[SettingInfo]], frozen=True, kw_only=True):
-    """Return the top-level settings of ha.cf and hbcore.yaml on the node that handles the request."""
+    """Return the top-level settings of ha.cf and hbcore.yaml on the node that handles the request.
+
+    With Pacemaker, return the cluster properties, the resource and operation defaults, and the node attributes.
+    """
 
 
 class UndoChange(ChangeRequest, frozen=True, kw_only=True):
@@ -151,12 +161,14 @@ class RollBack(ChangeRequest, frozen=True, kw_only=True):
 
 
 class SetSetting(ChangeRequest, frozen=True, kw_only=True):
-    """Set a top-level setting of ha.cf or hbcore.yaml on all nodes.
+    """Set a top-level setting of ha.cf or hbcore.yaml on all nodes, or a cluster property of Pacemaker.
 
     Attributes:
         key: The name of the setting, such as "deadtime".
-        values: Its value. Only "ping" takes several.
+        values: Its value. Only "ping" takes several. With Pacemaker, they are joined with spaces.
         unset: Restore its default. `values` must then be empty.
+        defaults: Set a default of all resources or of all operations instead (Pacemaker only).
+        node: Set a permanent attribute of this node instead (Pacemaker only).
     """
 
     COMMAND = "config set"
@@ -165,6 +177,8 @@ class SetSetting(ChangeRequest, frozen=True, kw_only=True):
     key: str
     values: Annotated[list[Word], Meta(max_length=16)] = []
     unset: bool = False
+    defaults: DefaultsKind | None = None
+    node: str = ""
 
 
 class ApplyFiles(ChangeRequest, frozen=True, kw_only=True):

@@ -31,12 +31,15 @@ class GroupSettings(OptionSet, frozen=True, kw_only=True):
         runs_with: The groups with which it shares a node.
         never_with: The groups with which it does not share a node.
         policy: Settings of its resources, as RESOURCE:KEY=VALUE with the keys of hbcore.yaml. RESOURCE may also be a
-            position in the resulting start order, counted from 1.
+            position in the resulting start order, counted from 1. Pacemaker adds the keys "promote", "demote",
+            "promoted_monitor" and "meta.NAME".
         resource_check: Health checks of its resources, as pairs of RESOURCE and KEY=VALUE with the fields of
             `CheckSettings`. An empty second item removes the check (hbcored only).
         check: Checks that a node must pass to run the group, likewise as pairs of a check's name and KEY=VALUE.
         all_fail: Whether the group keeps running or stops if no node passes its checks (hbcored only).
         stale_data: Whether a DRBD replica that may be stale is promoted only after a confirmation (hbcored only).
+        clone: Whether it runs on several nodes at once, and whether one instance is promoted (Pacemaker only).
+        meta: Its meta attributes, as NAME=VALUE. An empty value removes one (Pacemaker only).
     """
 
     prefer: str | None = None
@@ -53,6 +56,8 @@ class GroupSettings(OptionSet, frozen=True, kw_only=True):
     check: PairList = []
     all_fail: Literal["keep", "stop", ""] | None = None
     stale_data: Literal["confirm", "allow", ""] | None = None
+    clone: Literal["yes", "promotable", "no"] | None = None
+    meta: WordList = []
 
     @property
     def constraints(self) -> dict[str, list[str]]:

@@ -11,7 +11,10 @@ from typing import Annotated, Any
 from msgspec import Meta
 
 from hbcore.api.requests.base import ChangeRequest, OptionSet
+from hbcore.api.requests.group import WordList
 from hbcore.redact import mask_parameter
+
+META_PREFIX = "meta."  # of the keys in a resource's policy that are meta attributes of Pacemaker
 
 # Values are UTF-8. They are bytes because they may be secrets, or contain any character.
 ParameterValues = Annotated[dict[str, Annotated[bytes, Meta(max_length=4096)]], Meta(max_length=256)]
@@ -30,6 +33,10 @@ class PolicySettings(OptionSet, frozen=True, kw_only=True):
         on_fail: What a failure causes: "restart", "move" or "ignore".
         restarts: The number of restarts on one node, after which the next failure moves the group.
         failure_timeout: The duration for which a failure counts.
+        promote_timeout: The timeout of the promote operation. This and the following settings require Pacemaker.
+        demote_timeout: The timeout of the demote operation.
+        promoted_monitor_interval: The duration between status checks of a promoted instance.
+        meta: Meta attributes, as NAME=VALUE. An empty value removes one.
     """
 
     monitor_interval: str | None = None
@@ -39,6 +46,10 @@ class PolicySettings(OptionSet, frozen=True, kw_only=True):
     on_fail: str | None = None
     restarts: str | None = None
     failure_timeout: str | None = None
+    promote_timeout: str | None = None
+    demote_timeout: str | None = None
+    promoted_monitor_interval: str | None = None
+    meta: WordList = []
 
 
 class AddResource(ChangeRequest, frozen=True, kw_only=True):

@@ -11,6 +11,7 @@ import click
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.config import (
     CheckConfig,
+    DefaultsKind,
     DiffConfig,
     FileName,
     ListVersions,
@@ -128,13 +129,25 @@ def undo(invocation: Invocation) -> int:
 @argument("key", help="help-config-set-key")
 @argument("values", metavar="[VALUE]...", nargs=-1, help="help-config-set-value")
 @option("--unset", is_flag=True, help="help-config-set-unset")
+@option("--defaults", type=click.Choice(get_args(DefaultsKind)), help="help-config-set-defaults")
+@option("--node", metavar="NODE", help="help-config-set-node")
 @edit_options
-def set_setting(invocation: Invocation, key: str, values: tuple[str, ...], unset: bool) -> int:
+def set_setting(
+    invocation: Invocation,
+    *,
+    key: str,
+    values: tuple[str, ...],
+    unset: bool,
+    defaults: DefaultsKind | None,
+    node: str | None,
+) -> int:
+    if node == "":  # an unset shell variable must not turn a node attribute into a cluster property
+        raise click.BadParameter(format_message("usage-bad-value", value=repr(node)), param_hint="--node")
     if "=" in key and not values:  # as in `pcs property set`
         key, _, value = key.partition("=")
         values = (value,)
     words = [word for value in values for word in value.replace(",", " " if key == "ping" else ",").split()]
-    return run_change(invocation, SetSetting(key=key, values=words, unset=unset))
+    return run_change(invocation, SetSetting(key=key, values=words, unset=unset, defaults=defaults, node=node or ""))
 
 
 @command

@@ -44,11 +44,13 @@ _settings_options = combine_decorators(
         type=click.Choice(("confirm", "allow", "")),
         help="help-group-stale-data",
     ),
+    option("--clone", type=click.Choice(("yes", "promotable", "no")), help="help-group-clone"),
+    option("--meta", metavar="NAME=VALUE", multiple=True, help="help-meta"),
 )
 
 
 def _build_settings(**settings: Any) -> GroupSettings:
-    lists = {name: list(settings[name]) for name in ("policy", "resource_check", "check")}
+    lists = {name: list(settings[name]) for name in ("policy", "resource_check", "check", "meta")}
     return GroupSettings(**settings | lists)
 
 

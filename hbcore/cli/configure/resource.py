@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Any
 
 import click
 
@@ -27,7 +28,15 @@ _policy_options = combine_decorators(
     option("--on-fail", metavar="restart|move|ignore", help="help-resource-on-fail"),
     option("--restarts", metavar="N", help="help-resource-restarts"),
     option("--failure-timeout", metavar="DURATION", help="help-resource-failure-timeout"),
+    option("--promote-timeout", metavar="DURATION", help="help-resource-promote-timeout"),
+    option("--demote-timeout", metavar="DURATION", help="help-resource-demote-timeout"),
+    option("--promoted-monitor-interval", metavar="DURATION", help="help-resource-promoted-monitor-interval"),
+    option("--meta", metavar="NAME=VALUE", multiple=True, help="help-meta"),
 )
+
+
+def _build_policy(meta: Sequence[str], **policy: str | None) -> PolicySettings:
+    return PolicySettings(**policy, meta=list(meta))
 
 
 @command
@@ -38,14 +47,14 @@ _policy_options = combine_decorators(
 @_policy_options
 @edit_options
 def add(
-    invocation: Invocation, group: str, resource: str, params: Sequence[str], after: str | None, **policy: str | None
+    invocation: Invocation, group: str, resource: str, params: Sequence[str], after: str | None, **policy: Any
 ) -> int:
     request = AddResource(
         group=group,
         resource=fill_passwords([resource])[0],
         params=parse_params(params),
         after=after,
-        policy=PolicySettings(**policy),
+        policy=_build_policy(**policy),
     )
     return run_change(invocation, request)
 
@@ -56,12 +65,10 @@ def add(
 @option("--group", metavar="GROUP", help="help-resource-of-group")
 @_policy_options
 @edit_options
-def set_resource(
-    invocation: Invocation, resource: str, params: Sequence[str], group: str | None, **policy: str | None
-) -> int:
-    if not params and all(value is None for value in policy.values()):
+def set_resource(invocation: Invocation, resource: str, params: Sequence[str], group: str | None, **policy: Any) -> int:
+    if not params and _build_policy(**policy) == PolicySettings():
         raise click.UsageError(format_message("usage-resource-set"), click.get_current_context())
-    request = SetResource(resource=resource, params=parse_params(params), group=group, policy=PolicySettings(**policy))
+    request = SetResource(resource=resource, params=parse_params(params), group=group, policy=_build_policy(**policy))
     return run_change(invocation, request)
 
 

@@ -112,16 +112,18 @@ MESSAGES: dict[str, str] = {
     # Constraints
     "help-constraint-list": "List the constraints between groups.",
     "example-constraint-list": "hbctl constraint list",
-    "help-constraint-add": "Add a colocation or ordering constraint. It relates two groups. Resources within one group "
-    "need none: they already run together and start in order.",
+    "help-constraint-add": "Add a colocation, ordering or location constraint. Resources within one group need none: "
+    "they already run together and start in order. With Pacemaker, this also changes the score of an existing one.",
     "example-constraint-add": "hbctl constraint add web runs-with db\n"
     "hbctl constraint add web starts-after db\n"
-    "hbctl constraint add dns2 never-with dns1",
-    "help-constraint-remove": "Remove a constraint between two groups.",
+    "hbctl constraint add dns2 never-with dns1\n"
+    "hbctl constraint add db-clone prefers node1 --role promoted --score 50",
+    "help-constraint-remove": "Remove a constraint.",
     "example-constraint-remove": "hbctl constraint remove web runs-with db",
     "help-constraint-kind": "runs-with: GROUP follows OTHER to its node. never-with: they use different nodes (hbcored "
-    "makes an exception if only one node is left). starts-after: GROUP starts once OTHER is running",
-    "help-constraint-other": "the other group",
-    "constraint-columns": "GROUP|CONSTRAINT|OTHER GROUP|ID",
+    "makes an exception if only one node is left). starts-after: GROUP starts once OTHER is running. prefers, avoids: "
+    "GROUP is drawn to or kept off the node OTHER (Pacemaker)",
+    "help-constraint-other": "the other group, or the node",
+    "constraint-columns": "GROUP|CONSTRAINT|OTHER|SCORE|ID",
     "constraint-none": "No constraints. To add one, see `hbctl constraint add --help`.",
 }

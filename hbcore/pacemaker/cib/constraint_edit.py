@@ -1,124 +1,195 @@
 """Read, write and describe the order, colocation and location constraints of groups.
 
-Only simple constraints are editable: the forms in `RELATION_FORMS`, and the preferred node. One with a resource set, a
-role or another score is described, but changes only when a resource that it names is renamed or deleted.
+A simple constraint relates a resource to one other resource or to one node, with roles and a score. Any other one, such
+as one with a resource set or a rule, can only be listed and removed, and follows renamed and deleted resources.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from math import inf
 from xml.etree.ElementTree import Element, SubElement
 
 from msgspec import Struct
+from msgspec.structs import replace
 
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.constraint import LOCATION_KINDS
 from hbcore.messages import format_message
-from hbcore.pacemaker.cib.constraints import MOVE_ID_PREFIX, parse_score
+from hbcore.pacemaker.cib import roles
+from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, MOVE_ID_PREFIX, parse_score
+from hbcore.pacemaker.cib.ids import REFERENCE_TAGS
+from hbcore.pacemaker.cib.roles import PROMOTED, STARTED, UNPROMOTED
 
 CONSTRAINTS_PATH = "configuration/constraints"
+RELATIONS = ("starts-after", "runs-with", "never-with")  # the options of `hbctl group`
+COMPLEX_KIND = "other"
 PREFERRED_NODE = "home"
-PREFERRED_NODE_SCORE = "100"
+PREFERRED_NODE_SCORE = 100
 REFERENCE_ATTRS = {  # By tag, the attributes that name a resource or group. Other tags use CONSTRAINT_REF_ATTRS.
-    "resource_ref": ("id",),
-    "obj_ref": ("id",),
+    **dict.fromkeys(REFERENCE_TAGS, ("id",)),
     "acl_permission": ("reference",),
 }
 CONSTRAINT_REF_ATTRS = ("rsc", "with-rsc", "first", "then")
+_SIMPLE_ATTRS = {  # by tag: the constrained resource, the other side, and the roles of both
+    "rsc_order": ("then", "first", "then-action", "first-action"),
+    "rsc_colocation": ("rsc", "with-rsc", "rsc-role", "with-rsc-role"),
+    "rsc_location": ("rsc", "node", "role", ""),
+}
+_ROLES_BY_ACTION = {"start": STARTED, "promote": PROMOTED}
+_ORDER_SCORES = {"Mandatory": inf, "Optional": 0.0}
 
 
-class ConstraintForm(Struct, frozen=True):
-    """The XML form of a simple constraint between two groups.
+class Constraint(Struct, frozen=True):
+    """A constraint in the terms of `hbctl constraint`.
 
     Attributes:
-        tag: The element's tag.
-        subject_attr: The attribute that names the constrained group.
-        other_attr: The attribute that names the other group.
-        required: Attributes that must be present with these values.
-        defaults: Attributes that may be present, but only with these default values.
+        group: The constrained resource. A resource within a clone is represented by the clone, as in Pacemaker.
+        kind: One of `RELATIONS` or `LOCATION_KINDS`, or `COMPLEX_KIND`.
+        other: The other resource, or the node. For a complex constraint, all further resources, separated by spaces.
+        role: The role of `group` that is constrained. For an order, `PROMOTED` stands for the promote action.
+        other_role: The same for `other`.
+        score: The strength, from 0 to infinity; the kind gives the sign. An optional order has 0.
+        id: The element's ID.
     """
 
-    tag: str
-    subject_attr: str
-    other_attr: str
-    required: Mapping[str, str]
-    defaults: Mapping[str, str]
+    group: str
+    kind: str
+    other: str
+    role: str = STARTED
+    other_role: str = STARTED
+    score: float = inf
+    id: str = ""
+
+    @property
+    def is_override(self) -> bool:
+        """True if a move or ban has created it."""
+        return self.id.startswith((MOVE_ID_PREFIX, BAN_ID_PREFIX))
+
+    def relates(self, group: str, kind: str, other: str) -> bool:
+        """True if it is of this kind, and between these two in any role. Anti-colocation has no direction."""
+        pairs = [(group, other), *([(other, group)] if kind == "never-with" else [])]
+        return self.kind == kind and (self.group, self.other) in pairs and not self.is_override
 
 
-RELATION_FORMS = {  # keyed by the option of `hbctl group`
-    "starts-after": ConstraintForm(
-        "rsc_order",
-        "then",
-        "first",
-        {},
-        {"kind": "Mandatory", "symmetrical": "true", "first-action": "start", "then-action": "start"},
-    ),
-    "runs-with": ConstraintForm("rsc_colocation", "rsc", "with-rsc", {"score": "INFINITY"}, {}),
-    "never-with": ConstraintForm("rsc_colocation", "rsc", "with-rsc", {"score": "-INFINITY"}, {}),
-}
+def build_constraint(cib: Element, group: str, kind: str, other: str) -> Constraint:
+    """Return a constraint with the default roles and score.
+
+    A promotable clone stands for its promoted instance: a virtual IP that runs with a database must not stay on a
+    replica. All instances are meant when the clone is located, starts after something, or is colocated with a plain
+    clone, such as a lock manager.
+    """
+    return _build_default(roles.map_clones(cib), group, kind, other)
+
+
+def _build_default(clones: Mapping[str, Element], group: str, kind: str, other: str) -> Constraint:
+    group = _resolve_clone(clones, group)
+    if kind in LOCATION_KINDS:
+        return Constraint(group, kind, other, score=PREFERRED_NODE_SCORE if kind == "prefers" else inf)
+    mode, other_mode = (roles.get_clone_mode(clones[name]) if name in clones else "no" for name in (group, other))
+    role = PROMOTED if mode == "promotable" and kind != "starts-after" and other_mode != "yes" else STARTED
+    other_role = PROMOTED if other_mode == "promotable" else STARTED
+    return Constraint(group, kind, _resolve_clone(clones, other), role, other_role)
+
+
+def list_constraints(cib: Element) -> list[Constraint]:
+    clones = roles.map_clones(cib)
+    constraints = []
+    for element in cib.iterfind(f"{CONSTRAINTS_PATH}/*[@id]"):
+        names = list(dict.fromkeys(_list_references(element))) or [element.get("rsc-pattern", "-")]
+        constraint = _parse_simple(element, clones) or Constraint(names[0], COMPLEX_KIND, " ".join(names[1:]))
+        constraints.append(replace(constraint, id=element.get("id", "")))
+    return constraints
+
+
+def put_constraint(cib: Element, wanted: Constraint) -> None:
+    """Add a simple constraint, or update the one that differs only in its score or in the role of the other side.
+
+    Raises:
+        ControlError: It relates a resource to itself, or names a role or score that does not apply.
+    """
+    _validate(cib, wanted)
+    related = [item for item in list_constraints(cib) if item.relates(wanted.group, wanted.kind, wanted.other)]
+    for item in related:
+        is_reversed = item.group != wanted.group
+        role, other_role = (item.other_role, item.role) if is_reversed else (item.role, item.other_role)
+        if (role, other_role, item.score) == (wanted.role, wanted.other_role, wanted.score):
+            return
+    existing = next((item for item in related if (item.group, item.role) == (wanted.group, wanted.role)), None)
+    _write(cib, replace(wanted, id=existing.id if existing else ""))
 
 
 def read_relations(cib: Element, group: str) -> dict[str, list[str]]:
-    """Return a group's simple constraints, as a mapping from kind (such as "starts-after") to the other groups.
+    """Return a group's constraints with default roles and scores, as a mapping from kind to the other groups.
 
     The key `PREFERRED_NODE` holds a list with the group's most preferred node, or [] if it has none.
     """
-    relations: dict[str, list[str]] = {relation: [] for relation in (*RELATION_FORMS, PREFERRED_NODE)}
-    for constraint in cib.iterfind(f"{CONSTRAINTS_PATH}/*"):
-        relation = _classify_constraint(constraint)
-        if relation and constraint.get(RELATION_FORMS[relation].subject_attr) == group:
-            relations[relation].append(constraint.get(RELATION_FORMS[relation].other_attr, ""))
-    relations[PREFERRED_NODE] = [constraint.get("node", "") for constraint in _list_node_preferences(cib, group)[:1]]
-    return relations
+    relations = {kind: [item.other for item in _list_default_relations(cib, group, kind)] for kind in RELATIONS}
+    return relations | {PREFERRED_NODE: [item.other for item in _list_node_preferences(cib, group)[:1]]}
 
 
 def write_relations(cib: Element, group: str, relation: str, others: Sequence[str]) -> None:
-    """Replace a group's constraints of one kind, such as "starts-after". Those still wanted are kept unchanged.
+    """Replace the constraints of one kind that `read_relations` returns. Those still wanted are kept unchanged.
 
     Args:
         cib: The tree to modify.
         group: The constrained group.
-        relation: A key of `RELATION_FORMS`, or `PREFERRED_NODE`.
+        relation: One of `RELATIONS`, or `PREFERRED_NODE`.
         others: The related groups, or at most one node for `PREFERRED_NODE`. Empty removes the relation.
+
+    Raises:
+        ControlError: The group is among `others`.
     """
-    section = cib.find(CONSTRAINTS_PATH)
-    assert section is not None, "every CIB has a constraints section"
     if relation == PREFERRED_NODE:
-        _write_preferred_node(cib, section, group, others[0] if others else "")
+        _write_preferred_node(cib, group, others[0] if others else "")
         return
-    form = RELATION_FORMS[relation]
-    to_add = list(others)
-    for constraint in list(section):
-        if _classify_constraint(constraint) != relation or constraint.get(form.subject_attr) != group:
-            continue
-        if constraint.get(form.other_attr) in to_add:
-            to_add.remove(constraint.get(form.other_attr, ""))
-        else:
-            section.remove(constraint)
-    for other in to_add:
-        attrs = {form.subject_attr: group, form.other_attr: other, **form.required}
-        SubElement(section, form.tag, {"id": f"{group}-{relation}-{other}", **attrs})
+    wanted = [build_constraint(cib, group, relation, other) for other in others]
+    for item in _list_default_relations(cib, group, relation):
+        if replace(item, id="") not in wanted:
+            remove_constraint(cib, item.id)
+    for item in wanted:
+        put_constraint(cib, item)
 
 
-def list_relations(cib: Element) -> Iterator[tuple[str, str, list[str]]]:
-    """Yield the ID, the kind and the resources of each order and colocation constraint.
+def add_default_roles(cib: Element, clone: str) -> None:
+    """Give the default roles to the simple constraints of a clone that has just become promotable."""
+    for item in list_constraints(cib):
+        if item.kind in RELATIONS and clone in (item.group, item.other):
+            default = build_constraint(cib, item.group, item.kind, item.other)
+            if item.group == clone:
+                _write(cib, replace(item, role=default.role))
+            else:
+                _write(cib, replace(item, other_role=default.other_role))
 
-    The kind is a key of `RELATION_FORMS`, or "" for a complex constraint. The constrained resource comes first.
+
+def remove_roles(cib: Element, clone: str) -> None:
+    """Remove the roles of a clone that will no longer be promotable. A location constraint goes along with its role.
+
+    Raises:
+        ControlError: A complex constraint names one of its roles.
     """
-    for constraint in cib.iterfind(f"{CONSTRAINTS_PATH}/*"):
-        if relation := _classify_constraint(constraint):
-            form = RELATION_FORMS[relation]
-            yield (
-                constraint.get("id", ""),
-                relation,
-                [constraint.get(a, "") for a in (form.subject_attr, form.other_attr)],
-            )
-        elif constraint.tag in ("rsc_order", "rsc_colocation") and (names := list(_list_references(constraint))):
-            yield constraint.get("id", ""), "", names
+    clones = roles.map_clones(cib)
+    for item in list_constraints(cib):
+        if item.kind == COMPLEX_KIND:
+            element = _find_element(cib, item.id)
+            names = [_resolve_clone(clones, name) for name in _list_references(element)]
+            if clone in names and _names_role(element):
+                raise ControlError("pcmk-clone-constraint", group=clone, id=item.id)
+        elif item.group == clone and item.role != STARTED:
+            if item.kind in LOCATION_KINDS:
+                remove_constraint(cib, item.id)
+            else:
+                _write(cib, replace(item, role=STARTED))
+        elif item.other == clone and item.other_role != STARTED:
+            _write(cib, replace(item, other_role=STARTED))
+
+
+def format_score(score: float) -> str:
+    return "INFINITY" if score == inf else str(int(score))
 
 
 def remove_constraint(cib: Element, constraint_id: str) -> None:
-    section = cib.find(CONSTRAINTS_PATH)
-    assert section is not None, "every CIB has a constraints section"
-    section.remove(next(constraint for constraint in section if constraint.get("id") == constraint_id))
+    _find_section(cib).remove(_find_element(cib, constraint_id))
 
 
 def describe_constraints(cib: Element) -> dict[str, list[str]]:
@@ -128,24 +199,8 @@ def describe_constraints(cib: Element) -> dict[str, list[str]]:
     devices.
     """
     descriptions: dict[str, list[str]] = {}
-    for constraint in cib.iterfind(f"{CONSTRAINTS_PATH}/*"):
-        relation = _classify_constraint(constraint)
-        if relation:
-            group, other = (
-                constraint.get(RELATION_FORMS[relation].subject_attr, ""),
-                constraint.get(RELATION_FORMS[relation].other_attr, ""),
-            )
-            descriptions.setdefault(group, []).append(
-                format_message(f"pcmk-constraint-{relation}", group=group, other=other)
-            )
-        elif _is_node_preference(constraint):
-            text = format_message("pcmk-constraint-prefers", group=constraint.get("rsc"), other=constraint.get("node"))
-            descriptions.setdefault(constraint.get("rsc", ""), []).append(text)
-        elif resources := list(_list_references(constraint)):
-            text = format_message(
-                "pcmk-constraint-other", id=constraint.get("id"), names=", ".join(dict.fromkeys(resources))
-            )
-            descriptions.setdefault(resources[0], []).append(text)
+    for constraint in list_constraints(cib):
+        descriptions.setdefault(constraint.group, []).append(_describe(constraint))
     for level in cib.iterfind("configuration/fencing-topology/fencing-level"):
         for device in level.get("devices", "").split(","):
             descriptions.setdefault(device, []).append(
@@ -166,24 +221,46 @@ def rename_references(cib: Element, old: str, new: str) -> None:
 def remove_references(cib: Element, name: str) -> None:
     """Remove a deleted resource or group from constraints, tags and fencing levels.
 
-    Pacemaker rejects a configuration with dangling references.
+    Pacemaker rejects a configuration with dangling references, or with an empty tag or resource set.
     """
-    for path in (CONSTRAINTS_PATH, "configuration/tags"):
-        section = cib.find(path)
-        for entry in list(section) if section is not None else ():
-            containers = entry.findall("resource_set") if path == CONSTRAINTS_PATH else [entry]
-            for container in containers:
-                for reference in list(container):
-                    if reference.get("id") == name and reference.tag in REFERENCE_ATTRS:
-                        container.remove(reference)
-            emptied = bool(containers) and not any(
-                reference.tag in REFERENCE_ATTRS for container in containers for reference in container
-            )
-            if section is not None and (
-                emptied or name in [entry.get(attribute) for attribute in CONSTRAINT_REF_ATTRS]
-            ):
-                section.remove(entry)
+    for tags in cib.findall("configuration/tags"):
+        for tag in tags.findall("tag"):
+            if _remove_children(tag, "id", name) and tag.find("obj_ref") is None:
+                tags.remove(tag)
+                remove_references(cib, tag.get("id", ""))
+    section, shrunk = _find_section(cib), set[Element]()
+    for constraint in section:
+        for resource_set in constraint.findall("resource_set"):
+            if not _remove_children(resource_set, "id", name):
+                continue
+            shrunk.add(constraint)
+            if resource_set.find("resource_ref") is None:
+                constraint.remove(resource_set)
+                shrunk |= {item for item in section if _remove_children(item, "id-ref", resource_set.get("id", ""))}
+    for constraint in list(section):
+        is_named = name in [constraint.get(attribute) for attribute in CONSTRAINT_REF_ATTRS]
+        if is_named or (constraint in shrunk and _is_void(cib, constraint)):
+            section.remove(constraint)
     _replace_fence_device(cib, name, "")
+
+
+def _remove_children(parent: Element, attribute: str, value: str) -> bool:
+    """Remove the children whose attribute has this value, and return whether there were any."""
+    matches = [child for child in parent if child.get(attribute) == value]
+    for child in matches:
+        parent.remove(child)
+    return bool(matches)
+
+
+def _is_void(cib: Element, constraint: Element) -> bool:
+    """True if a constraint has no set left, or has a single resource to order or colocate in a set of its own."""
+    sets = constraint.findall("resource_set")
+    if len(sets) != 1 or constraint.tag not in ("rsc_order", "rsc_colocation"):
+        return not sets
+    references = [item.get("id") for item in sets[0].iterfind("resource_ref")]
+    is_shared = any(item.get("id-ref") == sets[0].get("id") for item in cib.iter("resource_set"))
+    groupings = [item.get("id") for item in cib.iter() if item.tag in ("tag", "template")]  # they stand for several
+    return len(references) == 1 and references[0] not in groupings and not is_shared
 
 
 def _replace_fence_device(cib: Element, old: str, new: str) -> None:
@@ -208,63 +285,129 @@ def _list_references(constraint: Element) -> Iterator[str]:
         yield from (name for attribute in _get_reference_attrs(element) if (name := element.get(attribute)))
 
 
-def _classify_constraint(constraint: Element) -> str:
-    """Return the key in `RELATION_FORMS` that the constraint matches exactly, or ""."""
-    for relation, form in RELATION_FORMS.items():
-        if (
-            constraint.tag != form.tag
-            or len(constraint)
-            or not constraint.get(form.subject_attr)
-            or not constraint.get(form.other_attr)
-        ):
-            continue
-        extra_attrs = {
-            key: value for key, value in constraint.items() if key not in ("id", form.subject_attr, form.other_attr)
-        }
-        allowed = {**form.defaults, **form.required}
-        if form.required.keys() <= extra_attrs.keys() and all(
-            allowed.get(key) == value for key, value in extra_attrs.items()
-        ):
-            return relation
-    return ""
+def _find_section(cib: Element) -> Element:
+    section = cib.find(CONSTRAINTS_PATH)
+    assert section is not None, "every CIB has a constraints section"
+    return section
 
 
-def _is_node_preference(constraint: Element) -> bool:
-    """True for a simple location constraint with a positive score and no role that was not created by a move."""
-    plain = set(constraint.keys()) <= {"id", "rsc", "node", "score"} and not constraint.get("id", "").startswith(
-        MOVE_ID_PREFIX
-    )
-    return (
-        constraint.tag == "rsc_location"
-        and plain
-        and bool(constraint.get("rsc"))
-        and parse_score(constraint.get("score", "")) > 0
+def _find_element(cib: Element, constraint_id: str) -> Element:
+    return next(element for element in _find_section(cib) if element.get("id") == constraint_id)
+
+
+def _resolve_clone(clones: Mapping[str, Element], name: str) -> str:
+    return clones[name].get("id", "") if name in clones else name
+
+
+def _names_role(constraint: Element) -> bool:
+    """True if any part of a constraint refers to promoted or unpromoted instances."""
+    return any(
+        roles.parse_role(value) in (PROMOTED, UNPROMOTED, "promote", "demote")
+        for element in constraint.iter()
+        for name, value in element.items()
+        if name.endswith(("role", "action"))
     )
 
 
-def _list_node_preferences(cib: Element, group: str) -> list[Element]:
-    """Return the group's node preferences, highest score first."""
-    preferences = [
-        constraint
-        for constraint in cib.iterfind(f"{CONSTRAINTS_PATH}/rsc_location")
-        if _is_node_preference(constraint) and constraint.get("rsc") == group
+def _parse_simple(element: Element, clones: Mapping[str, Element]) -> Constraint | None:
+    """Return the constraint that an element expresses, or None if it is complex."""
+    if element.tag not in _SIMPLE_ATTRS or len(element):
+        return None
+    extra = {name: value for name, value in element.items() if (name, value) != ("symmetrical", "true")}
+    group, other, role, other_role = (extra.pop(name, "") for name in _SIMPLE_ATTRS[element.tag])
+    score: float | None
+    if element.tag == "rsc_order":
+        kind, score = "starts-after", _ORDER_SCORES.get(extra.pop("kind", "Mandatory"))
+        actions = role or other_role or "start", other_role or "start"  # then-action defaults to first-action
+        role, other_role = (_ROLES_BY_ACTION.get(action, "") for action in actions)
+    else:
+        score = parse_score(extra.pop("score", ""))
+        kind = (LOCATION_KINDS if element.tag == "rsc_location" else ("runs-with", "never-with"))[score < 0]
+        role, other_role = roles.parse_role(role), roles.parse_role(other_role)
+    has_known_roles = {role, other_role} <= {STARTED, PROMOTED, UNPROMOTED}
+    if not group or not other or score is None or not has_known_roles or extra.keys() - {"id"}:
+        return None
+    other = other if kind in LOCATION_KINDS else _resolve_clone(clones, other)
+    return Constraint(_resolve_clone(clones, group), kind, other, role, other_role, abs(score))
+
+
+def _validate(cib: Element, constraint: Constraint) -> None:
+    kind, clones = constraint.kind, roles.map_clones(cib)
+    if constraint.group == constraint.other and kind in RELATIONS:
+        raise ControlError("constraint-self-reference", kind=kind, group=constraint.group)
+    for name, role in ((constraint.group, constraint.role), (constraint.other, constraint.other_role)):
+        if role != STARTED and (name not in clones or roles.get_clone_mode(clones[name]) != "promotable"):
+            raise ControlError("pcmk-not-promotable", name=name)
+    if kind == "starts-after" and UNPROMOTED in (constraint.role, constraint.other_role):
+        raise ControlError("pcmk-order-role")
+    if kind == "starts-after" and constraint.score not in _ORDER_SCORES.values():
+        raise ControlError("pcmk-order-score")
+    if kind != "starts-after" and constraint.score == 0:
+        raise ControlError("pcmk-score-zero")
+
+
+def _write(cib: Element, constraint: Constraint) -> None:
+    """Write a simple constraint over the element with its ID, or to a new element if it has none."""
+    kind, both_roles = constraint.kind, (constraint.role, constraint.other_role)
+    tag = "rsc_order" if kind == "starts-after" else "rsc_location" if kind in LOCATION_KINDS else "rsc_colocation"
+    if tag == "rsc_order":
+        actions = {role: action for action, role in _ROLES_BY_ACTION.items()}
+        role_values = [actions[role] if PROMOTED in both_roles else "" for role in both_roles]
+        strength = {"kind": "" if constraint.score else "Optional"}
+    else:
+        role_values = ["" if role == STARTED else roles.format_role(cib, role) for role in both_roles]
+        strength = {"score": ("-" if kind in ("never-with", "avoids") else "") + format_score(constraint.score)}
+    values = dict(zip(_SIMPLE_ATTRS[tag], (constraint.group, constraint.other, *role_values), strict=True)) | strength
+    element = _find_element(cib, constraint.id) if constraint.id else SubElement(_find_section(cib), tag)
+    element.attrib = {"id": constraint.id or f"{constraint.group}-{kind}-{constraint.other}"}
+    element.attrib |= {name: value for name, value in values.items() if value}
+
+
+def _describe(constraint: Constraint) -> str:
+    if constraint.kind == COMPLEX_KIND or constraint.is_override:
+        names = ", ".join([constraint.group, *constraint.other.split()])
+        return format_message("pcmk-constraint-other", id=constraint.id, names=names)
+    group, other = (
+        name if role == STARTED else f"{name} ({role})"
+        for name, role in ((constraint.group, constraint.role), (constraint.other, constraint.other_role))
+    )
+    text = format_message(f"pcmk-constraint-{constraint.kind}", group=group, other=other)
+    if constraint.score == (PREFERRED_NODE_SCORE if constraint.kind == "prefers" else inf):
+        return text
+    return format_message("pcmk-constraint-score", text=text, score=format_score(constraint.score))
+
+
+def _list_default_relations(cib: Element, group: str, kind: str) -> list[Constraint]:
+    clones = roles.map_clones(cib)
+    return [
+        item
+        for item in list_constraints(cib)
+        if replace(item, id="") == _build_default(clones, group, kind, item.other)
     ]
-    return sorted(preferences, key=lambda constraint: -parse_score(constraint.get("score", "")))
 
 
-def _write_preferred_node(cib: Element, section: Element, group: str, node: str) -> None:
+def _list_node_preferences(cib: Element, group: str) -> list[Constraint]:
+    """Return the group's node preferences that apply to all roles, highest score first."""
+    preferences = [
+        item
+        for item in list_constraints(cib)
+        if item.relates(group, "prefers", item.other) and item.role == STARTED and item.score
+    ]
+    return sorted(preferences, key=lambda item: -item.score)
+
+
+def _write_preferred_node(cib: Element, group: str, node: str) -> None:
     """Set the group's preferred node, or remove its highest preference if `node` is "".
 
     If the node already has a lower preference, it swaps places with the previously preferred node.
     """
     preferences = _list_node_preferences(cib, group)
     if not preferences and node:
-        attrs = {"id": f"{group}-{PREFERRED_NODE}", "rsc": group, "node": node, "score": PREFERRED_NODE_SCORE}
-        SubElement(section, "rsc_location", attrs)
+        _write(cib, build_constraint(cib, group, "prefers", node))
     elif preferences and not node:
-        section.remove(preferences[0])
+        remove_constraint(cib, preferences[0].id)
     elif preferences:
-        for constraint in preferences[1:]:
-            if constraint.get("node") == node:
-                constraint.set("node", preferences[0].get("node", ""))
-        preferences[0].set("node", node)
+        for item in preferences[1:]:
+            if item.other == node:
+                _find_element(cib, item.id).set("node", preferences[0].other)
+        _find_element(cib, preferences[0].id).set("node", node)

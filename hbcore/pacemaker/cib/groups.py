@@ -6,7 +6,6 @@ leave unrelated elements untouched. Pacemaker's own tools validate the result la
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from xml.etree.ElementTree import Element, SubElement
 
@@ -14,16 +13,16 @@ from msgspec import Struct, field
 
 from hbcore.api.errors import ControlError
 from hbcore.messages import format_message
-from hbcore.pacemaker.cib import constraint_edit, policies, primitives
+from hbcore.pacemaker.cib import attributes, clones, constraint_edit, ids, policies, primitives, roles
 from hbcore.pacemaker.cib.constraints import RESOURCE_TAGS
 from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
 
 RESOURCES_PATH = "configuration/resources"
 DEFAULT_OP_TIMEOUT = f"{primitives.DEFAULT_OP_TIMEOUT_S}s"
 TimeoutLookup = Callable[[PrimitiveSpec], Mapping[str, int]]  # the agent's recommended timeouts in seconds, by action
+OTHER_CONSTRAINTS = "other constraints"  # with the space, it cannot be the ID of a group
 HOLD_ID_SUFFIX = "-held-by-hbctl"  # marks the meta attributes that hold_stopped() adds
 WRAPPER_ID_SUFFIX = "-group"  # names the group that is created when a resource is added to a standalone one
-_ID_PATTERN = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]*")  # an XML name without a colon
 
 
 class CibGroupSettings(Struct, frozen=True):
@@ -32,11 +31,15 @@ class CibGroupSettings(Struct, frozen=True):
     Attributes:
         note: The description; "" removes it.
         relations: By relation, the other groups or the preferred node. See `constraint_edit.write_relations`.
+        clone: Whether it runs as a clone.
+        meta: The meta attributes to set; "" removes one.
     """
 
     name: str | None = None
     note: str | None = None
     relations: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    clone: roles.CloneMode | None = None
+    meta: Mapping[str, str] = field(default_factory=dict)
 
 
 class CibMemberEdits(Struct, frozen=True):
@@ -67,6 +70,17 @@ def find_element(cib: Element, name: str) -> Element:
     return next(element for element in cib.iterfind(f"{RESOURCES_PATH}/*") if element.get("id") == name)
 
 
+def find_primitive(cib: Element, member: str) -> Element:
+    return next(item for item in cib.iterfind(f"{RESOURCES_PATH}//primitive") if item.get("id") == member)
+
+
+def read_meta(item: Element) -> dict[str, str]:
+    """Return the meta attributes of a top-level element. Those of a group in a clone override the clone's."""
+    content = clones.get_content(item)
+    values = attributes.read_values(item) | (attributes.read_values(content) if content.tag == "group" else {})
+    return {name: value for name, value in values.items() if name != "promotable"}
+
+
 def get_members(cib: Element, name: str) -> dict[str, PrimitiveSpec]:
     """Return the primitives of a group by ID, in start order."""
     return {
@@ -87,77 +101,93 @@ def add(cib: Element, spec_texts: Sequence[str], settings: CibGroupSettings, get
     Raises:
         ControlError: A resource spec is invalid, or the name is invalid or in use.
     """
-    existing = set(cib.iter())
     specs = [primitives.parse(text) for text in spec_texts]
     services = [spec for spec in specs if spec.agent != VIP_AGENT] or specs
-    name = _choose_free_id(cib, services[-1].short_name) if not settings.name else _validate_new_id(cib, settings.name)
+    name = (
+        ids.validate_new_id(cib, settings.name) if settings.name else ids.choose_free_id(cib, services[-1].short_name)
+    )
     section = cib.find(RESOURCES_PATH)
     assert section is not None, "every CIB has a resources section"
-    if len(specs) == 1:
-        section.append(primitives.build_element(name, specs[0], get_timeouts(specs[0])))
-    else:
-        group = SubElement(section, "group", {"id": name})
-        for spec in specs:
-            group.append(_build_member(cib, name, spec, get_timeouts))
-    _apply_settings(cib, name, settings)
-    _deduplicate_ids(cib, existing)
+    is_clone = settings.clone in ("yes", "promotable")
+    with ids.ensure_unique(cib):
+        if len(specs) == 1 and is_clone:
+            section.append(_build_member(cib, name, specs[0], get_timeouts))
+        elif len(specs) == 1:
+            section.append(primitives.build_element(name, specs[0], get_timeouts(specs[0])))
+        else:
+            group_id = ids.choose_free_id(cib, f"{name}{WRAPPER_ID_SUFFIX}") if is_clone else name
+            group = SubElement(section, "group", {"id": group_id})
+            for spec in specs:
+                group.append(_build_member(cib, name, spec, get_timeouts))
+        clones.set_mode(cib, section[-1], settings.clone or "no").set("id", name)
+        _apply_settings(cib, name, settings)
     return name
 
 
 def edit(
     cib: Element, name: str, edits: CibMemberEdits, settings: CibGroupSettings, get_timeouts: TimeoutLookup
 ) -> str:
-    """Edit a group and return its name, which changes if it is renamed or a primitive is wrapped in a new group.
+    """Edit a group and return its name, which changes if it is renamed, or is wrapped in or taken out of an element.
 
     Raises:
         ControlError: A spec or name is invalid, no resource would remain, or the element does not support the edit.
     """
-    existing = set(cib.iter())
-    item = find_element(cib, name)
-    if edits.added and item.tag == "primitive":
-        name, item = _wrap_in_group(cib, item)
-    group = next(item.iter("group"), None)
-    members = {primitive.get("id", ""): primitive for primitive in item.iter("primitive")}
-    if len(set(edits.dropped)) == len(members) and not edits.added:
-        raise ControlError("group-last-resource", group=name)
-    if group is not None:
-        _edit_members(cib, group, members, edits, get_timeouts)
-    elif edits.dropped or edits.added:
-        raise ControlError("pcmk-primitive-add", group=name)
-    else:
-        for member, spec_text in edits.changed.items():
-            if not _update_parameters(members[member], primitives.parse(spec_text)):
-                raise ControlError("pcmk-primitive-add", group=name)
-    if settings.name and settings.name != name:
-        if item.tag == "primitive":
-            raise ControlError("pcmk-primitive-rename", group=name)
-        new_name = _validate_new_id(cib, settings.name)
-        item.set("id", new_name)
-        constraint_edit.rename_references(cib, name, new_name)
-        name = new_name
-    _apply_settings(cib, name, settings)
-    _deduplicate_ids(cib, existing)
+    with ids.ensure_unique(cib):
+        item = find_element(cib, name)
+        if settings.clone == "no":
+            item = clones.set_mode(cib, item, "no")
+        if edits.added and item.tag == "primitive":
+            item = _wrap_in_group(cib, item)
+        _edit_content(cib, item, edits, get_timeouts)
+        if settings.clone is not None:
+            item = clones.set_mode(cib, item, settings.clone)
+        name = item.get("id", "")
+        if settings.name and settings.name != name:
+            if item.tag == "primitive":
+                raise ControlError("pcmk-primitive-rename", group=name)
+            item.set("id", ids.validate_new_id(cib, settings.name))
+            constraint_edit.rename_references(cib, name, settings.name)
+            name = settings.name
+        _apply_settings(cib, name, settings)
     return name
 
 
 def update_member(cib: Element, member: str, parameters: Mapping[str, str], policy: Mapping[str, str]) -> None:
-    """Change some parameters of a primitive, and apply a policy as in `policies.set_policy`.
+    """Change some parameters of a primitive, and apply a policy as described in `policies`.
 
     Raises:
-        ControlError: The primitive uses a template or shared attributes.
+        ControlError: The primitive uses a template or shared attributes, or the policy does not fit it.
     """
-    existing = set(cib.iter())
-    primitive = next(item for item in cib.iterfind(f"{RESOURCES_PATH}//primitive") if item.get("id") == member)
-    _update_parameters(primitive, primitives.from_element(primitive).with_parameters(parameters))
-    policies.set_policy(primitive, policy)
-    _deduplicate_ids(cib, existing)
+    primitive, clone = find_primitive(cib, member), roles.map_clones(cib).get(member)
+    is_promotable = clone is not None and roles.get_clone_mode(clone) == "promotable"
+    if not is_promotable and any(policy.get(key) for key in policies.PROMOTION_KEYS):
+        raise ControlError("pcmk-not-promotable", name=member)
+    with ids.ensure_unique(cib):
+        _update_parameters(primitive, primitives.from_element(primitive).with_parameters(parameters))
+        policies.set_policy(primitive, policy)
+        if is_promotable and "promoted_monitor" in policy:
+            policies.set_promoted_monitor(cib, primitive, policy["promoted_monitor"])
+    if policy.keys() & {"monitor", "promoted_monitor"}:
+        policies.require_distinct_intervals(primitive)
 
 
-def add_constraint(cib: Element, name: str, relation: str, other: str) -> None:
-    """Add a constraint of a kind in `constraint_edit.RELATION_FORMS` to a group or resource."""
-    existing = set(cib.iter())
-    constraint_edit.write_relations(cib, name, relation, [*constraint_edit.read_relations(cib, name)[relation], other])
-    _deduplicate_ids(cib, existing)
+def list_promotable_members(cib: Element) -> set[Element]:
+    """Return the primitives of all promotable clones."""
+    promotable = (item for item in cib.iterfind(f"{RESOURCES_PATH}/*") if roles.get_clone_mode(item) == "promotable")
+    return {primitive for item in promotable for primitive in item.iter("primitive")}
+
+
+def prepare_promotion(cib: Element, primitive: Element, get_timeouts: TimeoutLookup) -> None:
+    """Complete a primitive that has become part of a promotable clone.
+
+    It gets operations for its roles. If its agent takes notifications, which replication agents such as DRBD's require,
+    they are enabled unless the clone has that setting.
+    """
+    timeouts, clone = get_timeouts(primitives.from_element(primitive)), roles.map_clones(cib)[primitive.get("id", "")]
+    with ids.ensure_unique(cib):
+        policies.add_role_operations(cib, primitive, timeouts)
+        if "notify" in timeouts and "notify" not in attributes.read_values(clone):
+            attributes.write_value(clone, "notify", "true")
 
 
 def delete(cib: Element, name: str) -> None:
@@ -185,10 +215,10 @@ def hold_stopped(cib: Element, name: str, until: str) -> None:
 
 def release_holds(cib: Element, names: Iterable[str]) -> None:
     """Remove the temporary stop that `hold_stopped` has placed on these groups or resources."""
-    ids = [f"{name}{HOLD_ID_SUFFIX}" for name in names]
+    holds = [f"{name}{HOLD_ID_SUFFIX}" for name in names]
     for item in list(cib.iter()):
         for meta in item.findall("meta_attributes"):
-            if meta.get("id") in ids:
+            if meta.get("id") in holds:
                 item.remove(meta)
 
 
@@ -205,32 +235,57 @@ def choose_predecessor(cib: Element, name: str, spec_text: str) -> str:
 
 
 def describe_all(cib: Element) -> dict[str, list[str]]:
-    """Return readable lines for each group: its note, resources, non-default policies and constraints."""
+    """Return readable lines for each group: its note, resources, non-default policies and constraints.
+
+    The constraints of tags, templates and name patterns are under the key `OTHER_CONSTRAINTS`.
+    """
     constraints = constraint_edit.describe_constraints(cib)
-    return {name: [*_describe_group(find_element(cib, name), constraints)] for name in list_names(cib)}
+    usual_timeout = None if "timeout" in attributes.SettingScope("operation").read(cib) else DEFAULT_OP_TIMEOUT
+    described = {}
+    for name in list_names(cib):
+        item = find_element(cib, name)
+        resources = [element.get("id", "") for element in item.iter() if element.tag in RESOURCE_TAGS]
+        described[name] = [
+            *_describe_group(item, usual_timeout),
+            *(t for r in resources for t in constraints.pop(r, ())),
+        ]
+    remaining = [text for texts in constraints.values() for text in texts]
+    return described | ({OTHER_CONSTRAINTS: remaining} if remaining else {})
 
 
 # -- Helpers -----------------------------------------------------------------------------------------------------------
 
 
-def _describe_group(item: Element, constraints: Mapping[str, Sequence[str]]) -> Iterator[str]:
+def _describe_group(item: Element, usual_timeout: str | None) -> Iterator[str]:
     if note := item.get("description"):
         yield f"# {note}"
+    if (mode := roles.get_clone_mode(item)) != "no":
+        yield format_message("pcmk-describe-promotable" if mode == "promotable" else "pcmk-describe-clone")
+    if item.tag != "primitive":
+        yield from (f"meta {name}={value}" for name, value in read_meta(item).items())
     for element in item.iter("primitive"):
         yield f"{element.get('id')}: {primitives.format_spec(primitives.from_element(element))}"
-        operations = [
-            op
-            for op in element.iterfind("operations/op")
-            if op.get("timeout", DEFAULT_OP_TIMEOUT) != DEFAULT_OP_TIMEOUT
-        ]
-        timeouts = [f"{op.get('name')} {op.get('timeout')}" for op in operations]
+        operations = [op for op in element.iterfind("operations/op[@timeout]") if op.get("timeout") != usual_timeout]
+        timeouts = [f"{policies.describe_op(op)} {op.get('timeout')}" for op in operations]
         if timeouts:
             yield "    " + format_message("pcmk-timeouts", times=", ".join(timeouts))
         if policy := policies.describe_policy(element):
             yield "    " + ", ".join(policy)
-    for element in item.iter():
-        if element.tag in RESOURCE_TAGS:
-            yield from constraints.get(element.get("id", ""), ())
+
+
+def _edit_content(cib: Element, item: Element, edits: CibMemberEdits, get_timeouts: TimeoutLookup) -> None:
+    name, group = item.get("id"), next(item.iter("group"), None)
+    members = {primitive.get("id", ""): primitive for primitive in item.iter("primitive")}
+    if len(set(edits.dropped)) == len(members) and not edits.added:
+        raise ControlError("group-last-resource", group=name)
+    if group is not None:
+        _edit_members(cib, group, members, edits, get_timeouts)
+    elif edits.dropped or edits.added:
+        raise ControlError("pcmk-primitive-add", group=name)
+    else:
+        for member, spec_text in edits.changed.items():
+            if not _update_parameters(members[member], primitives.parse(spec_text)):
+                raise ControlError("pcmk-primitive-add", group=name)
 
 
 def _edit_members(
@@ -286,7 +341,7 @@ def _update_parameters(primitive: Element, spec: PrimitiveSpec) -> bool:
 
 def _build_member(cib: Element, group: str, spec: PrimitiveSpec, get_timeouts: TimeoutLookup) -> Element:
     suffix = "service" if spec.short_name == group else spec.short_name
-    return primitives.build_element(_choose_free_id(cib, f"{group}-{suffix}"), spec, get_timeouts(spec))
+    return primitives.build_element(ids.choose_free_id(cib, f"{group}-{suffix}"), spec, get_timeouts(spec))
 
 
 def _remove_member(cib: Element, group: Element, member: Element) -> None:
@@ -294,20 +349,20 @@ def _remove_member(cib: Element, group: Element, member: Element) -> None:
     group.remove(member)
 
 
-def _wrap_in_group(cib: Element, primitive: Element) -> tuple[str, Element]:
-    """Wrap a standalone primitive in a new group, and return the group's name and element.
+def _wrap_in_group(cib: Element, primitive: Element) -> Element:
+    """Wrap a standalone primitive in a new group, and return that group.
 
     The resource keeps running, and its constraints now apply to the group.
     """
     section = cib.find(RESOURCES_PATH)
     assert section is not None, "every CIB has a resources section"
     primitive_id = primitive.get("id", "")
-    group = Element("group", {"id": _choose_free_id(cib, f"{primitive_id}{WRAPPER_ID_SUFFIX}")})
+    group = Element("group", {"id": ids.choose_free_id(cib, f"{primitive_id}{WRAPPER_ID_SUFFIX}")})
     section.insert(list(section).index(primitive), group)
     section.remove(primitive)
     group.append(primitive)
     constraint_edit.rename_references(cib, primitive_id, group.get("id", ""))
-    return group.get("id", ""), group
+    return group
 
 
 def _apply_settings(cib: Element, name: str, settings: CibGroupSettings) -> None:
@@ -316,42 +371,10 @@ def _apply_settings(cib: Element, name: str, settings: CibGroupSettings) -> None
         item.set("description", settings.note)
     elif settings.note == "":
         item.attrib.pop("description", None)
+    content = clones.get_content(item)
+    for attribute, value in settings.meta.items():
+        if content is not item and content.tag == "group":
+            attributes.write_value(content, attribute, "")  # it would override the clone's
+        attributes.write_value(item, attribute, value)
     for kind, others in settings.relations.items():
-        if name in others and kind != constraint_edit.PREFERRED_NODE:
-            raise ControlError("constraint-self-reference", kind=kind, group=name)
         constraint_edit.write_relations(cib, name, kind, others)
-
-
-def _validate_new_id(cib: Element, name: str) -> str:
-    if _ID_PATTERN.fullmatch(name) is None:
-        raise ControlError("pcmk-name", name=name)
-    if name in _collect_ids(cib.iter()):
-        raise ControlError("pcmk-name-used", name=name)
-    return name
-
-
-def _choose_free_id(cib: Element, base: str) -> str:
-    """Return an ID derived from `base` that is not yet used in the CIB."""
-    return _make_unique(base if _ID_PATTERN.match(base) else f"r-{base}", _collect_ids(cib.iter()))
-
-
-def _make_unique(base: str, used: set[str]) -> str:
-    return next(name for n in range(1, len(used) + 2) if (name := f"{base}-{n}" if n > 1 else base) not in used)
-
-
-def _deduplicate_ids(cib: Element, existing: set[Element]) -> None:
-    """Make the IDs of new parameters, operations and constraints unique. `existing` holds the old elements."""
-    used = _collect_ids(element for element in cib.iter() if element in existing or element.tag in RESOURCE_TAGS)
-    for element in cib.iter():
-        if (
-            element not in existing
-            and element.tag not in (*RESOURCE_TAGS, *constraint_edit.REFERENCE_ATTRS)
-            and (base := element.get("id"))
-        ):
-            element.set("id", _make_unique(base, used))
-            used.add(element.get("id", ""))
-
-
-def _collect_ids(elements: Iterator[Element]) -> set[str]:
-    """Return the IDs that the elements define. The `id` of `resource_ref` and similar elements is a reference."""
-    return {element.get("id", "") for element in elements if element.tag not in constraint_edit.REFERENCE_ATTRS}

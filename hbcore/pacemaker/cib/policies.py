@@ -5,53 +5,117 @@
 - `restarts` is one less than migration-threshold, which also counts the failure that moves the resource.
 - `on_fail` is migration-threshold=1 for "move", and the monitor's on-fail for "ignore".
 - `failure_timeout` is failure-timeout.
+
+Only Pacemaker has `promote` and `demote` (timeouts), `promoted_monitor` (the interval of the promoted role's monitor)
+and `meta.NAME` (any meta attribute). A monitor without a role does not cover promoted instances, and Pacemaker tells
+the monitors of a resource apart by their interval.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from xml.etree.ElementTree import Element, SubElement
 
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.resource import META_PREFIX
 from hbcore.config.parsers.hbcore_yaml import MONITOR_NEVER
-from hbcore.pacemaker.cib.primitives import MONITOR_INTERVAL_S
+from hbcore.pacemaker.cib import attributes, roles
+from hbcore.pacemaker.cib.primitives import DEFAULT_OP_TIMEOUT_S, MONITOR_INTERVAL_S
 
 DEFAULT_INTERVAL = f"{MONITOR_INTERVAL_S}s"
-_ACTIONS = {"start": "start", "stop": "stop", "status": "monitor"}  # by the key of its timeout
-_META_ATTRIBUTES = ("migration-threshold", "failure-timeout")
+PROMOTION_KEYS = ("promote", "demote", "promoted_monitor")
+_ACTIONS = {"start": "start", "stop": "stop", "status": "monitor", "promote": "promote", "demote": "demote"}  # by key
+_POLICY_ATTRIBUTES = ("migration-threshold", "failure-timeout")  # meta attributes that have a key of their own
+_UNIT_SECONDS = {"": 1, "s": 1, "sec": 1, "m": 60, "min": 60, "h": 3600, "hr": 3600, "ms": 0.001, "msec": 0.001}
 
 
 def set_policy(primitive: Element, policy: Mapping[str, str]) -> None:
-    """Apply values in the notation of hbcore.yaml, by key. "" restores the default. New IDs may be duplicates."""
+    """Apply values in the notation of hbcore.yaml, by key. "" restores the default. New IDs may be duplicates.
+
+    `promoted_monitor` is left to `set_promoted_monitor`.
+    """
     if (interval := policy.get("monitor")) is not None:
         _set_op_attribute(primitive, "monitor", "enabled", "false" if interval == MONITOR_NEVER else "")
         if interval != MONITOR_NEVER:
-            _set_op_attribute(primitive, "monitor", "interval", _add_unit(interval) or DEFAULT_INTERVAL)
+            _ensure_op(primitive, "monitor").set("interval", _add_unit(interval) or DEFAULT_INTERVAL)
     for key, action in _ACTIONS.items():
         if key in policy:
             _set_op_attribute(primitive, action, "timeout", _add_unit(policy[key]))
     if "failure_timeout" in policy:
-        _set_meta_attribute(primitive, "failure-timeout", _add_unit(policy["failure_timeout"]))
+        attributes.write_value(primitive, "failure-timeout", _add_unit(policy["failure_timeout"]))
     if (on_fail := policy.get("on_fail")) is not None:
         _set_op_attribute(primitive, "monitor", "on-fail", "ignore" if on_fail == "ignore" else "")
     if on_fail == "move":
-        _set_meta_attribute(primitive, "migration-threshold", "1")
+        attributes.write_value(primitive, "migration-threshold", "1")
     elif (restarts := policy.get("restarts")) is not None:
-        _set_meta_attribute(primitive, "migration-threshold", restarts and str(int(restarts) + 1))
-    elif on_fail is not None and "migration-threshold=1" in describe_policy(primitive):
-        _set_meta_attribute(primitive, "migration-threshold", "")
+        attributes.write_value(primitive, "migration-threshold", restarts and str(int(restarts) + 1))
+    elif on_fail is not None and attributes.read_values(primitive).get("migration-threshold") == "1":
+        attributes.write_value(primitive, "migration-threshold", "")
+    for key, value in policy.items():
+        if key.startswith(META_PREFIX):
+            attributes.write_value(primitive, key.removeprefix(META_PREFIX), value)
+
+
+def set_promoted_monitor(cib: Element, primitive: Element, interval: str = "") -> None:
+    """Set the interval of the promoted role's monitor, which is added with the settings of the other one if necessary.
+
+    The default is one second longer than the other monitor's interval.
+    """
+    base, op = _find_op(primitive, "monitor"), _find_promoted_monitor(primitive)
+    settings = {"interval": DEFAULT_INTERVAL} if base is None else base.attrib
+    if op is None:
+        own = {"id": f"{primitive.get('id')}-monitor-promoted", "role": roles.format_role(cib, roles.PROMOTED)}
+        op = SubElement(_ensure_operations(primitive), "op", {**settings, "name": "monitor", **own})
+    base_s = _parse_seconds(settings.get("interval", "")) or MONITOR_INTERVAL_S
+    op.set("interval", _add_unit(interval) or f"{int(base_s) + 1}s")
+
+
+def add_role_operations(cib: Element, primitive: Element, advised_timeouts_s: Mapping[str, int]) -> None:
+    """Add what a resource lacks to be promotable: a monitor for that role, and the timeouts that its agent advises."""
+    if _find_promoted_monitor(primitive) is None:
+        set_promoted_monitor(cib, primitive)
+    for action in ("promote", "demote", "notify"):
+        if advised_timeouts_s.get(action, 0) > DEFAULT_OP_TIMEOUT_S and _find_op(primitive, action) is None:
+            _ensure_op(primitive, action).set("timeout", f"{advised_timeouts_s[action]}s")
+
+
+def remove_role_operations(primitive: Element) -> None:
+    """Revert `add_role_operations`. The monitor of the unpromoted role, or else the promoted one, is kept for all."""
+    kept = _find_op(primitive, "monitor")
+    if kept is None:
+        kept = _find_promoted_monitor(primitive)
+    for operations in primitive.findall("operations"):
+        for op in operations.findall("op"):
+            if op is not kept and (_get_role(op) == roles.PROMOTED or op.get("name") in ("promote", "demote")):
+                operations.remove(op)
+            elif _get_role(op) in (roles.PROMOTED, roles.UNPROMOTED):
+                del op.attrib["role"]
+
+
+def require_distinct_intervals(primitive: Element) -> None:
+    """Raise ControlError if two monitors have the same interval, because Pacemaker would run only one of them."""
+    seen = set[float | str]()
+    for op in _iter_ops(primitive, "monitor"):
+        text = op.get("interval", "")
+        if (interval := _parse_seconds(text) or text) in seen:
+            raise ControlError("pcmk-same-interval", name=primitive.get("id"), interval=text)
+        seen.add(interval)
 
 
 def read_policy(primitive: Element) -> dict[str, str]:
     """Return the values that `set_policy` can change and that the primitive sets, by key in hbcore.yaml."""
-    monitor = _find_op(primitive, "monitor")
-    attributes = {"enabled": "false"} if monitor is None else monitor.attrib
-    meta = {pair.get("name"): pair.get("value", "") for pair in primitive.iterfind("meta_attributes/nvpair")}
+    monitor, promoted = _find_op(primitive, "monitor"), _find_promoted_monitor(primitive)
+    settings = {"enabled": "false"} if monitor is None else monitor.attrib
+    meta = attributes.read_values(primitive)
     threshold = meta.get("migration-threshold", "")
     policy = {
-        "monitor": MONITOR_NEVER if attributes.get("enabled") == "false" else attributes.get("interval", ""),
-        "on_fail": "ignore" if attributes.get("on-fail") == "ignore" else "move" if threshold == "1" else "",
+        "monitor": MONITOR_NEVER if settings.get("enabled") == "false" else settings.get("interval", ""),
+        "promoted_monitor": "" if promoted is None else promoted.get("interval", ""),
+        "on_fail": "ignore" if settings.get("on-fail") == "ignore" else "move" if threshold == "1" else "",
         "restarts": str(int(threshold) - 1) if threshold.isdecimal() and int(threshold) > 1 else "",
         "failure_timeout": meta.get("failure-timeout", ""),
+        **{META_PREFIX + name: value for name, value in meta.items() if name not in _POLICY_ATTRIBUTES},
     }
     for key, action in _ACTIONS.items():
         if (op := _find_op(primitive, action)) is not None:
@@ -62,19 +126,33 @@ def read_policy(primitive: Element) -> dict[str, str]:
 def describe_policy(primitive: Element) -> list[str]:
     """Return the settings other than timeouts that `set_policy` can change, unless they have their defaults."""
     settings = [
-        f"monitor {name}={value}"
+        f"{describe_op(op)} {name}={value}"
         for op in _iter_ops(primitive, "monitor")
         for name in ("interval", "enabled", "on-fail")
-        if (value := op.get(name)) and value != DEFAULT_INTERVAL
+        if (value := op.get(name)) and (value != DEFAULT_INTERVAL or "role" in op.attrib)
     ]
     if next(_iter_ops(primitive, "monitor"), None) is None:
         settings.append("monitor enabled=false")
-    pairs = primitive.iterfind("meta_attributes/nvpair")
-    return settings + [f"{p.get('name')}={p.get('value')}" for p in pairs if p.get("name") in _META_ATTRIBUTES]
+    return settings + [f"{name}={value}" for name, value in attributes.read_values(primitive).items()]
+
+
+def describe_op(op: Element) -> str:
+    """Return the name of an operation, with its role if it has one."""
+    return op.get("name", "") + (f" ({_get_role(op)})" if "role" in op.attrib else "")
 
 
 def _add_unit(duration: str) -> str:
     return f"{duration}s" if duration.isdigit() else duration
+
+
+def _parse_seconds(interval: str) -> float | None:
+    """Parse a number with a unit. Return None for anything else, such as an ISO 8601 duration."""
+    match = re.fullmatch(r"([0-9]{1,9}) *([a-z]*)", interval)
+    return int(match[1]) * _UNIT_SECONDS[match[2]] if match and match[2] in _UNIT_SECONDS else None
+
+
+def _get_role(op: Element) -> str:
+    return roles.parse_role(op.get("role"))
 
 
 def _iter_ops(primitive: Element, action: str) -> Iterator[Element]:
@@ -85,32 +163,33 @@ def _iter_ops(primitive: Element, action: str) -> Iterator[Element]:
 
 
 def _find_op(primitive: Element, action: str) -> Element | None:
-    """Return the operation for an action. With a monitor for each role, the one for no role comes first."""
-    return min(_iter_ops(primitive, action), key=lambda op: "role" in op.attrib, default=None)
+    """Return the operation for an action, preferably the one for no role, and never that of the promoted role."""
+    candidates = (op for op in _iter_ops(primitive, action) if _get_role(op) != roles.PROMOTED)
+    return min(candidates, key=lambda op: "role" in op.attrib, default=None)
+
+
+def _find_promoted_monitor(primitive: Element) -> Element | None:
+    return next((op for op in _iter_ops(primitive, "monitor") if _get_role(op) == roles.PROMOTED), None)
+
+
+def _ensure_operations(primitive: Element) -> Element:
+    operations = primitive.find("operations")
+    return SubElement(primitive, "operations") if operations is None else operations
+
+
+def _ensure_op(primitive: Element, action: str) -> Element:
+    if (op := _find_op(primitive, action)) is not None:
+        return op
+    interval = DEFAULT_INTERVAL if action == "monitor" else "0s"
+    settings = {"id": f"{primitive.get('id')}-{action}", "name": action, "interval": interval}
+    return SubElement(_ensure_operations(primitive), "op", settings)
 
 
 def _set_op_attribute(primitive: Element, action: str, name: str, value: str) -> None:
-    """Set or, if `value` is "", remove an attribute."""
-    op = _find_op(primitive, action)
-    if op is None and value:
-        operations = primitive.find("operations")
-        op = SubElement(SubElement(primitive, "operations") if operations is None else operations, "op")
-        interval = DEFAULT_INTERVAL if action == "monitor" else "0s"
-        op.attrib |= {"id": f"{primitive.get('id')}-{action}", "name": action, "interval": interval}
-    if op is not None and value:
-        op.set(name, value)
-    elif op is not None:
-        op.attrib.pop(name, None)
-
-
-def _set_meta_attribute(primitive: Element, name: str, value: str) -> None:
-    sets = [item for item in primitive.findall("meta_attributes") if item.find("rule") is None]
-    existing = [(item, pair) for item in sets for pair in item.findall("nvpair") if pair.get("name") == name]
-    for attribute_set, pair in existing:
-        if value:
-            pair.set("value", value)
-        else:
-            attribute_set.remove(pair)
-    if value and not existing:
-        parent = sets[0] if sets else SubElement(primitive, "meta_attributes", {"id": f"{primitive.get('id')}-meta"})
-        SubElement(parent, "nvpair", {"id": f"{primitive.get('id')}-{name}", "name": name, "value": value})
+    """Set or, if `value` is "", remove an attribute. For a monitor, this includes that of the promoted role."""
+    base = _ensure_op(primitive, action) if value else _find_op(primitive, action)
+    for op in (base, _find_promoted_monitor(primitive) if action == "monitor" else None):
+        if op is not None and value:
+            op.set(name, value)
+        elif op is not None:
+            op.attrib.pop(name, None)

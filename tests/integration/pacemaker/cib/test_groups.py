@@ -14,7 +14,7 @@ from xml.etree.ElementTree import Comment, Element
 
 import pytest
 
-from hbcore.admin.change.cib import CibDraft, _diff_groups, _mask_diffs
+from hbcore.admin.change.cib import CibDraft, _diff_cibs, mask_cib_secrets
 from hbcore.admin.groups import cib_editor
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.group import EditGroup, GroupSettings, ResourceAddition
@@ -211,7 +211,7 @@ def test_complex_constraints_are_neither_listed_nor_modified(cib: Element) -> No
         "never-with": [],
         "home": [],
     }
-    for kind in constraint_edit.RELATION_FORMS:
+    for kind in constraint_edit.RELATIONS:
         constraint_edit.write_relations(cib, "shop", kind, [])
     assert ElementTree.tostring(parent) == before
 
@@ -356,7 +356,7 @@ def test_rename_can_be_repeated_but_changes_no_other_group(cib: Element) -> None
 def test_diff_hides_all_of_a_password_that_looks_like_two_parameters(cib: Element) -> None:
     before = copy.deepcopy(cib)
     groups.update_member(cib, "shop-dummy", {"passwd": "a::rest=of-it", "state": "/run/x"}, {})
-    text = "\n".join(_mask_diffs(dict(_diff_groups(before, cib)), before, cib)["shop"])
+    text = "\n".join(mask_cib_secrets(dict(_diff_cibs(before, cib)), before, cib)["shop"])
     assert "state=/run/x" in text and "of-it" not in text
 
 
