@@ -13,6 +13,7 @@ prints. The other subpackages do the work:
 - `doctor` diagnoses a node, or a pair of nodes.
 - `explain` describes how a configuration handles each kind of failure.
 - `keepalived` translates keepalived.conf into a configuration.
+- `export` translates a configuration for Pacemaker.
 - `report` builds a timeline of past faults.
 - `metrics` exports the status to Prometheus.
 

@@ -1,4 +1,4 @@
-"""Create the files of a new configuration, for `hbctl config init` and `hbctl config import`.
+"""Create the files of a new configuration, for `hbctl config init`, `hbctl config import` and `hbctl export`.
 
 Either all files are written or none, and no existing file is overwritten. The key is never printed.
 """
@@ -18,6 +18,7 @@ from hbcore.messages.text_width import wrap_text
 
 KEY_BYTES = 32  # 256 bits, the size of a SHA-256 digest
 COMMENT_WIDTH = 100
+CONFIG_MODES: Mapping[str, int] = {"authkeys": 0o600}
 
 
 def format_comment(code: str, **args: object) -> list[str]:
@@ -38,19 +39,28 @@ def refuse_existing(directory: Path, other_names: Iterable[str] = ()) -> None:
 
 
 @contextlib.contextmanager
-def create_files(directory: Path, texts: Mapping[str, str]) -> Iterator[None]:
+def create_files(directory: Path, texts: Mapping[str, str], modes: Mapping[str, int] = CONFIG_MODES) -> Iterator[None]:
     """Create the directory and the files, and remove what was created if that or the `with` block fails.
+
+    Args:
+        directory: The directory.
+        texts: The text of each file, by relative path. Only the owner has access to subdirectories.
+        modes: The permissions of the files that are not to have 0644.
 
     Raises:
         ControlError: A file exists or cannot be written.
     """
-    refuse_existing(directory, texts)
+    refuse_existing(directory, (Path(name).parts[0] for name in texts))
     new_dirs = [d for d in (directory, *directory.parents) if not os.path.lexists(d)]
     written: list[Path] = []
     try:
         directory.mkdir(parents=True, exist_ok=True)
         for name, text in texts.items():
-            mode = 0o600 if name == "authkeys" else 0o644
+            for parent in reversed(Path(name).parents[:-1]):
+                if directory / parent not in new_dirs:
+                    (directory / parent).mkdir(mode=0o700)
+                    new_dirs.insert(0, directory / parent)
+            mode = modes.get(name, 0o644)
             fd = os.open(directory / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC, mode)
             written.append(directory / name)
             with os.fdopen(fd, "w", encoding="utf-8") as stream:

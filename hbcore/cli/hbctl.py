@@ -45,6 +45,8 @@ EXIT_CODES = {
     "import-usage-source": EXIT_USAGE,
     "import-usage-peer": EXIT_USAGE,
     "import-usage-duplicate": EXIT_USAGE,
+    "export-address-syntax": EXIT_USAGE,
+    "export-address-mismatch": EXIT_USAGE,
     "init-no-peer": EXIT_USAGE,
     "init-peer-self": EXIT_USAGE,
     "init-option": EXIT_USAGE,

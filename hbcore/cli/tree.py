@@ -118,6 +118,7 @@ COMMANDS = {
     "config schema": "configure.config:schema",
     "config init": "configure.init:init",
     "config import": "configure.import_config:import_config",
+    "export pacemaker": "configure.export:pacemaker",
     "agent list": "operate.agents:list_agents",
     "agent show": "operate.agents:show",
     "lb status": "operate.lvs:status",
@@ -155,7 +156,7 @@ SECTIONS = {
         "agent",
     ),
     "heading-diagnose": ("check", "doctor", "report", "health", "simulate", "monitor"),
-    "heading-other": ("system", "help", "version"),
+    "heading-other": ("system", "export", "help", "version"),
 }  # fmt: skip
 
 # Other spellings, which the help does not list. The longest match applies, unless it begins a longer command path.

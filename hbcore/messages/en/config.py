@@ -210,8 +210,9 @@ HA_CF = {
     "unsupported-autojoin": (
         "autojoin {value} is not supported, because it would let unlisted hosts join: use autojoin none"
     ),
-    "unsupported-crm": "{option} {value} would hand all resources to Pacemaker, which this version does not run: use "
-    "{option} no, and define each group in haresources as NODE ADDRESS SERVICE",
+    "unsupported-crm": "{option} {value} hands all resources to Pacemaker: run that with Corosync, and manage it with "
+    "hbtui as in docs/guide/pacemaker.md; or use {option} no, and define each group in haresources as NODE ADDRESS "
+    "SERVICE",
 }
 
 IGNORED_OPTIONS = {

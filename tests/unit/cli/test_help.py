@@ -23,7 +23,15 @@ from tests.tools import hbctl_reference
 
 GROUPS = sorted({path.rpartition(" ")[0] for path in tree.COMMANDS} | {"system"})
 # They concern only files on the machine where hbctl runs.
-LOCAL_COMMANDS = {"help", "version", "config schema", "config init", "config import", "drbd fence-peer"}
+LOCAL_COMMANDS = {
+    "help",
+    "version",
+    "config schema",
+    "config init",
+    "config import",
+    "drbd fence-peer",
+    "export pacemaker",
+}
 
 Run = Callable[[str], tuple[int, str, str]]
 

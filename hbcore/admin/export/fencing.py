@@ -1,0 +1,110 @@
+"""Translate fence devices, and refuse a cluster that Pacemaker would protect less than hbcored does.
+
+Pacemaker has only two modes. Without fencing, it assumes at once that a lost node has stopped its resources. With
+fencing, it starts nothing until every lost node has been fenced, so each node needs a device.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from xml.etree.ElementTree import Element, SubElement
+
+from hbcore.admin.export.conversion import Conversion, add_attributes, format_duration
+from hbcore.daemon.drivers.fencing import CHECK_INTERVAL_S, batch_devices
+from hbcore.engine.policy.fencing import FENCE_DELAY_NS
+from hbcore.model.config import ClusterConfig, FenceDevice, GuardMode
+from hbcore.pacemaker.cib import policies
+from hbcore.pacemaker.cib.primitives import PrimitiveSpec
+
+MAX_LEVELS = 9  # Pacemaker's schema allows no more
+
+
+def find_arbiter(config: ClusterConfig) -> str:
+    """Return the witness that must vote through corosync-qnetd because it cannot be fenced, or ""."""
+    is_tiebreaker = len(config.witnesses) == 1 and len(config.resource_nodes) % 2 == 0
+    return config.witnesses[0] if config.fencing and is_tiebreaker and _list_unfenced(config, config.witnesses) else ""
+
+
+def check_protection(conversion: Conversion, nodes: Sequence[str]) -> None:
+    """Report the protection that a Pacemaker cluster of these nodes would lack."""
+    config, source = conversion.config, conversion.source
+    if config.watchdog:
+        conversion.warning(source.locate_directive("watchdog"), "export-watchdog")
+    if config.fencing:
+        if unfenced := _list_unfenced(config, nodes):
+            conversion.error(source.locate_key("fencing"), "export-unfenced-nodes", nodes=", ".join(unfenced))
+        return
+    for group in config.groups:
+        if group.exclusive:
+            conversion.error(group.location, "export-exclusive-unfenced", group=group.display_name)
+        elif group.guard is GuardMode.REQUIRED:
+            conversion.error(source.locate_option(group, "guard"), "export-guard-required", group=group.display_name)
+        else:
+            conversion.warning(group.location, "export-unfenced", group=group.display_name)
+
+
+def add_devices(conversion: Conversion) -> dict[str, str]:
+    """Add the fence devices and their levels, and return the cluster properties that they need."""
+    config, topology = conversion.config, Element("fencing-topology")
+    powers_on = any(device.reboot for device in config.fencing)
+    protected = _choose_protected_node(config)
+    for node in config.fenceable_nodes:
+        devices = [device for device in config.fencing if device.node == node]
+        for index, batch in enumerate(batch_devices(devices), 1):
+            ids = []
+            for device in batch:
+                delay_ns = FENCE_DELAY_NS if node == protected and device is devices[0] else device.delay_ns
+                ids.append(_add_device(conversion, device, delay_ns))
+            if index > MAX_LEVELS:
+                conversion.error(batch[0].location, "export-fence-levels", node=node, limit=MAX_LEVELS)
+            if len(batch) > 1 and powers_on and not all(device.reboot for device in batch):
+                conversion.error(batch[0].location, "export-fence-batch-off", node=node)
+            if len(devices) > 1:
+                level = {"target": node, "index": str(index), "devices": ",".join(ids)}
+                SubElement(topology, "fencing-level", {"id": f"level-{node}-{index}", **level})
+    if len(topology):
+        conversion.configuration.append(topology)
+    properties = {"stonith-action": "off"} if config.fencing and not powers_on else {}
+    if any(device.is_storage_fence for device in config.fencing):
+        properties["fence-reaction"] = "panic"  # like hbcored, reboot a node that is locked out, to free its addresses
+    return properties
+
+
+def _add_device(conversion: Conversion, device: FenceDevice, delay_ns: int) -> str:
+    """Add the primitive of a fence device, and return its ID."""
+    secrets = conversion.read_secrets(device.secrets, device.location)
+    timeout = format_duration(device.timeout_ns)
+    stays_off = device.is_storage_fence or not (device.reboot or device.is_reset_only)
+    parameters = {
+        **{name: value for name, value in device.options if name != "delay" or not device.delay_ns},
+        **secrets,
+        "pcmk_host_check": "static-list",
+        "pcmk_host_list": device.node,
+        "pcmk_host_argument": "none",  # the options name the plug; Pacemaker would pass the node's name as one
+        "pcmk_delay_base": format_duration(delay_ns) if delay_ns else "",
+        "pcmk_reboot_action": "off" if stays_off else "",
+        "pcmk_off_action": "reboot" if device.is_reset_only else "",
+        "pcmk_reboot_timeout": format_duration(2 * device.timeout_ns),  # hbcored calls the agent twice for that
+        **{f"pcmk_{action}_timeout": timeout for action in ("off", "on", "monitor")},
+    }
+    device_id = conversion.claim_id(f"fence-{device.node}")
+    spec = PrimitiveSpec(("stonith", "", device.agent), parameters)
+    primitive = conversion.build_primitive(device_id, spec, device.location, list(secrets))
+    policies.set_policy(primitive, {"monitor": f"{CHECK_INTERVAL_S:.0f}s", "start": timeout, "status": timeout})
+    if device.is_storage_fence:
+        add_attributes(primitive, "meta_attributes", {"provides": "unfencing"})
+        if conversion.handover is not None:
+            conversion.error(device.location, "export-unfencing", agent=device.agent)
+    conversion.resources.append(primitive)
+    return device_id
+
+
+def _choose_protected_node(config: ClusterConfig) -> str:
+    """Return the node that wins if two nodes try to fence each other, or "" if no delay has to be added."""
+    if config.uses_majority or any(device.delay_ns for device in config.fencing):
+        return ""
+    return max(config.nodes, key=lambda node: sum(g.exclusive and g.prefer[0] == node for g in config.groups))
+
+
+def _list_unfenced(config: ClusterConfig, nodes: Sequence[str]) -> list[str]:
+    return [node for node in nodes if node not in config.fenceable_nodes]

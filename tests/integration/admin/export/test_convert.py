@@ -1,0 +1,202 @@
+"""What an export translates, reports and refuses. test_scheduler.py passes the results to Pacemaker."""
+
+from __future__ import annotations
+
+import subprocess
+from pathlib import Path
+from xml.etree.ElementTree import Element
+
+import pytest
+
+from hbcore.admin.export.conversion import Handover
+from hbcore.admin.export.convert import PacemakerExport
+from hbcore.agents.exit_status import AgentClass, classify_status
+from hbcore.model.config import Severity
+from hbcore.model.events import OperationOutcome
+from hbcore.pacemaker.cib import policies, primitives
+from hbcore.pacemaker.tools import parse_xml
+from tests.support.config.export import export, install_agent, render_fencing, write_cluster
+from tests.support.paths import ROOT
+
+VIP = "node1 10.0.0.100/24"
+FENCING = render_fencing(["node1", "node2"])
+CHECK = "checks: {web: {tcp: 'localhost:80'}}\n"
+SCRIPT_AGENT = ROOT / "hbcore/admin/export/scripts/script-agent"
+
+
+def options(*lines: str) -> str:
+    """Return the options of the group `VIP`. The first is on the third line of the text."""
+    return "groups:\n  10.0.0.100:\n" + "".join(f"    {line}\n" for line in lines)
+
+
+def list_problems(result: PacemakerExport, severity: Severity) -> list[str]:
+    return [f"{p.location.file}:{p.location.line} {p.code}" for p in result.problems if p.severity is severity]
+
+
+def read_cib(result: PacemakerExport) -> Element:
+    assert not result.is_refused, result.problems
+    cib = parse_xml(result.files["cib.xml"].text)
+    assert cib is not None
+    return cib
+
+
+def read_pairs(parent: Element, path: str) -> dict[str, str]:
+    return {pair.get("name", ""): pair.get("value", "") for pair in parent.iterfind(f"{path}/nvpair")}
+
+
+@pytest.mark.parametrize(
+    ("groups", "yaml", "expected"),
+    [
+        (f"{VIP} mysql", "", "haresources:1 export-exclusive-unfenced"),
+        (VIP, render_fencing(["node1"]), "hbcore.yaml:2 export-unfenced-nodes"),
+        (VIP, "guard: required", "hbcore.yaml:2 export-guard-required"),
+        (VIP, options("name: web", "takeover: manual"), "hbcore.yaml:5 export-takeover"),
+        (VIP, options("takeover: after 5m"), "hbcore.yaml:4 export-takeover"),
+        (VIP, CHECK + options("checks: web", "all_fail: stop"), "hbcore.yaml:2 export-check-required"),
+        (f"{VIP} ipvsadm::rules", FENCING, "haresources:1 export-no-agent"),
+        (f"{VIP} systemd:app.target", FENCING, "haresources:1 export-no-agent"),
+        (
+            f"{VIP} httpd",
+            options("resources: {httpd: {params: {password_file: secrets/none}}}"),
+            "haresources:1 export-secret-unusable",
+        ),
+        (
+            f"{VIP} httpd",
+            options(f"resources: {{httpd: {{params: {{password: {'x' * 255}}}}}}}"),
+            "haresources:1 export-secret-value",
+        ),
+        (f"{VIP} httpd", options(r'resources: {httpd: {params: {mode: "\a"}}}'), "haresources:1 export-value"),
+    ],
+    ids=lambda value: value.rpartition(" export-")[2] if " export-" in value else "",
+)
+def test_loss_of_protection_or_service_is_refused(groups: str, yaml: str, expected: str, tmp_path: Path) -> None:
+    result = export(write_cluster(tmp_path, groups, yaml))
+    assert list_problems(result, Severity.ERROR) == [expected]
+    assert result.is_refused
+
+
+def test_settings_without_equivalent_are_reported_at_their_lines(tmp_path: Path) -> None:
+    group = options("checks: web", "failback: after 10s", "hooks: {active: /bin/true}", "resources:")
+    yaml = f"{CHECK}{group}      httpd: {{check: {{run: /bin/true}}}}\nalerts: {{to: /etc/ha.d/alerts.secret}}"
+    ha_cf = "watchdog /dev/watchdog\nrespawn root /bin/cat\nserial /dev/ttyS0"
+    assert list_problems(export(write_cluster(tmp_path, f"{VIP} httpd", yaml, ha_cf=ha_cf)), Severity.WARNING) == [
+        "ha.cf:4 export-watchdog",
+        "ha.cf:5 export-respawn",
+        "ha.cf:6 export-omitted",
+        "haresources:1 export-unfenced",
+        "hbcore.yaml:2 export-group-check",
+        "hbcore.yaml:6 export-failback-delay",
+        "hbcore.yaml:7 export-hooks",
+        "hbcore.yaml:9 export-resource-check",
+        "hbcore.yaml:10 export-alerts",
+    ]
+
+
+def test_resources_keep_their_agents_parameters_names_and_policies(tmp_path: Path) -> None:
+    line = f"{VIP}/eth0:1/10.0.0.255 fd00::5/64 Filesystem::/dev/sdb::/srv httpd::a named2 systemd:db MailTo::root"
+    yaml = FENCING + options("resources: {db: {monitor: 2.5, stop: 120, on_fail: move}, httpd: {restarts: 1}}")
+    members = {p.get("id"): p for p in read_cib(export(write_cluster(tmp_path, line, yaml))).iterfind(".//group/*")}
+    assert {name: primitives.format_spec(primitives.from_element(p)) for name, p in members.items()} == {
+        "ip-10.0.0.100": "ocf:heartbeat:IPaddr2::ip=10.0.0.100::cidr_netmask=24::nic=eth0::iflabel=1"
+        "::broadcast=10.0.0.255",
+        "ip-fd00-5": "ocf:heartbeat:IPaddr2::ip=fd00::5::cidr_netmask=64::nodad=true::preferred_lft=0",
+        "Filesystem": "Filesystem::/dev/sdb::/srv",
+        "httpd": "ocf:hbcore:script::path=/etc/ha.d/resource.d/httpd::style=heartbeat::arg1=a",
+        "named2": "named2",
+        "db": "systemd:db",
+        "MailTo": "ocf:heartbeat:MailTo::email=root",
+    }
+    assert policies.read_policy(members["db"]) == {
+        "monitor": "2500ms",
+        "start": "60s",
+        "stop": "120s",
+        "status": "20s",
+        "on_fail": "move",
+        "failure_timeout": "600s",
+    }
+    assert policies.read_policy(members["httpd"])["restarts"] == "1"
+    assert [op.get("on-fail") for op in members["MailTo"].iter("op")] == ["ignore"] * 3
+
+
+def test_fence_devices_keep_their_order_and_the_busier_node_wins_a_race(tmp_path: Path) -> None:
+    yaml = """fencing:
+      node1: {agent: fence_scsi, devices: /dev/sdb, key: a1}
+      node2:
+        - {agent: fence_ipmilan, ip: 10.9.0.2, action: off, timeout: 30}
+        - together: [{agent: fence_apc, ip: 10.9.0.8, plug: 2}, {agent: fence_apc, ip: 10.9.0.9, plug: 2}]"""
+    config_dir = write_cluster(tmp_path, "node2 10.0.0.100/24 httpd", f"{yaml}\n{options('exclusive: true')}")
+    assert list_problems(export(config_dir, Handover()), Severity.ERROR) == ["hbcore.yaml:3 export-unfencing"]
+    cib = read_cib(export(config_dir))
+    levels = [(level.get("target"), level.get("index"), level.get("devices")) for level in cib.iter("fencing-level")]
+    assert levels == [("node2", "1", "fence-node2"), ("node2", "2", "fence-node2-2,fence-node2-3")]
+    devices = {p.get("id"): read_pairs(p, "*") for p in cib.iterfind(".//primitive[@class='stonith']")}
+    assert [name for name, values in devices.items() if "pcmk_delay_base" in values] == ["fence-node2"]
+    assert [values.get("pcmk_reboot_action") for values in devices.values()] == ["off", "off", None, None]
+    assert {"key": "a1", "pcmk_host_list": "node1", "provides": "unfencing"}.items() <= devices["fence-node1"].items()
+    assert devices["fence-node2"]["pcmk_off_timeout"] == "30s"
+    assert {"stonith-enabled": "true", "fence-reaction": "panic"}.items() <= read_pairs(cib, ".//crm_config/*").items()
+
+
+def test_witness_without_fence_device_becomes_a_quorum_device(tmp_path: Path) -> None:
+    result = export(write_cluster(tmp_path, VIP, FENCING + "witness: [node3]", nodes=3))
+    conf = result.files["corosync.conf"].text
+    assert conf.count("nodeid") == 2
+    assert result.arbiter == "node3" and "host: 10.8.0.3" in conf and "two_node" not in conf and "node3" not in conf
+
+
+def test_handover_form_neither_manages_nor_fences(tmp_path: Path) -> None:
+    result = export(write_cluster(tmp_path, f"{VIP} httpd", FENCING), Handover())
+    properties = read_pairs(read_cib(result), ".//crm_config/*")
+    assert (properties["maintenance-mode"], properties["stonith-enabled"]) == ("true", "false")
+    assert result.uses_fencing and result.resource_ids["10.0.0.100", "httpd"] == "httpd"
+
+
+def test_handover_is_refused_if_a_probe_could_miss_a_resource(tmp_path: Path) -> None:
+    groups = (
+        f"{VIP} ocf:heartbeat:anything::binfile=a Filesystem::/dev/sdb::/a Filesystem::/dev/sdc::/b",
+        "node2 10.0.0.101/24 ocf:heartbeat:anything::binfile=b",
+        "node2 10.0.0.102/24 missing",
+        "node2 10.0.0.103/24 ldirectord",
+    )
+    config_dir = write_cluster(tmp_path, "\n".join(groups), FENCING, ha_cf="bcast eth1")
+    (config_dir / "ldirectord.cf").touch()
+    for name in ("anything", "Filesystem"):
+        install_agent(config_dir, name, "echo $OCF_RESOURCE_INSTANCE")
+    expected = [
+        "ha.cf:4 export-link-omitted",
+        "haresources:2 export-instance-renamed",
+        "haresources:3 export-agent-assumed",
+        "haresources:4 export-ldirectord",
+    ]
+    assert list_problems(export(config_dir, Handover()), Severity.ERROR) == expected
+    assert list_problems(export(config_dir), Severity.WARNING) == expected
+
+
+# -- ocf:hbcore:script -------------------------------------------------------------------------------------------------
+
+
+def run_agent(action: str, **parameters: str) -> subprocess.CompletedProcess[str]:
+    env = {"PATH": "/usr/bin:/bin", **{f"OCF_RESKEY_{name}": value for name, value in parameters.items()}}
+    return subprocess.run(["sh", SCRIPT_AGENT, action], env=env, capture_output=True, text=True, check=False)
+
+
+def test_script_agent_passes_arguments_and_failures(tmp_path: Path) -> None:
+    (script := tmp_path / "script").write_text('#!/bin/sh\nprintf "<%s>" "$@" "$OCF_RESKEY_arg1"; [ "$3" = start ]')
+    script.chmod(0o755)
+    started, stopped = (run_agent(action, path=str(script), arg1="a  *", arg2="$b") for action in ("start", "stop"))
+    assert (started.returncode, started.stdout, stopped.returncode) == (0, "<a  *><$b><start><>", 1)
+    assert run_agent("monitor", path=str(tmp_path / "missing")).returncode == 5
+    metadata = parse_xml(run_agent("meta-data").stdout)
+    assert metadata is not None and metadata.find(".//parameter[@name='arg16']") is not None
+
+
+@pytest.mark.parametrize("style", [AgentClass.HEARTBEAT, AgentClass.LSB])
+def test_script_agent_interprets_a_status_as_hbcored_does(style: AgentClass, tmp_path: Path) -> None:
+    (script := tmp_path / "script").write_text('#!/bin/sh\necho "$1"; exit "$2"')
+    script.chmod(0o755)
+    codes = {OperationOutcome.STOPPED: 7, OperationOutcome.UNKNOWN: 1}
+    texts = ("running", "usage", "is Not running", "NOT OK", "isn't running", "running\nmountd stopped", "ok", "BROKEN")
+    for text in texts if style is AgentClass.HEARTBEAT else texts[:2]:
+        for code in (0, 1, 3, 4) if text != "running" else (0, 3, 127):
+            result = run_agent("monitor", path=str(script), style=style, arg1=text, arg2=str(code))
+            assert result.returncode == codes.get(classify_status(style, code, text), 0), (text, code)

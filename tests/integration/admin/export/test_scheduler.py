@@ -1,0 +1,250 @@
+"""Pacemaker accepts an exported cluster, and its scheduler places the groups where hbcored's simulator does.
+
+Both start all nodes, and then lose and regain each node in turn.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.admin.export.conversion import Handover
+from hbcore.admin.export.convert import PacemakerExport
+from hbcore.admin.keepalived.importer import KeepalivedFile, Twin, import_keepalived
+from hbcore.admin.new_config import create_files
+from hbcore.config.load import load_config
+from hbcore.model.config import ClusterConfig, Severity
+from hbcore.model.timing import PROFILES
+from hbcore.pacemaker.tools import parse_xml
+from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.invariants.checker import InvariantChecker
+from hbcore.sim.invariants.majority import MajorityChecker
+from tests.support.config.export import export, render_fencing, write_cluster
+from tests.support.paths import ROOT
+
+pytestmark = [pytest.mark.slow, pytest.mark.needs("crm_verify", "crm_simulate", "corosync")]
+
+DATA = ROOT / "tests/data"
+SOURCES = sorted([*(path.parent for path in DATA.rglob("ha.cf")), *DATA.glob("keepalived/*.conf")])
+SETTLE_S = 25  # simulated; longer than any takeover or failback with the timers of the profile "wan"
+# The reasons that remain once every node has a fence device.
+REFUSALS = {"export-drbd", "export-check-required"}
+A, B, C = "10.0.0.101", "10.0.0.102", "10.0.0.103"
+THREE_GROUPS = f"node1 {A}/24 httpd named\nnode2 {B}/24 mysql\nnode3 {C}/24"
+SAME_NODE = f"node1 {A}/24 httpd named\nnode1 {B}/24 mysql"
+LINK_CHECK = "checks: {up: {link: eth1}}\n"
+Placement = dict[str, str]  # the node of each running group
+
+
+def fenced(count: int, groups: str = "") -> str:
+    return render_fencing([f"node{number}" for number in range(1, count + 1)]) + f"groups: {{{groups}}}\n"
+
+
+CLUSTERS = {  # haresources, hbcore.yaml and the number of nodes
+    "preferences": (THREE_GROUPS, fenced(4, f"{A}: {{prefer: [node4, node3]}}, {B}: {{failback: manual}}"), 4),
+    "together": (THREE_GROUPS, fenced(3, f"{A}: {{together: {C}}}, {B}: {{together: {A}, failback: manual}}"), 3),
+    "after": (THREE_GROUPS, fenced(3, f"{A}: {{after: [{B}, {C}]}}"), 3),
+    "apart": (THREE_GROUPS, fenced(3, f"{A}: {{apart: {B}}}"), 3),
+    "all-apart": (THREE_GROUPS, fenced(3, f"{A}: {{apart: [{B}, {C}]}}, {B}: {{apart: {C}}}"), 3),
+    "apart-same-node": (SAME_NODE, fenced(3, f"{A}: {{apart: {B}}}"), 3),
+    "apart-two-nodes": (SAME_NODE, fenced(2, f"{B}: {{apart: {A}, failback: manual}}"), 2),
+    "disabled": (SAME_NODE, fenced(2, f"{A}: {{resources: {{named: {{disabled: true}}}}}}, {B}: {{together: {A}}}"), 2),
+    "witness": (SAME_NODE, fenced(3, f"{A}: {{name: mysql}}") + "witness: [node2]", 3),
+    "unfenced-witness": (f"node1 {A}/24 httpd", "witness: [node2]", 3),
+    "quorum-device": (SAME_NODE, fenced(2) + "witness: [node3]", 3),
+    "majority-of-two": (f"node1 {A}/24 httpd", "quorum: majority", 2),
+    "link-checks": (SAME_NODE, LINK_CHECK + fenced(2, f"{A}: {{checks: up}}, {B}: {{checks: up, all_fail: stop}}"), 2),
+    "fence-levels": (
+        SAME_NODE,
+        "fencing:\n  node1: {agent: fence_scsi, devices: /dev/sdb}\n  node2:\n  - {agent: fence_sbd, devices: /dev/sdc}"
+        "\n  - together: [{agent: fence_apc, plug: 1, password_file: secrets/key}, {agent: fence_apc, plug: 2}]",
+        2,
+    ),
+}
+
+
+class Scheduler:
+    """An exported cluster, on which crm_simulate executes each transition. All nodes are started at first."""
+
+    def __init__(self, result: PacemakerExport, directory: Path) -> None:
+        assert not result.is_refused, result.problems
+        self._result, self.cib = result, directory / "cib.xml"
+        self.cib.write_text(result.files["cib.xml"].text)
+        run_tool("crm_verify", "--xml-file", self.cib)
+        self.nodes = re.findall(r"\bname: (.*)", result.files["corosync.conf"].text)
+        self.placement: Placement = {}
+        self.run(*(f"--node-up={node}" for node in self.nodes))
+
+    def run(self, *changes: str, quorum: bool = True) -> Placement:
+        """Apply options of crm_simulate, and return the placement after the transition."""
+        output = self.cib.with_name("next.xml")
+        options = ("--simulate", "--output-as=xml", f"--quorum={quorum}".lower(), "--save-output", output)
+        report = parse_xml(run_tool("crm_simulate", "--xml-file", self.cib, *options, *changes))
+        output.replace(self.cib)
+        assert report is not None
+        self.actions = [(item.get("action"), item.get("resource")) for item in report.iterfind("actions/rsc_action")]
+        self.placement = {}
+        for name, group_id in self._result.group_ids.items():
+            members = report.iterfind(f"revised_cluster_status/resources/group[@id='{group_id}']/resource")
+            enabled = [member for member in members if member.get("target_role") != "Stopped"]
+            nodes = {",".join(node.get("name", "") for node in member.iter("node")) for member in enabled}
+            assert len(nodes) <= 1, f"group {name} runs in part"
+            if any(nodes):
+                self.placement[name] = nodes.pop()
+        return self.placement
+
+    def reboot(self, node: str) -> Placement:
+        """Let a lost node join again. Unlike the controller, crm_simulate would keep the history of an unfenced one."""
+        run_tool("cibadmin", "--delete", f"--xpath=//node_state[@uname='{node}']/lrm", cib=self.cib)
+        return self.run(f"--node-up={node}")
+
+    def set_attribute(self, node: str, name: str, value: str) -> Placement:
+        options = ("--type=status", f"--node={node}", f"--name={name}", f"--update={value}")
+        run_tool("crm_attribute", *options, cib=self.cib)
+        return self.run()
+
+
+def run_tool(*argv: str | Path, cib: Path | None = None) -> str:
+    env = {**os.environ, **({"CIB_file": str(cib)} if cib else {})}
+    result = subprocess.run(argv, env=env, capture_output=True, text=True, check=False, timeout=120)
+    assert result.returncode == 0, result.stdout + result.stderr
+    return result.stdout
+
+
+def iter_pacemaker_placements(config: ClusterConfig, result: PacemakerExport, directory: Path) -> Iterator[Placement]:
+    scheduler = Scheduler(result, directory)
+    conf = result.files["corosync.conf"].text
+    votes = conf.count("nodeid:") + conf.count("votes: 1")
+    yield scheduler.placement
+    for node in config.nodes:
+        is_member = node in scheduler.nodes
+        yield scheduler.run(*[f"--node-fail={node}"] * is_member, quorum=votes > 2 or "two_node: 1" in conf)
+        yield scheduler.reboot(node) if is_member else scheduler.run()
+
+
+def iter_hbcored_placements(config: ClusterConfig) -> Iterator[Placement]:
+    # Placement does not depend on the timers, and slow ones are cheap to simulate.
+    groups = tuple(replace(group, failback_delay_ns=0) for group in config.groups)
+    config = replace(config, timing=PROFILES["wan"], groups=groups)
+    world = SimWorld(config, MajorityChecker() if config.uses_majority else InvariantChecker(check_accuracy=False))
+    machines = {machine.name: machine for machine in world.machines}
+
+    def settle() -> Placement:
+        world.run(SETTLE_S * max(1 + len(group.apart) for group in groups))  # each move delays the next
+        return {g.name: world.machines[index].name for g in config.groups for index in world.active_nodes(g.name)}
+
+    for machine in world.machines:
+        machine.boot()
+    yield settle()
+    for node in config.nodes:
+        machines[node].power_off()
+        yield settle()
+        machines[node].boot()
+        yield settle()
+
+
+def assert_same_placement(config_dir: Path, directory: Path) -> None:
+    config = load_config(config_dir).config
+    assert config is not None
+    placements = list(iter_pacemaker_placements(config, export(config_dir), directory))
+    assert len(placements[0]) == len(config.groups)
+    assert placements == list(iter_hbcored_placements(config))
+
+
+def copy_source(source: Path, config_dir: Path) -> bool:
+    """Copy or import a configuration from the test data, and return whether it is valid."""
+    if source.is_dir():
+        shutil.copytree(source, config_dir)
+        for authkeys in config_dir.glob("authkeys"):
+            authkeys.chmod(0o600)
+    else:
+        with create_files(config_dir, import_keepalived({"lb1": KeepalivedFile(str(source))}, Twin("lb2")).texts):
+            pass
+    return load_config(config_dir).config is not None
+
+
+@pytest.mark.parametrize("source", SOURCES, ids=lambda path: str(path.relative_to(DATA)))
+def test_valid_test_data_is_placed_alike_or_refused_with_a_reason(
+    source: Path, tmp_path: Path, record_property: Callable[[str, object], None]
+) -> None:
+    config_dir, outcome = tmp_path / "ha.d", "placed"
+    if not copy_source(source, config_dir):
+        record_property("outcome", "invalid")
+        return
+    result = export(config_dir)
+    if "export-exclusive-unfenced" in {problem.code for problem in result.problems}:
+        config = load_config(config_dir).config
+        assert result.is_refused and config is not None
+        yaml, outcome = config_dir / "hbcore.yaml", "placed with fencing"
+        yaml.write_text((yaml.read_text() if yaml.exists() else "schema: 1\n") + render_fencing(config.nodes))
+        result = export(config_dir)
+    errors = [problem for problem in result.problems if problem.severity is Severity.ERROR]
+    assert all(error.code in REFUSALS and error.location.line for error in errors), errors
+    assert result.is_refused == bool(errors)
+    record_property("outcome", errors[0].code if errors else outcome)
+    if not errors:
+        assert_same_placement(config_dir, tmp_path)
+
+
+@pytest.mark.parametrize("name", CLUSTERS)
+def test_cluster_is_placed_alike(name: str, tmp_path: Path) -> None:
+    groups, yaml, nodes = CLUSTERS[name]
+    assert_same_placement(write_cluster(tmp_path, groups, yaml, nodes=nodes), tmp_path)
+
+
+@pytest.mark.parametrize("name", ["preferences", "quorum-device", "apart-two-nodes"])
+def test_corosync_accepts_the_configuration(name: str, tmp_path: Path) -> None:
+    groups, yaml, nodes = CLUSTERS[name]
+    files = export(write_cluster(tmp_path, groups, yaml, nodes=nodes)).files
+    (tmp_path / "authkey").write_text(files["authkey"].text)
+    # Corosync must find its key, and this host among the nodes.
+    conf = files["corosync.conf"].text.replace("totem {", f"totem {{\nkeyfile: {tmp_path}/authkey")
+    (tmp_path / "corosync.conf").write_text(conf.replace("name: node1", f"name: {os.uname().nodename}"))
+    run_tool("corosync", "-t", "-c", tmp_path / "corosync.conf")
+
+
+def test_group_leaves_a_disconnected_node_unless_all_are(tmp_path: Path) -> None:
+    config_dir = write_cluster(tmp_path, f"node1 {A}/24 httpd named", ha_cf="auto_failback off")
+    scheduler = Scheduler(export(config_dir), tmp_path)
+    assert scheduler.set_attribute("node2", "ping", "1") == {A: "node1"}  # node1 has not reported yet
+    assert scheduler.set_attribute("node1", "ping", "0") == {A: "node2"}
+    assert scheduler.set_attribute("node2", "ping", "0") == {A: "node2"}
+
+
+def test_failing_link_check_moves_groups_and_stops_only_those_that_ask_for_it(tmp_path: Path) -> None:
+    scheduler = Scheduler(export(write_cluster(tmp_path, *CLUSTERS["link-checks"][:2])), tmp_path)
+    assert scheduler.set_attribute("node1", "check-up", "0") == {A: "node2", B: "node2"}
+    assert scheduler.set_attribute("node2", "check-up", "0").keys() == {A}
+
+
+def test_after_waits_for_the_other_group_but_does_not_follow_its_stop(tmp_path: Path) -> None:
+    config_dir = write_cluster(tmp_path, SAME_NODE, fenced(2, f"{A}: {{after: {B}}}"))
+    scheduler = Scheduler(export(config_dir), tmp_path)
+    stop = ("--meta", "--set-parameter=target-role", "--parameter-value=Stopped")
+    run_tool("crm_resource", f"--resource=group-{B}", *stop, cib=scheduler.cib)
+    assert scheduler.run() == {A: "node1"}
+    assert scheduler.run("--node-fail=node1") == {}
+
+
+def test_handover_acts_only_after_maintenance_and_then_keeps_the_overrides(tmp_path: Path) -> None:
+    groups = f"node1 {A}/24 httpd\nnode1 {B}/24 named\nnode1 {C}/24"
+    result = export(
+        write_cluster(tmp_path, groups, fenced(3), nodes=3),
+        Handover(frozenset({"node1"}), frozenset({C}), {A: "node3"}),
+    )
+    scheduler = Scheduler(result, tmp_path)
+    assert not scheduler.actions
+    running = {(A, A): "node3", (A, "httpd"): "node3", (B, B): "node2", (B, "named"): "node2"}
+    probes = [f"--op-inject={result.resource_ids[key]}_monitor_0@{node}=0" for key, node in running.items()]
+    assert scheduler.run(*probes) == {A: "node3", B: "node2"} and not scheduler.actions
+    for name, value in (("stonith-enabled", "true"), ("maintenance-mode", "false")):
+        run_tool("crm_attribute", "--type=crm_config", f"--name={name}", f"--update={value}", cib=scheduler.cib)
+    assert scheduler.run() == {A: "node3", B: "node2"}
+    assert scheduler.actions and not {resource for _, resource in scheduler.actions} & {*result.resource_ids.values()}
