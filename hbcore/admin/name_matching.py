@@ -124,6 +124,9 @@ def resolve_resource(given: str, in_group: str | None, status: ClusterStatus) ->
     if in_group is not None:
         name = resolve_group(in_group, {g.name: g.title for g in groups})
         groups = [g for g in groups if g.name == name]
+    clone = next((g for g in groups if g.instances and any(r.name.startswith(f"{given}@") for r in g.resources)), None)
+    if clone is not None:  # the name stands for all instances, which are called NAME@NODE
+        return clone.name, given
     resolved = resolve_name("resource", given, list(dict.fromkeys(r.name for g in groups for r in g.resources)))
     matches = [g.name for g in groups if any(r.name == resolved for r in g.resources)]
     if len(matches) > 1:

@@ -39,6 +39,7 @@ ReplicationState = Literal[
     "in-sync", "resyncing", "degraded", "disconnected", "down", "io-suspended", "split-brain", "unknown"
 ]
 GroupState = Literal["started", "starting", "stopped", "stopping", "failed", "blocked", "unknown", "maintenance"]
+MonitorGap = Literal["", "disabled", "missing"]
 ProtectionLevel = Literal["full", "address", "two-node", "none"]
 Role = Literal["viewer", "operator", "admin"]
 Scope = Literal["all", "local", "foreign", "failback"]
@@ -105,6 +106,7 @@ class Quorum(ApiStruct, frozen=True, kw_only=True):
         expected: The total number of votes in the cluster.
         mode: "majority" or "two-node". With Pacemaker, the value of no-quorum-policy.
         forced: An operator has forced quorum on this node. `quorate` is then true without a majority.
+        needed: With Pacemaker, the number of votes that Corosync requires for quorum. 0 if unknown, and with hbcored.
     """
 
     quorate: bool
@@ -112,6 +114,7 @@ class Quorum(ApiStruct, frozen=True, kw_only=True):
     expected: int
     mode: str
     forced: bool = False
+    needed: int = 0
 
     @property
     def has_majority(self) -> bool:
@@ -201,6 +204,7 @@ class NodeStatus(ApiStruct, frozen=True, kw_only=True):
         unverified: The node's periodic checks that have no current result.
         addresses: The addresses from which the node's heartbeats last came; empty for the responding node. With
             Pacemaker, the addresses in corosync.conf.
+        attributes: With Pacemaker, the node attributes of an online node, with secrets masked.
     """
 
     name: str
@@ -216,6 +220,7 @@ class NodeStatus(ApiStruct, frozen=True, kw_only=True):
     alarms: list[Alarm] = []
     unverified: list[Message] = []
     addresses: list[str] = []
+    attributes: dict[str, str] = {}
 
 
 class LinkStatus(TextStruct, frozen=True, kw_only=True):
@@ -285,7 +290,8 @@ class ResourceStatus(TextStruct, frozen=True, kw_only=True):
     """One resource of a group.
 
     Attributes:
-        name: The name of the resource. An instance of a Pacemaker clone is called NAME@NODE.
+        name: The name of the resource. An instance of a Pacemaker clone is called NAME@NODE, or NAME@NUMBER
+            if it is stopped and could run on one of several nodes.
         agent: The agent that manages it, with its class, or "address" for a service address.
         state: "started", "starting", "stopped", "stopping", "failed" or "unknown"; with Pacemaker also "blocked". For a
             resource on a peer, hbcored reports the state of its group.
@@ -295,7 +301,9 @@ class ResourceStatus(TextStruct, frozen=True, kw_only=True):
         detail: A short description, such as "192.168.100.100/24 eth0:0" or the path of the script. May be empty.
         since: Unix time of the last state change; null if unknown.
         reasons: Explanations of `state`. Only Pacemaker explains individual resources.
-        disabled: With hbcored, it is stopped because it, or a resource before it, is disabled in the configuration.
+        disabled: It is stopped because it, or a resource before it, is disabled in the configuration.
+        monitor: With Pacemaker, why a failure of the running resource would go unnoticed: "disabled" if a recurring
+            monitor for its role is disabled, or "missing" if there is none. Otherwise "".
     """
 
     TEXT_FIELD: ClassVar[str] = "detail"
@@ -310,6 +318,7 @@ class ResourceStatus(TextStruct, frozen=True, kw_only=True):
     since: float | None = None
     reasons: list[Message] = []
     disabled: bool = False
+    monitor: MonitorGap = ""
 
 
 class CheckStatus(TextStruct, frozen=True, kw_only=True):
@@ -407,12 +416,14 @@ class CloneInstance(ApiStruct, frozen=True, kw_only=True):
 
     Attributes:
         role: "promoted" or "unpromoted"; "" if the clone is not promotable.
-        state: As in `ResourceStatus.state`.
+        state: As in `ResourceStatus.state`. "stopped" if only some of its resources run.
+        promotion_score: The agent's preference for promoting it, where 1000000 is INFINITY; null if it has set none.
     """
 
     node: str
     role: str = ""
     state: str = "started"
+    promotion_score: int | None = None
 
 
 class GroupStatus(ApiStruct, frozen=True, kw_only=True):
@@ -424,7 +435,8 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
         name: The identifier used in requests. With hbcored, it comes from the group's first resource.
         title: The name to display; "" if none is configured.
         state: The actual state. "blocked" means that the cluster cannot proceed with the group, usually because a
-            resource failed to stop. "unknown" means that it has not been probed yet, or may be running on a lost node.
+            resource failed to stop or a promotable clone has no primary.
+            "unknown" means that it has not been probed yet, or may be running on a lost node.
             "maintenance" means that hbcored does not manage it; `resources` and `reasons` show what is running.
         node: The node on which it runs or may be running. Null if there is none, or if there are several; `placements`
             then lists them.
@@ -441,6 +453,8 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
         kind: With Pacemaker, "group", "resource", "clone", "promotable", "bundle" or "fencing" (a fence device). With
             hbcored, "".
         placements: The active instances of a clone or bundle; otherwise empty.
+        instances: The number of instances that a clone or bundle should have; otherwise 0.
+        promoted_max: How many of them may be promoted; 0 if it is not promotable.
         takeover: "manual" if, by configuration, the group waits for an operator when its node is lost.
         failover_blocker: Why the group could not fail over now. Null if it could, or if it is not started.
         health: The combined result of the group's health checks on each node, from the heartbeats. Empty if it has no
@@ -465,6 +479,8 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
     failback: str = "auto"
     kind: str = ""
     placements: list[CloneInstance] = []
+    instances: int = 0
+    promoted_max: int = 0
     takeover: Literal["auto", "manual"] = "auto"
     failover_blocker: Message | None = None
     health: dict[str, CheckState] = {}
@@ -479,6 +495,16 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
     def is_down(self) -> bool:
         """True if the group should run but does not. A group in transition or in an unknown state is not down."""
         return self.target_state == "started" and self.state in ("stopped", "failed", "blocked")
+
+    @property
+    def started_instances(self) -> int:
+        """The number of instances of a clone or bundle that run completely."""
+        return sum(instance.state == "started" for instance in self.placements)
+
+    @property
+    def primaries(self) -> list[str]:
+        """The nodes on which a clone or bundle is promoted."""
+        return [instance.node for instance in self.placements if instance.role == "promoted"]
 
     @property
     def nodes(self) -> list[str]:

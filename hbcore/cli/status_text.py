@@ -22,6 +22,7 @@ from hbcore.api.analysis.risks import (
 from hbcore.api.analysis.split_brain_advice import find_acknowledgment, format_acknowledgment
 from hbcore.api.analysis.summary import (
     count_links,
+    format_instances,
     format_quorum,
     get_check_state,
     get_fencing_state,
@@ -102,8 +103,10 @@ def _format_fencing(status: ClusterStatus) -> str:
     if status.fence_devices:
         working = sum(get_fencing_state(status, node) in ("ok", "unknown") for node in status.nodes)
         return f"{working}/{len(status.nodes)}"
-    has_device = any(group.kind == "fencing" and group.state == "started" for group in status.groups)
-    return format_message("show-fencing-on" if has_device and status.protection.level != "none" else "show-fencing-off")
+    is_pacemaker = status.coordinator is not None or any(group.kind for group in status.groups)
+    return format_message(
+        "show-fencing-on" if is_pacemaker and status.protection.level != "none" else "show-fencing-off"
+    )
 
 
 def _format_alarms(status: ClusterStatus, alarms: Iterable[Alarm], colorize: Colorizer) -> list[str]:
@@ -301,6 +304,7 @@ def format_node_details(status: ClusterStatus, node: NodeStatus, colorize: Color
         *format_nodes(status, [node], colorize, with_groups=True),
         *_format_section("show-alarms", _format_alarms(status, alarms, colorize)),
         *format_replica_section(status, [item for item in status.replicas if item.node == node.name], colorize),
+        *_format_node_attributes([node], colorize),
         *_format_links(list_links(status, node), colorize),
         *_format_fence_devices(status, list_fence_devices(status, node), colorize),
     ]
@@ -358,6 +362,7 @@ def _format_details(status: ClusterStatus, colorize: Colorizer, age_s: float | N
     ]
     reasons = (_format_reasons(node.reasons) for node in status.nodes)
     yield from _format_section("show-nodes", add_notes(format_table(nodes, colorize), reasons))
+    yield from _format_node_attributes(status.nodes, colorize)
     yield from _format_links(status.links, colorize)
     pings = [(ping.name, StateLabel(ping.state), format_ms(ping.rtt_ms)) for ping in status.pings]
     yield from _format_section("show-pings", format_table(pings, colorize))
@@ -379,6 +384,11 @@ def _format_details(status: ClusterStatus, colorize: Colorizer, age_s: float | N
 def _format_section(code: str, lines: list[str]) -> list[str]:
     """Return `lines` under the heading with the message code `code`, or nothing if there are no lines."""
     return [format_message(code), *lines] if lines else []
+
+
+def _format_node_attributes(nodes: Sequence[NodeStatus], colorize: Colorizer) -> list[str]:
+    rows = [(node.name, name, value) for node in nodes for name, value in node.attributes.items()]
+    return _format_section("pcmk-node-attributes", format_table(rows, colorize))
 
 
 def _format_links(links: Sequence[LinkStatus], colorize: Colorizer) -> list[str]:
@@ -429,6 +439,8 @@ def _format_groups_with_resources(status: ClusterStatus, colorize: Colorizer) ->
 
 def _list_group_reasons(status: ClusterStatus, group: GroupStatus) -> Iterator[str]:
     """Yield the explanations of a group's state and of its resources' states, except those shown as alarms."""
+    if instances := format_instances(group):
+        yield instances
     if group.target_state == "stopped" and not any("stopped-by-operator" in reason.code for reason in group.reasons):
         yield format_message("show-stopped-by-operator")
     alarms = {alarm.text for alarm in status.alarms if alarm.subject == group.name}

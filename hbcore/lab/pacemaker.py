@@ -42,7 +42,7 @@ logging {{
 }}
 """
 NODE_TEMPLATE = "    node {{\n        ring0_addr: {address}\n        name: {name}\n        nodeid: {number}\n    }}\n"
-CIB_TEMPLATE = """<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.0" epoch="1" num_updates="0" admin_epoch="1">
+CIB_TEMPLATE = """<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="1">
 <configuration>
   <crm_config>
     <cluster_property_set id="cib-bootstrap-options">

@@ -39,12 +39,13 @@ from hbcore.api.schema import (
 from hbcore.api.server.server import ApiServer
 from hbcore.host.process.run import call_helper, kill_process
 from hbcore.messages.coded_text import coded
-from hbcore.pacemaker import history, planner, snapshot, stop_reasons
+from hbcore.pacemaker import history, pins, planner, postconditions, snapshot, stop_reasons
 from hbcore.pacemaker.cib import constraint_edit
 from hbcore.pacemaker.event_store import PacemakerEventStore
 from hbcore.pacemaker.planner import MAX_PATCH_ATTEMPTS, POLL_INTERVAL_S
+from hbcore.pacemaker.postconditions import GROUP_CHANGE_VERB, ActionGoal
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
-from hbcore.pacemaker.status import build_links, build_status
+from hbcore.pacemaker.status import Observation, build_links, build_status
 from hbcore.pacemaker.stop_reasons import strip_clone_suffix
 from hbcore.paths import get_runtime_dir
 
@@ -60,11 +61,12 @@ FENCE_POLL_INTERVAL_S = 60.0  # between queries for the nodes that the fence dev
 CLUSTER_LOST_AFTER_S = 5.0  # without a response
 WATCH_RESTART_DELAY_S = 2.0
 MAX_EVENTS = 2000
+MAX_SUBMITTED_ACTIONS = 1000
 # Negative IDs sort a configuration change before the operations that it causes in the same second.
 CONFIG_EVENT_ID_BASE = -(2**31)
 
 IDLE_POLLS_TO_SETTLE = 2  # consecutive idle polls after which an action counts as finished
-GROUP_CHANGE_VERB = "group-made"  # the verb recorded for adding or editing a group
+REACTION_TIME_S = 3.0  # a cleanup or a transient attribute reaches the CIB only after its tool has returned
 WORKER_TIMEOUT_S, REQUEST_TIMEOUT_S = 25.0, 170.0  # below the timeouts in hbcore.api.client.connection
 RETRY_WINDOW_S = 8.0  # no retry after this, so that the last attempt ends within the client's PLAN_TIMEOUT_S
 
@@ -72,7 +74,7 @@ ABILITIES = BackendCapabilities(
     engine="pacemaker",
     verbs=list(planner.VERBS),
     scopes=["all"],
-    edits=["add", "edit", "delete"],
+    edits=["add", "edit", "delete", "disable"],
     queries=["fence-agents"],
     options=["prefer", "name", "note", "clone", "meta", *constraint_edit.RELATIONS],
 )
@@ -83,13 +85,13 @@ class SubmittedAction(Struct, frozen=True):
 
     Attributes:
         started_s: When it was accepted, on the monotonic clock.
-        action: The requested action.
+        goal: What it must achieve.
         process: The process that executes it, if it is long-running.
         command: The Pacemaker command line, for error messages.
     """
 
     started_s: float
-    action: Action
+    goal: ActionGoal
     process: subprocess.Popen[bytes] | None = None
     command: str = ""
 
@@ -106,7 +108,9 @@ class PacemakerBackend:
         self._events: deque[ClusterEvent] = deque(maxlen=MAX_EVENTS)
         self._event_keys: dict[tuple[float, str, int], None] = {}
         self._unpublished: list[ClusterEvent] = []
-        self._submitted: list[SubmittedAction] = []
+        self._submitted: dict[int, SubmittedAction] = {}  # by command ID
+        self._last_command_id = 0
+        self._unfinished_moves: set[int] = set()  # by command ID
         self._changed = asyncio.Event()
         self._epoch: str | None = None  # the CIB's configuration version
         self._snapshot_started_s = 0.0  # when the capture of the current snapshot began
@@ -163,11 +167,15 @@ class PacemakerBackend:
         return await _call_worker(method, params)
 
     async def plan_action(self, action: Action) -> schema.ActionPlan:
-        return (await self._plan_action(action)).plan
+        return (await planner.plan_action(action, await self._observe())).plan
 
-    async def _plan_action(self, action: Action) -> planner.CrmCommandPlan:
+    async def _observe(self) -> Observation:
         await self.refresh()
-        return await planner.plan_action(action, self._status, self._operations)
+        return self._observation
+
+    @property
+    def _observation(self) -> Observation:
+        return Observation(self._snapshot, self._operations, self._status)
 
     async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
         """Plan the action again and execute it, unless the plan differs from the one that the client saw.
@@ -178,7 +186,8 @@ class PacemakerBackend:
         process: subprocess.Popen[bytes] | None = None
         retry_until_s = time.monotonic() + RETRY_WINDOW_S
         for _ in range(MAX_PATCH_ATTEMPTS):
-            planned = await self._plan_action(action)
+            before = await self._observe()
+            planned = await planner.plan_action(action, before)
             plan = planned.plan
             if plan.changed and action.generation not in (None, plan.generation):
                 plan = replace(plan, refusal=make_message("state-changed"))
@@ -194,21 +203,29 @@ class PacemakerBackend:
                 break
         if plan.refusal is not None:
             return ActionResponse(accepted=False, plan=plan)
-        return ActionResponse(
-            accepted=True, plan=plan, command_id=self._register_action(action, process, " ".join(planned.command.argv))
-        )
+        goal = postconditions.define_goal(action, before, plan.effects)
+        command_id = self._register_goal(goal, process, " ".join(planned.command.live_argv))
+        if plan.changed and action.verb in pins.PINNING_VERBS:
+            self._unfinished_moves.add(command_id)
+        return ActionResponse(accepted=True, plan=plan, command_id=command_id)
 
-    def _register_action(
-        self, action: Action, process: subprocess.Popen[bytes] | None = None, command: str = ""
+    def _register_goal(
+        self, goal: ActionGoal, process: subprocess.Popen[bytes] | None = None, command: str = ""
     ) -> int:
         """Record an accepted action and return its command ID."""
         self._changed.set()
-        self._submitted.append(SubmittedAction(time.monotonic(), action, process, command))
-        return len(self._submitted)
+        self._last_command_id += 1
+        self._submitted[self._last_command_id] = SubmittedAction(time.monotonic(), goal, process, command)
+        self._submitted.pop(self._last_command_id - MAX_SUBMITTED_ACTIONS, None)
+        self._unfinished_moves &= self._submitted.keys()
+        return self._last_command_id
 
     async def wait_for_group_change(self, group: str, timeout_s: float) -> SettleResult:
         """Like `wait_settled`, for a change of a group's definition that has just been written to the CIB."""
-        return await self.wait_settled(self._register_action(Action(verb=GROUP_CHANGE_VERB, group=group)), timeout_s)
+        goal = postconditions.define_goal(Action(verb=GROUP_CHANGE_VERB, group=group), self._observation)
+        return await self.wait_settled(
+            self._register_goal(goal if group else replace(goal, running=frozenset())), timeout_s
+        )
 
     async def request_exclusion(self, params: schema.ExclusionParams) -> schema.ExclusionAnswer:
         return schema.ExclusionAnswer(result="refused")  # Pacemaker has its own handler, crm-fence-peer.sh
@@ -218,31 +235,36 @@ class PacemakerBackend:
 
         `crm_resource --wait` is not used, because it reports success for a group that could not start anywhere.
         """
-        if not 0 < command_id <= len(self._submitted):
+        if (submitted := self._submitted.get(command_id)) is None:
             return SettleResult(
                 done=True, ok=False, messages=[make_message("no-such-command-id", command_id=str(command_id))]
             )
-        submitted = self._submitted[command_id - 1]
-        deadline = time.monotonic() + timeout_s
-        busy, idle_polls = True, 0
-        # One idle poll is not enough: the cluster also looks idle between two steps of a transition.
-        while idle_polls < IDLE_POLLS_TO_SETTLE and time.monotonic() <= deadline:
-            busy = await self._poll_busy(submitted)
-            idle_polls = 0 if busy else idle_polls + 1
-            if idle_polls < IDLE_POLLS_TO_SETTLE:
-                await asyncio.sleep(POLL_INTERVAL_S)
-        elapsed_ms = (time.monotonic() - submitted.started_s) * 1000
-        if busy:
+        action, deadline = submitted.goal.action, time.monotonic() + timeout_s
+        idle_polls = 0
+        while time.monotonic() <= deadline:
+            # One idle poll is not enough: the cluster also looks idle between two steps of a transition.
+            idle_polls = 0 if await self._poll_busy(submitted) else idle_polls + 1
+            elapsed_s = time.monotonic() - submitted.started_s
+            failures = _describe_command_failure(submitted) or postconditions.find_unmet(
+                submitted.goal, self._observation
+            )
+            if idle_polls >= IDLE_POLLS_TO_SETTLE and (not failures or elapsed_s >= REACTION_TIME_S):
+                break
+            await asyncio.sleep(POLL_INTERVAL_S)
+        else:
+            elapsed_ms = (time.monotonic() - submitted.started_s) * 1000
             return SettleResult(done=False, ok=False, messages=[make_message("pcmk-busy")], elapsed_ms=elapsed_ms)
-        failures = [*_describe_command_failure(submitted), *self._find_unmet_goals(submitted.action)]
-        blocker = (
-            stop_reasons.find_cluster_blocker(self._snapshot)
-            if submitted.action.verb == GROUP_CHANGE_VERB and failures
-            else None
-        )
-        if blocker is not None:  # the group was configured as requested, and starts once the blocker is gone
-            return SettleResult(done=True, ok=True, messages=[blocker], elapsed_ms=elapsed_ms)
-        return SettleResult(done=True, ok=not failures, messages=failures, elapsed_ms=elapsed_ms)
+        notice = None
+        if command_id in self._unfinished_moves:
+            self._unfinished_moves.remove(command_id)
+            notice = await pins.finish_move(action, self._observation)
+            await self.refresh()
+        elif action.verb == GROUP_CHANGE_VERB and all(item.code == "pcmk-result" for item in failures) and failures:
+            notice = stop_reasons.find_cluster_blocker(self._snapshot)
+            if notice is not None:  # the group was configured as requested, and starts once the blocker is gone
+                failures = []
+        messages = [*failures, *filter(None, [notice])]
+        return SettleResult(done=True, ok=not failures, messages=messages, elapsed_ms=elapsed_s * 1000)
 
     async def _poll_busy(self, submitted: SubmittedAction) -> bool:
         """Refresh the status and return whether the action is still in progress.
@@ -254,30 +276,14 @@ class PacemakerBackend:
             return True
         _, actions = await planner.run_scheduler("--live-check")
         await self.refresh()
-        group_by_resource, target_group = planner.map_resources_to_groups(self._status), submitted.action.group
-        runnable = [action for action in actions or () if action.get("blocked") != "true"]
-        return any(
-            target_group in (None, group_by_resource.get(strip_clone_suffix(action.get("resource", ""))))
-            for action in runnable
-        ) or any(
-            group.state in ("starting", "stopping") and target_group in (None, group.name)
-            for group in self._status.groups
-        )
-
-    def _find_unmet_goals(self, action: Action) -> Iterator[Message]:
-        """Yield a message for each affected node or group that is not in the intended state or place."""
-        for node in self._status.nodes:
-            if action.verb == "online" and (node.name, node.state) == (action.node, "standby"):
-                has_failed = any(reason.code == "pcmk-node-on-fail" for reason in node.reasons)
-                yield make_message("pcmk-result-on-fail" if has_failed else "pcmk-still-standby", node=node.name)
-        for group in self._status.groups:
-            elsewhere = action.verb == "group-move" and action.node not in group.nodes
-            if action.group == group.name and (elsewhere or (action.verb == "group-stop" and group.nodes)):
-                yield make_message("pcmk-result-running", group=group.name, nodes=", ".join(group.nodes) or "-")
-            if action.group in (None, group.name) and group.target_state == "started" and group.state != "started":
-                reasons = [*group.reasons, *(reason for resource in group.resources for reason in resource.reasons)]
-                reason = reasons[0].coded if reasons else ""
-                yield make_message("pcmk-result", group=group.name, state=group.state, reason=reason)
+        group_by_resource, goal = planner.map_resources_to_groups(self._status), submitted.goal
+        active = {
+            group_by_resource.get(strip_clone_suffix(action.get("resource", "")))
+            for action in actions or ()
+            if action.get("blocked") != "true"
+        }
+        active |= {group.name for group in self._status.groups if group.state in ("starting", "stopping")}
+        return bool(active if goal.action.group is None else active & {goal.action.group, *goal.running})
 
     # -- Watching the cluster ------------------------------------------------------------------------------------------
 
@@ -467,13 +473,13 @@ def _extract_config_events(cib: Element) -> Iterator[ClusterEvent]:
         )
 
 
-def _describe_command_failure(submitted: SubmittedAction) -> Iterator[Message]:
-    """Yield a message if the action's process exited with an error."""
-    if submitted.process is not None and submitted.process.returncode:
-        code = "pcmk-not-fenced" if submitted.action.verb == "fence" else "pcmk-command-failed"
-        yield make_message(
-            code, node=submitted.action.node or "", command=submitted.command, exit=submitted.process.returncode
-        )
+def _describe_command_failure(submitted: SubmittedAction) -> list[Message]:
+    """Return a message if the action's process exited with an error."""
+    if submitted.process is None or not submitted.process.returncode:
+        return []
+    action = submitted.goal.action
+    code = "pcmk-not-fenced" if action.verb == "fence" else "pcmk-command-failed"
+    return [make_message(code, node=action.node or "", command=submitted.command, exit=submitted.process.returncode)]
 
 
 async def _call_worker(method: str, params: schema.ApiStruct) -> msgspec.Raw:

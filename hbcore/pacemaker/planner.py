@@ -1,9 +1,9 @@
 """Plan and execute operator actions on a Pacemaker cluster.
 
-An action maps to a Pacemaker command. To plan a configuration change, the command runs on a temporary copy of the CIB
-and Pacemaker's scheduler predicts the result, so planning never affects the cluster. The change is executed as a patch
-that contains only the planned difference. Pacemaker rejects it with exit code 103 if the configuration has changed in
-the meantime.
+An action maps to a Pacemaker command or an edit of the CIB. To plan it, either is applied to a temporary copy of the
+CIB and Pacemaker's scheduler predicts the result, so planning never affects the cluster. The change is executed as a
+patch that contains only the planned difference. Pacemaker rejects it with exit code 103 if the configuration has
+changed in the meantime.
 """
 
 from __future__ import annotations
@@ -12,7 +12,8 @@ import asyncio
 import subprocess
 import zlib
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import zip_longest
 from pathlib import Path
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
@@ -21,12 +22,24 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.api.action_commands import add_commands, format_action
-from hbcore.api.errors import make_message
+from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema import Action, ActionPlan, ClusterStatus, GroupStatus, Message, PlannedEffect
+from hbcore.messages.coded_text import coded
 from hbcore.messages.time_format import format_duration
 from hbcore.pacemaker import tools
+from hbcore.pacemaker.cib import meta, roles
+from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, is_promoted_role
+from hbcore.pacemaker.group_status import STONITH_PREFIX, get_resource_id
 from hbcore.pacemaker.history import OperationRecord
-from hbcore.pacemaker.stop_reasons import strip_clone_suffix
+from hbcore.pacemaker.postconditions import has_failures, select_resources
+from hbcore.pacemaker.quorum import forecast_quorum
+from hbcore.pacemaker.status import Observation
+from hbcore.pacemaker.stop_reasons import (
+    collect_stop_causes,
+    find_placement_blocker,
+    find_score_blocker,
+    strip_clone_suffix,
+)
 
 MAX_PATCH_ATTEMPTS = 8  # each takes about 0.3 s, in which another program may change the configuration
 POLL_INTERVAL_S = 0.4  # while an operation is in progress
@@ -66,16 +79,20 @@ class CrmCommand(Struct, frozen=True):
     """The Pacemaker command for an action.
 
     Attributes:
-        argv: Its command line.
-        direct: It is not a configuration change, so it is run on the live cluster instead of being applied as a patch.
-        long_running: It blocks until the cluster has finished, so it is run in the background.
-        follow_up: A command line to run on the live cluster after the patch, if any.
+        argv: The command line that changes a copy of the CIB, if any.
+        edit: Changes that copy directly.
+        live_argv: The command line to run on the live cluster, after the patch if there is one.
+        long_running: That command blocks until the cluster has finished, so it is run in the background.
+        preview_only: The change of the copy only stands in for `live_argv`, and is never applied.
+        description: What `edit` does, for the plan.
     """
 
-    argv: list[str]
-    direct: bool = False
+    argv: list[str] = []
+    edit: Callable[[Element], None] | None = None
+    live_argv: list[str] = []
     long_running: bool = False
-    follow_up: list[str] = []
+    preview_only: bool = False
+    description: str = ""
 
 
 class CrmCommandPlan(Struct, frozen=True):
@@ -89,7 +106,7 @@ class CrmCommandPlan(Struct, frozen=True):
     patch: str = ""
 
 
-def build_command(action: Action) -> CrmCommand | None:
+def build_command(action: Action, now: Observation) -> CrmCommand | None:
     """Return the Pacemaker command for an action, or None if there is none.
 
     See crm_resource(8), crm_attribute(8) and stonith_admin(8).
@@ -101,42 +118,86 @@ def build_command(action: Action) -> CrmCommand | None:
     node_attribute = ["crm_attribute", "--type", "nodes", "--node", node, "--name"]  # crm_standby is a shell script
     maintenance = [*node_attribute, "maintenance"] if node else cluster_maintenance
     member = (action.resource or group).partition("@")[0]  # a clone instance is NAME@NODE
-    cleanup = ["crm_resource", "--cleanup", "--resource", member]
+    cleanup = ["crm_resource", "--cleanup", "--resource", member] if has_failures(action, now) else []
+    status = now.find_group(group)
+    force = ("--force",) if status is not None and _is_at_destination(action, status) else ()  # only sets the pin
+    fence = "--fence" if now.snapshot.get_property("stonith-action") == "off" else "--reboot"
 
-    def set_meta(name: str, value: str) -> CrmCommand:
-        return CrmCommand([*resource, "--meta", "--parameter-value", value, "--set-parameter", name])
+    def set_meta(values: Mapping[str, str], *, enable_monitors: bool = False) -> CrmCommand:
+        def edit(cib: Element) -> None:
+            for name, value in values.items():
+                meta.override_attribute(cib, group, name, value)
+            if enable_monitors:
+                meta.enable_monitors(cib, group)
 
-    def delete_meta(name: str) -> CrmCommand:
-        return CrmCommand([*resource, "--meta", "--delete-parameter", name])
+        code = "pcmk-set-meta-and-monitors" if enable_monitors else "pcmk-set-meta"
+        return CrmCommand(edit=edit, description=coded(code, values=", ".join(map("=".join, values.items()))))
 
     commands = {
         "standby": CrmCommand([*node_attribute, "standby", "--update", "on"]),
-        "online": CrmCommand([*node_attribute, "standby", "--delete"]),
-        "maintenance-on": set_meta("maintenance", "true") if group else CrmCommand([*maintenance, "--update", "true"]),
-        "maintenance-off": delete_meta("maintenance") if group else CrmCommand([*maintenance, "--delete"]),
-        "group-move": CrmCommand([*resource, "--move", "--node", node, *lifetime]),
-        "group-promote": CrmCommand([*resource, "--move", "--promoted", "--node", node, *lifetime]),
+        "online": _end_node_mode(node, "standby", [*node_attribute, "standby", "--delete"], now),
+        "maintenance-on": set_meta({"maintenance": "true"})
+        if group
+        else CrmCommand([*maintenance, "--update", "true"]),
+        "maintenance-off": set_meta({"maintenance": "false"})
+        if group
+        else _end_node_mode(node, "maintenance", [*maintenance, "--delete"], now),
+        "group-move": CrmCommand([*resource, "--move", "--node", node, *lifetime, *force]),
+        "group-promote": CrmCommand([*resource, "--move", "--promoted", "--node", node, *lifetime, *force]),
         "group-ban": CrmCommand([*resource, "--ban", "--node", node, *lifetime]),
         "group-unpin": CrmCommand([*resource, "--clear"]),
-        "group-clear": CrmCommand([*resource, "--clear"], follow_up=cleanup),
-        "group-stop": set_meta("target-role", "Stopped"),
-        "group-start": delete_meta("target-role"),
-        "group-unmanage": set_meta("is-managed", "false"),
-        "group-manage": delete_meta("is-managed"),
-        "group-restart": CrmCommand(
-            ["crm_resource", "--resource", member, "--restart"], direct=True, long_running=True
-        ),
-        "cleanup": CrmCommand(cleanup, direct=True),
+        "group-clear": CrmCommand([*resource, "--clear"], live_argv=cleanup),
+        "group-stop": set_meta({"target-role": "Stopped"}),
+        "group-start": set_meta({"target-role": "Started"}),
+        "group-unmanage": set_meta({"is-managed": "false"}),
+        "group-manage": set_meta({"is-managed": "true", "maintenance": "false"}, enable_monitors=True),
+        "group-restart": _build_restart(action, member, status),
+        "cleanup": CrmCommand(live_argv=cleanup),
         "fence": CrmCommand(
-            ["stonith_admin", "--confirm" if action.confirm_off else "--reboot", node],
-            direct=True,
+            live_argv=["stonith_admin", "--confirm" if action.confirm_off else fence, node],
             long_running=not action.confirm_off,
         ),
     }
     return commands.get(action.verb)
 
 
-async def plan_action(action: Action, status: ClusterStatus, operations: Sequence[OperationRecord]) -> CrmCommandPlan:
+def _end_node_mode(node: str, name: str, argv: list[str], now: Observation) -> CrmCommand:
+    """Return the command `argv`, extended to delete a node attribute that was set with `--lifetime reboot`.
+
+    Such an attribute belongs to pacemaker-attrd, so a patch cannot remove it.
+    """
+
+    def list_pairs(cib: Element) -> list[tuple[Element, Element]]:
+        states = (state for state in cib.iterfind("status/node_state") if state.get("uname") == node)
+        sets = (item for state in states for item in state.iterfind("transient_attributes/instance_attributes"))
+        return [(item, pair) for item in sets for pair in item.iterfind(f"nvpair[@name='{name}']")]
+
+    def edit(cib: Element) -> None:
+        for attribute_set, pair in list_pairs(cib):
+            attribute_set.remove(pair)
+
+    if not list_pairs(now.snapshot.cib):
+        return CrmCommand(argv)
+    return CrmCommand(argv, edit, ["crm_attribute", "--type", "status", "--node", node, "--name", name, "--delete"])
+
+
+def _build_restart(action: Action, member: str, group: GroupStatus | None) -> CrmCommand:
+    """Return the command for a restart. Its preview stops the resource as `crm_resource --restart` does."""
+    argv = ["crm_resource", "--resource", member, "--restart"]
+    instance = next((item for item in group.resources if item.name == action.resource), None) if group else None
+    if group is not None and instance is not None and instance.node in group.nodes and group.instances:
+        ban = ["crm_resource", "--resource", group.name, "--ban", "--node", instance.node]
+        return CrmCommand(ban, live_argv=[*argv, "--node", instance.node], long_running=True, preview_only=True)
+    stopped = group.name if group is not None and group.instances else member
+    return CrmCommand(
+        edit=lambda cib: meta.override_attribute(cib, stopped, "target-role", "Stopped"),
+        live_argv=argv,
+        long_running=True,
+        preview_only=True,
+    )
+
+
+async def plan_action(action: Action, now: Observation) -> CrmCommandPlan:
     """Predict the effects of an action with the current configuration.
 
     The plan's `generation` is a checksum of its effects and of the status generation, so unrelated configuration
@@ -145,81 +206,141 @@ async def plan_action(action: Action, status: ClusterStatus, operations: Sequenc
     Raises:
         ControlError: A tool timed out, or the temporary files could not be written.
     """
-    planned = await _build_plan(action, status, operations)
+    planned, status = await _build_plan(action, now), now.status
     fingerprint = repr([(effect.kind, effect.subject, effect.node, effect.to) for effect in planned.plan.effects])
     plan = replace(planned.plan, generation=zlib.crc32(fingerprint.encode(), status.generation))
     undo = _build_undo(action) if plan.changed else []
     return replace(planned, plan=add_commands(plan, action, undo, status.display_names))
 
 
-async def _build_plan(action: Action, status: ClusterStatus, operations: Sequence[OperationRecord]) -> CrmCommandPlan:
+async def _build_plan(action: Action, now: Observation) -> CrmCommandPlan:
+    status = now.status
     if action.verb == WHAT_IF_VERB:
-        return CrmCommandPlan(
-            await _plan_node_loss([action.node or "", *action.also], status, operations), CrmCommand([])
-        )
-    command = build_command(action)
-    if command is not None and any(
-        (setting.option, setting.value) == ("stonith-action", "off") for setting in status.settings
-    ):
-        command = replace(command, argv=["--fence" if arg == "--reboot" else arg for arg in command.argv])
+        return CrmCommandPlan(await _plan_node_loss([action.node or "", *action.also], now), CrmCommand())
+    command = build_command(action, now)
     level = {"group-stop": 3, "fence": 4 if not action.confirm_off else 3}.get(action.verb, 2)
     plan = ActionPlan(
         action=action.verb, command="", generation=status.generation, effects=[], warnings=[], refusal=None, level=level
     )
     if command is None or action.scope != "all":
-        return CrmCommandPlan(replace(plan, refusal=make_message("pcmk-unsupported-command")), CrmCommand([]))
-    if (unknown := _check_names(action, status)) is not None:
-        return CrmCommandPlan(replace(plan, refusal=unknown), command)
-    if action.verb in VERBS_REQUIRING_NODE and not action.node:
-        return CrmCommandPlan(
-            replace(plan, refusal=make_message("pcmk-needs-node", command=format_action(action, status.display_names))),
-            command,
-        )
-    reason, warnings = _check_preconditions(action, status)
-    if reason is not None and reason.code == "pcmk-already-running" and not _has_other_pin(action, status):
-        return CrmCommandPlan(_mark_unchanged(plan, reason), command)
-    if reason is not None:
-        return CrmCommandPlan(replace(plan, refusal=reason), command)
-    if action.duration_s and action.verb in VERBS_REQUIRING_NODE:
-        duration = format_duration(action.duration_s)
-        warnings.append(make_message("pcmk-constraint-expires", group=action.group, duration=duration))
-    elif action.verb in VERBS_REQUIRING_NODE:
-        warnings.append(make_message("pcmk-constraint-stays", group=action.group))
-    plan = replace(plan, warnings=warnings)
+        return CrmCommandPlan(replace(plan, refusal=make_message("pcmk-unsupported-command")), CrmCommand())
+    if (refusal := _check_names(action, status) or _check_preconditions(action, now)) is not None:
+        return CrmCommandPlan(replace(plan, refusal=refusal), command)
+    group = now.find_group(action.group)
+    is_in_place = group is not None and _is_at_destination(action, group)
+    in_place = make_message("pcmk-already-running", group=action.group, node=action.node)
+    if group is not None and is_in_place and not _needs_pin(action, group, status):
+        return CrmCommandPlan(_mark_unchanged(plan, in_place), command)
+    plan = replace(plan, effects=[_command_to_effect(action, command)], warnings=list(_list_warnings(action, now)))
+    if is_in_place:
+        kept = PlannedEffect(kind="keep", subject=action.group or "", node=action.node, message=in_place)
+        plan = replace(plan, effects=[*plan.effects, kept])
     if action.verb == "fence":
-        plan_fence = _plan_confirm_off if action.confirm_off else _plan_fence
-        plan = replace(plan, effects=[_command_to_effect(action, command)])
-        return CrmCommandPlan(await plan_fence(action, plan, status, operations), command)
-    has_failures = action.verb in ("cleanup", "group-clear") and _has_failures(action, status, operations)
-    if action.verb == "cleanup" and not has_failures:
-        return CrmCommandPlan(_mark_unchanged(plan, make_message("nothing-to-clean", group=action.group)), command)
-    if command.direct:
-        restarts = _build_restart_effects(action, status, operations) if action.verb == "group-restart" else []
-        return CrmCommandPlan(replace(plan, effects=[_command_to_effect(action, command), *restarts]), command)
-    with tools.private_temp_dir() as temp_dir:
-        cib = await tools.run("cibadmin", "--query")
-        if cib.exit_code:
-            return CrmCommandPlan(replace(plan, refusal=describe_refusal(cib)), command)
-        before, after = Path(temp_dir, "before.xml"), Path(temp_dir, "after.xml")
-        for path in (before, after):
-            path.write_text(cib.stdout)
-        result = await tools.run(*command.argv, cib=after)
-        if result.exit_code:
-            return CrmCommandPlan(replace(plan, refusal=describe_refusal(result)), command)
-        actions, patch = await simulate_change(before, after, status)
-    if not _changes_configuration(patch) and not has_failures:
+        return CrmCommandPlan(
+            await (_plan_confirm_off if action.confirm_off else _plan_fence)(action, plan, now), command
+        )
+    if action.verb == "cleanup":
+        nothing = make_message("nothing-to-clean", group=action.group)
+        return CrmCommandPlan(plan if command.live_argv else _mark_unchanged(plan, nothing), command)
+    try:
+        actions, patch = await _simulate_command(action, command, now)
+    except ControlError as error:
+        if error.code in ("pcmk-tool-timeout", "pcmk-temp-file-failed"):
+            raise
+        return CrmCommandPlan(replace(plan, refusal=error.message), command)
+    if not patch and not command.live_argv:
         return CrmCommandPlan(_mark_unchanged(plan, make_message("pcmk-already-configured")), command)
-    effects = actions_to_effects(actions, map_resources_to_groups(status), operations)
-    return CrmCommandPlan(replace(plan, effects=[_command_to_effect(action, command), *effects]), command, patch)
+    effects = actions_to_effects(actions, map_resources_to_groups(status), now.operations)
+    return CrmCommandPlan(replace(plan, effects=[*plan.effects, *effects]), command, patch)
 
 
-def _has_other_pin(action: Action, status: ClusterStatus) -> bool:
-    """True if the group is pinned to another node, or only one of its pin and the action has an expiry."""
-    return any(
-        (item.node, item.expires is not None) != (action.node, action.duration_s > 0)
-        for item in status.location_overrides
-        if (item.group, item.kind) == (action.group, "pin")
+async def _simulate_command(action: Action, command: CrmCommand, now: Observation) -> tuple[list[Element], str]:
+    """Return the scheduler's actions for a command, and its patch, which is "" if the configuration stays as it is.
+
+    Raises:
+        ControlError: Pacemaker rejects the change, or the change would not have its effect now.
+    """
+    with tools.private_temp_dir() as folder:
+        before, after = await copy_cib(folder, command.edit)
+        if command.argv and (result := await tools.run(*command.argv, cib=after)).exit_code:
+            cib = now.snapshot.cib
+            if action.verb == "group-promote" and roles.format_role(cib, roles.PROMOTED) != "Promoted":
+                raise ControlError("pcmk-old-schema", schema=cib.get("validate-with"))
+            raise ControlError.from_message(describe_refusal(result))
+        if "--force" in command.argv and after.read_text().count(BAN_ID_PREFIX) > before.read_text().count(
+            BAN_ID_PREFIX
+        ):
+            raise ControlError("state-changed")  # the group has moved meanwhile, so crm_resource has banned its node
+        actions, patch = await simulate_change(before, after, now.status)
+        # The actions that were due anyway are missing, so ask again before refusing.
+        if not _will_arrive(action, actions, now) and not _will_arrive(
+            action, (await run_scheduler("--xml-file", str(after)))[1] or (), now
+        ):
+            raise ControlError.from_message(_explain_no_arrival(action, now))
+    if not command.preview_only:
+        return actions, patch if _changes_configuration(patch) else ""
+    for item in actions:
+        if item.get("action") == "stop":
+            item.set("action", "restart")
+            item.attrib.pop("reason", None)
+    return actions, ""
+
+
+async def copy_cib(folder: Path, edit: Callable[[Element], None] | None) -> tuple[Path, Path]:
+    """Write two copies of the live CIB to `folder`, apply `edit` to the second, and return their paths.
+
+    Raises:
+        ControlError: The CIB cannot be read.
+    """
+    result = await tools.run("cibadmin", "--query")
+    if result.exit_code or (cib := tools.parse_xml(result.stdout)) is None:
+        raise ControlError.from_message(describe_refusal(result))
+    before, after = folder / "before.xml", folder / "after.xml"
+    before.write_text(ElementTree.tostring(cib, encoding="unicode"))
+    if edit is not None:
+        edit(cib)
+    after.write_text(ElementTree.tostring(cib, encoding="unicode"))
+    return before, after
+
+
+def _will_arrive(action: Action, actions: Iterable[Element], now: Observation) -> bool:
+    """False if a move or promotion would leave only its constraint, which could take effect at any later time."""
+    group = now.find_group(action.group)
+    if action.verb not in ("group-move", "group-promote") or group is None or _is_at_destination(action, group):
+        return True
+    members = set(map(get_resource_id, group.resources))
+    return (action.verb == "group-move" and group.target_state == "stopped") or any(
+        strip_clone_suffix(item.get("resource", "")) in members
+        and item.get("blocked") != "true"
+        and _get_destination(item) == action.node
+        and (action.verb == "group-move" or is_promoted_role(item.get("next-role", item.get("role", ""))))
+        for item in actions
     )
+
+
+def _get_destination(item: Element) -> str:
+    """Return the node on which a resource is after one of the scheduler's actions, or "" after a stop."""
+    return "" if item.get("action") == "stop" else item.get("dest", item.get("source", item.get("node", "")))
+
+
+def _explain_no_arrival(action: Action, now: Observation) -> Message:
+    group, node = now.find_group(action.group), action.node or ""
+    assert group is not None, "only the move of a known group can fail to arrive"
+    causes = collect_stop_causes(now.snapshot, now.operations, now.status.at)
+    names = [group.name, *map(get_resource_id, group.resources)]
+    is_promotion = action.verb == "group-promote"
+    reason = find_placement_blocker(causes, names, node, promoted=is_promotion) or (
+        causes.cluster_blocker.coded if causes.cluster_blocker else coded("pcmk-ineligible-scores")
+    )
+    code = "pcmk-would-not-promote" if is_promotion else "pcmk-would-not-move"
+    return make_message(code, group=group.name, node=node, reason=reason)
+
+
+def _needs_pin(action: Action, group: GroupStatus, status: ClusterStatus) -> bool:
+    """True unless the group is already pinned as the action asks. A clone's instance that runs needs no pin."""
+    pins = [item for item in status.location_overrides if (item.group, item.kind) == (action.group, "pin")]
+    is_pinned = any((item.node, item.expires is not None) == (action.node, action.duration_s > 0) for item in pins)
+    return not is_pinned and not (action.verb == "group-move" and group.instances)
 
 
 def _mark_unchanged(plan: ActionPlan, explanation: Message) -> ActionPlan:
@@ -246,42 +367,68 @@ def _check_names(action: Action, status: ClusterStatus) -> Message | None:
         return make_message("pcmk-node-unavailable", node=action.node)
     if action.group and group is None:
         return make_message("pcmk-no-group", group=action.group)
-    if action.resource and (group is None or action.resource not in [item.name for item in group.resources]):
+    if action.resource and (group is None or not select_resources(action, group)):
         return make_message("pcmk-no-group", group=action.resource)
+    if action.verb in VERBS_REQUIRING_NODE and not action.node:
+        return make_message("pcmk-needs-node", command=format_action(action, status.display_names))
+    if not action.node and action.verb in ("standby", "online"):
+        return make_message("pcmk-node-unavailable", node="-")
+    if group is None and action.verb.startswith(("group-", "cleanup")):
+        return make_message("pcmk-no-group", group="-")
     return None
 
 
-def _check_preconditions(action: Action, status: ClusterStatus) -> tuple[Message | None, list[Message]]:
-    """Return the reason to refuse the action, or None, and the warnings for the operator."""
-    group = next((item for item in status.groups if item.name == action.group), None)
+def _check_preconditions(action: Action, now: Observation) -> Message | None:
+    """Return the reason to refuse the action that the status alone shows, or None."""
+    group = now.find_group(action.group)
     if group is None:
-        return None, []
-    if any(reason.code == "pcmk-group-unmanaged" for reason in group.reasons):
-        notice = make_message("pcmk-refused-unmanaged", group=group.name)
-        if action.verb in ("group-move", "group-promote", "group-restart"):
-            return notice, []
-        return None, [notice] if action.verb in ("group-start", "group-stop") else []
-    if _is_at_destination(action, group):
-        return make_message("pcmk-already-running", group=group.name, node=action.node), []
-    devices = [item.name for item in status.groups if item.kind == "fencing" and item.state == "started"]
-    stops_last_device = action.verb == "group-stop" and devices == [group.name]
-    return None, [make_message("pcmk-gap-stopped")] if stops_last_device else []
+        return None
+    if _is_unmanaged(group) and action.verb in ("group-move", "group-promote", "group-restart"):
+        return make_message("pcmk-refused-unmanaged", group=group.name)
+    if action.verb == "group-restart" and not any(item.node for item in select_resources(action, group)):
+        return make_message("pcmk-not-running", name=action.resource or group.name)
+    instance = next((item for item in group.placements if item.node == action.node), None)
+    if action.verb == "group-move" and instance is not None and instance.role == "unpromoted":
+        return make_message("pcmk-move-replica", group=group.name, node=action.node)
+    if action.verb != "group-promote" or _is_at_destination(action, group):
+        return None
+    if not group.promoted_max:
+        return make_message("tui-blocked-not-promotable", group=group.name)
+    # The constraint's INFINITY would override the agent, which withholds its score from a replica with stale data.
+    has_scores = any(item.promotion_score is not None for item in group.placements)
+    if has_scores and instance is not None and (reason := find_score_blocker(instance.node, instance.promotion_score)):
+        return make_message("pcmk-would-not-promote", group=group.name, node=action.node, reason=reason)
+    return None
+
+
+def _list_warnings(action: Action, now: Observation) -> Iterator[Message]:
+    if (group := now.find_group(action.group)) is None:
+        return
+    if _is_unmanaged(group) and action.verb in ("group-start", "group-stop", "group-ban"):
+        yield make_message("pcmk-refused-unmanaged", group=group.name)
+    devices = {
+        item.name
+        for item in now.status.groups
+        for resource in item.resources
+        if resource.agent.startswith(STONITH_PREFIX) and resource.state == "started"
+    }
+    if action.verb == "group-stop" and devices == {group.name}:
+        yield make_message("pcmk-gap-stopped")
+    if action.verb in VERBS_REQUIRING_NODE and action.duration_s:
+        yield make_message("pcmk-constraint-expires", group=group.name, duration=format_duration(action.duration_s))
+    elif action.verb in VERBS_REQUIRING_NODE:
+        yield make_message("pcmk-constraint-stays", group=group.name)
+
+
+def _is_unmanaged(group: GroupStatus) -> bool:
+    return any(reason.code == "pcmk-group-unmanaged" for reason in group.reasons)
 
 
 def _is_at_destination(action: Action, group: GroupStatus) -> bool:
-    """True if a move or promotion names the node on which the group already has that role. crm_resource refuses it."""
+    """True if a move or promotion names a node on which the group already has that role."""
     if action.verb == "group-promote":
-        return any((instance.node, instance.role) == (action.node, "promoted") for instance in group.placements)
-    return action.verb == "group-move" and group.nodes == [action.node]
-
-
-def _has_failures(action: Action, status: ClusterStatus, operations: Sequence[OperationRecord]) -> bool:
-    """True if a resource of the action's group has a fail count, or a failed operation on any node."""
-    members = [member for group in status.groups if group.name == action.group for member in group.resources]
-    names = {strip_clone_suffix(member.name.partition("@")[0]) for member in members}
-    return any(member.failcount for member in members) or any(
-        operation.outcome == "failed" and strip_clone_suffix(operation.resource) in names for operation in operations
-    )
+        return action.node in group.primaries
+    return action.verb == "group-move" and action.node in group.nodes
 
 
 def _changes_configuration(patch: str) -> bool:
@@ -350,10 +497,9 @@ async def execute_plan(planned: CrmCommandPlan) -> Message | None:
     Raises:
         ControlError: The tool timed out.
     """
-    command = planned.command
-    if not command.direct and (refusal := await apply_patch(planned.patch)):
+    if refusal := await apply_patch(planned.patch):
         return refusal
-    argv = command.argv if command.direct else command.follow_up
+    argv = planned.command.live_argv
     result = await tools.run(*argv) if argv else None
     return describe_refusal(result) if result is not None and result.exit_code else None
 
@@ -376,22 +522,30 @@ def spawn_command(command: CrmCommand) -> subprocess.Popen[bytes]:
     It must survive this process: an interrupted restart would leave the group stopped.
     """
     devnull = subprocess.DEVNULL
-    return subprocess.Popen(command.argv, stdin=devnull, stdout=devnull, stderr=devnull, start_new_session=True)
+    return subprocess.Popen(
+        command.live_argv,
+        stdin=devnull,
+        stdout=devnull,
+        stderr=devnull,
+        env=tools.build_environment(),
+        start_new_session=True,
+    )
 
 
 def guard_patch(patch: str) -> str:
     """Adjust a crm_diff patch so that concurrent status updates do not invalidate it, but configuration changes do.
 
-    This removes the patch's check of `num_updates`, which every status update increments. An empty or malformed patch
-    gives "".
+    This removes the patch's check of `num_updates`, which every status update increments, and its changes of the
+    status section. An empty or malformed patch gives "".
     """
     diff = tools.parse_xml(patch) if patch.strip() else None
     if diff is None:
         return ""
     for version in diff.iterfind("version/*"):
         version.attrib.pop("num_updates", None)
-    for change in diff.findall("change[@path='/cib']"):
-        diff.remove(change)
+    for change in diff.findall("change"):
+        if (path := change.get("path", "")) == "/cib" or path.startswith("/cib/status"):
+            diff.remove(change)
     return ElementTree.tostring(diff, encoding="unicode")
 
 
@@ -401,42 +555,30 @@ def describe_refusal(result: tools.ToolResult) -> Message:
 
 def _command_to_effect(action: Action, command: CrmCommand) -> PlannedEffect:
     """Return the entry of a plan that shows which Pacemaker command will be run for the action."""
-    description = make_message("pcmk-command", command=" ".join(command.argv))
+    lines = [" ".join(argv) for argv in ([] if command.preview_only else command.argv, command.live_argv) if argv]
+    description = make_message("pcmk-command", command=command.description or " && ".join(lines))
     if action.group:
         return PlannedEffect(kind="override", subject=action.group, to=action.node, message=description)
     return PlannedEffect(kind="mode", subject=action.node or "", to=action.verb, message=description)
 
 
-async def _plan_node_loss(
-    lost: Sequence[str], status: ClusterStatus, operations: Sequence[OperationRecord]
-) -> ActionPlan:
+async def _plan_node_loss(lost: Sequence[str], now: Observation) -> ActionPlan:
     """Predict where the groups would move, and whether quorum would remain, if these nodes failed or were cut off."""
-    votes_left, votes_needed = status.quorum.votes - len(lost), status.quorum.expected // 2 + 1
+    status, quorum = now.status, forecast_quorum(now.snapshot, lost)
     plan = ActionPlan(
-        action=WHAT_IF_VERB,
-        command="",
-        generation=status.generation,
-        effects=[],
-        refusal=None,
-        level=0,
-        warnings=[
-            make_message(
-                "pcmk-quorum-kept" if votes_left >= votes_needed else "pcmk-quorum-lost",
-                left=votes_left,
-                needed=votes_needed,
-            )
-        ],
+        action=WHAT_IF_VERB, command="", generation=status.generation, effects=[], refusal=None, level=0, warnings=[]
     )
     online = [member.name for member in status.nodes if member.contact in ("self", "two-way")]
     if absent := [node for node in lost if node not in online]:
-        return replace(plan, refusal=make_message("pcmk-node-unavailable", node=", ".join(absent)), warnings=[])
-    result, actions = await _simulate_node_failure(*lost, has_quorum=votes_left >= votes_needed)
+        return replace(plan, refusal=make_message("pcmk-node-unavailable", node=", ".join(absent)))
+    result, actions = await _simulate_node_failure(*lost, has_quorum=quorum.is_kept)
     if actions is None or result.exit_code:
-        return replace(plan, refusal=describe_refusal(result), warnings=[])
-    for node in lost if status.protection.level != "none" and votes_left >= votes_needed else ():
+        return replace(plan, refusal=describe_refusal(result))
+    for node in lost if status.protection.level != "none" and quorum.is_kept else ():
         if not await list_fence_devices(node):
-            return replace(plan, warnings=[*plan.warnings, make_message("pcmk-no-device", node=node)])
-    return replace(plan, effects=list(actions_to_effects(actions, map_resources_to_groups(status), operations)))
+            return replace(plan, warnings=[quorum.message, make_message("pcmk-no-device", node=node)])
+    effects = actions_to_effects(actions, map_resources_to_groups(status), now.operations)
+    return replace(plan, effects=list(effects), warnings=[quorum.message])
 
 
 async def list_fence_devices(node: str) -> list[str]:
@@ -445,7 +587,7 @@ async def list_fence_devices(node: str) -> list[str]:
     return [line for line in result.stdout.splitlines() if line and " " not in line]  # skips the final count line
 
 
-async def _simulate_node_failure(*nodes: str, has_quorum: bool = True) -> tuple[tools.ToolResult, list[Element] | None]:
+async def _simulate_node_failure(*nodes: str, has_quorum: bool) -> tuple[tools.ToolResult, list[Element] | None]:
     """Return the result of `run_scheduler` for a cluster in which these nodes have failed.
 
     This takes two runs, because Pacemaker 3 computes no actions in the run that injects the failure.
@@ -459,10 +601,9 @@ async def _simulate_node_failure(*nodes: str, has_quorum: bool = True) -> tuple[
         return (result, None) if result.exit_code else await run_scheduler("--xml-file", str(cib_path))
 
 
-async def _plan_fence(
-    action: Action, plan: ActionPlan, status: ClusterStatus, operations: Sequence[OperationRecord]
-) -> ActionPlan:
+async def _plan_fence(action: Action, plan: ActionPlan, now: Observation) -> ActionPlan:
     """Complete the plan for fencing a node: a device powers it off, and on again if it can."""
+    status = now.status
     node = next((item for item in status.nodes if item.name == action.node), None)
     if node is None or node.name == status.node:
         return replace(
@@ -472,17 +613,19 @@ async def _plan_fence(
     devices = await list_fence_devices(node.name)
     if not devices:
         return replace(plan, refusal=make_message("pcmk-no-device", node=node.name))
-    _, actions = await _simulate_node_failure(node.name)
-    effects = actions_to_effects(actions or (), map_resources_to_groups(status), operations)
+    quorum = forecast_quorum(now.snapshot, [node.name])
+    _, actions = await _simulate_node_failure(node.name, has_quorum=quorum.is_kept)
+    effects = actions_to_effects(actions or (), map_resources_to_groups(status), now.operations)
     warning = make_message("pcmk-power-off-warning", node=node.name, devices=", ".join(devices))
     moves = [item for item in effects if item.subject != node.name]
-    return replace(plan, effects=[*plan.effects, *moves], warnings=[warning])
+    return replace(
+        plan, effects=[*plan.effects, *moves], warnings=[warning, *([] if quorum.is_kept else [quorum.message])]
+    )
 
 
-async def _plan_confirm_off(
-    action: Action, plan: ActionPlan, status: ClusterStatus, operations: Sequence[OperationRecord]
-) -> ActionPlan:
+async def _plan_confirm_off(action: Action, plan: ActionPlan, now: Observation) -> ActionPlan:
     """Complete the plan for confirming that a lost node is off, which lets its resources start elsewhere."""
+    status = now.status
     node = next((item for item in status.nodes if item.name == action.node), None)
     if node is None or node.state not in ("unclean", "fencing", "offline"):
         return replace(plan, refusal=make_message("pcmk-fence-not-pending", node=action.node or ""))
@@ -493,30 +636,15 @@ async def _plan_confirm_off(
     if node.state == "offline":
         return _mark_unchanged(plan, make_message("already-confirmed-off", node=node.name))
     _, actions = await run_scheduler("--live-check")
-    effects = actions_to_effects(actions or (), map_resources_to_groups(status), operations)
+    effects = actions_to_effects(actions or (), map_resources_to_groups(status), now.operations)
     return replace(
         plan, effects=[*plan.effects, *effects], warnings=[make_message("confirm-off-warning", node=node.name)]
     )
 
 
-def _build_restart_effects(
-    action: Action, status: ClusterStatus, operations: Sequence[OperationRecord]
-) -> list[PlannedEffect]:
-    """Return the effects of restarting a group in place."""
-    group = next((item for item in status.groups if item.name == action.group), None)
-    if group is None:
-        return []
-    outage_ms = _estimate_outage_ms(
-        {strip_clone_suffix(item.name.partition("@")[0]) for item in group.resources}, operations
-    )
-    return [
-        PlannedEffect(kind="move", subject=group.name, node=node, to=node, outage_ms=outage_ms) for node in group.nodes
-    ]
-
-
 def map_resources_to_groups(status: ClusterStatus) -> dict[str, str]:
     """Map each resource name to the name of its group."""
-    return {resource.name.partition("@")[0]: group.name for group in status.groups for resource in group.resources}
+    return {get_resource_id(resource): group.name for group in status.groups for resource in group.resources}
 
 
 def actions_to_effects(
@@ -525,12 +653,16 @@ def actions_to_effects(
     """Convert the scheduler's actions to planned effects.
 
     Actions of one group with the same verb, source and destination become one effect. It is named after the group if it
-    covers all members, and after the resources otherwise.
+    covers all members, and after the resources otherwise. A change of the primary is shown as a move.
     """
+    actions = list(actions)
+    yield from _build_role_effects(actions, group_by_resource)
     group_sizes = Counter(group_by_resource.values())
     batches: dict[tuple[str, str, str, str], list[Element]] = {}
     for item in actions:
         name, verb = strip_clone_suffix(item.get("resource", "")), item.get("action", item.get("task", ""))
+        if verb in ("promote", "demote") and item.get("blocked") != "true":
+            continue
         key = group_by_resource.get(name, name), verb, item.get("source", item.get("node", "")), item.get("dest", "")
         batches.setdefault(key, []).append(item)
     for (subject, verb, source, destination), items in batches.items():
@@ -544,8 +676,8 @@ def actions_to_effects(
         reasons = "; ".join(dict.fromkeys(item.get("reason", "") for item in items if item.get("reason")))
         explanation = make_message("pcmk-reasons", reasons=f"{verb}: {reasons}") if reasons else None
         if any(item.get("blocked") == "true" for item in items):
-            yield PlannedEffect(kind="blocked", subject=subject, node=source, message=explanation)
-        elif verb in ("move", "migrate", "restart", "recover"):
+            yield PlannedEffect(kind="blocked", subject=subject, node=source or destination, message=explanation)
+        elif verb in ("move", "migrate", "restart", "recover", "re-promote"):
             outage_ms = _estimate_outage_ms(
                 {strip_clone_suffix(item.get("resource", "")) for item in items}, operations
             )
@@ -564,8 +696,33 @@ def actions_to_effects(
                 node=source or destination,
                 message=explanation,
             )
-        else:  # promote, demote: the schema has no kinds for them yet
+        else:  # such as reload
             yield PlannedEffect(kind="mode", subject=subject or source, node=source, to=verb, message=explanation)
+
+
+def _build_role_effects(actions: Iterable[Element], group_by_resource: Mapping[str, str]) -> Iterator[PlannedEffect]:
+    """Yield the changes of each clone's primaries: a move for a switchover, and otherwise a stop or a start."""
+    changes: dict[str, tuple[dict[str, None], dict[str, None]]] = {}  # by group: the nodes that lose and gain the role
+    for item in actions:
+        name, was_promoted = strip_clone_suffix(item.get("resource", "")), is_promoted_role(item.get("role", ""))
+        next_role = "" if item.get("action") == "stop" else item.get("next-role", item.get("role", ""))
+        if was_promoted != is_promoted_role(next_role) and item.get("blocked") != "true":
+            lost, gained = changes.setdefault(group_by_resource.get(name, name), ({}, {}))
+            if was_promoted:
+                lost[item.get("source", item.get("node", ""))] = None
+            else:
+                gained[_get_destination(item)] = None
+    for group, (lost, gained) in changes.items():
+        for source, target in zip_longest(lost, gained):
+            if source and target:
+                message = make_message("pcmk-effect-switchover", source=source, target=target)
+                yield PlannedEffect(kind="move", subject=group, node=source, to=target, message=message)
+            elif source:
+                yield PlannedEffect(kind="stop", subject=group, node=source, message=make_message("pcmk-effect-demote"))
+            else:
+                yield PlannedEffect(
+                    kind="start", subject=group, node=target, message=make_message("pcmk-effect-promote")
+                )
 
 
 def _estimate_outage_ms(names: Iterable[str], operations: Sequence[OperationRecord]) -> float | None:

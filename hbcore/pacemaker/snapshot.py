@@ -34,6 +34,31 @@ class PacemakerSnapshot(Struct, frozen=True):
     cib: Element
     corosync: Mapping[str, str]
 
+    def get_property(self, name: str) -> str:
+        """Return the value of a cluster property, or "" if it is not set."""
+        pair = self.cib.find(f"configuration/crm_config/cluster_property_set/nvpair[@name='{name}']")
+        return pair.get("value", "") if pair is not None else ""
+
+    def list_node_flags(self) -> dict[str, frozenset[str]]:
+        """Return, by node, the conditions that crm_mon reports as true, such as "online" and "standby"."""
+        return {
+            node.get("name", ""): frozenset(key for key, value in node.items() if value == "true")
+            for node in self.mon.iterfind("nodes/node")
+        }
+
+    def list_node_attributes(self) -> dict[str, dict[str, str]]:
+        """Return the attributes by node, with the built-in ones that start with "#". An offline node has only those."""
+        nodes = {}
+        for node in self.mon.iterfind("nodes/node"):
+            kind = (
+                "container" if node.get("id_as_resource") else "remote" if node.get("type") == "remote" else "cluster"
+            )
+            nodes[node.get("name", "")] = {"#uname": node.get("name", ""), "#id": node.get("id", ""), "#kind": kind}
+        for node in self.mon.iterfind("node_attributes/node"):
+            pairs = {item.get("name", ""): item.get("value", "") for item in node.iterfind("attribute")}
+            nodes.get(node.get("name", ""), {}).update(pairs)
+        return nodes
+
 
 async def capture() -> PacemakerSnapshot:
     """Run the tools concurrently and return their combined output.

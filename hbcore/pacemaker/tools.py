@@ -60,6 +60,12 @@ def private_temp_dir() -> Iterator[Path]:
         raise ControlError("pcmk-temp-file-failed", path=error.filename or "/run", error=error.strerror) from None
 
 
+def build_environment() -> dict[str, str]:
+    """Return the environment for a tool. crm_shadow(8) sets CIB_* variables, which would redirect it to a copy."""
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith("CIB_")}
+    return {**inherited, "LC_ALL": "C", "TZ": "UTC"}
+
+
 async def run(*argv: str, cib: Path | None = None, stdin_text: str = "") -> ToolResult:
     """Run a tool and return its result, with `EXIT_NOT_FOUND` if it cannot be started.
 
@@ -71,9 +77,7 @@ async def run(*argv: str, cib: Path | None = None, stdin_text: str = "") -> Tool
     Raises:
         ControlError: "pcmk-tool-timeout" if the tool runs longer than `TIMEOUT_S`.
     """
-    # crm_shadow(8) sets CIB_* variables, which would redirect the tool to a shadow copy.
-    inherited = {name: value for name, value in os.environ.items() if not name.startswith("CIB_")}
-    env = {**inherited, "LC_ALL": "C", "TZ": "UTC"}
+    env = build_environment()
     if cib is not None:
         env["CIB_file"] = str(cib)
     try:

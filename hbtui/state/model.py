@@ -309,7 +309,12 @@ class AppModel(Struct):
         ranks = {name: rank for rank, name in enumerate(group.prefer)}
         nodes = sorted(
             status.nodes,
-            key=lambda node: (node.name not in group.nodes, node.state != "online", ranks.get(node.name, len(ranks))),
+            key=lambda node: (
+                verb == "group-promote" and node.name in group.primaries,
+                node.name not in group.nodes,
+                node.state != "online",
+                ranks.get(node.name, len(ranks)),
+            ),
         )
         return [node.name for node in nodes if verb != "group-move" or node.name not in group.nodes]
 

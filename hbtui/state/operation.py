@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from typing import Literal
+from typing import Literal, get_args
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.api.client.public import ControlError
 from hbcore.api.requests.base import ChangeRequest
-from hbcore.api.schema import Action, ActionPlan, ClusterStatus, DraftResult, Message, PlannedEffect
+from hbcore.api.schema import Action, ActionPlan, ClusterStatus, DraftResult, Message, NodeState, PlannedEffect
 from hbcore.messages import format_message
 from hbtui.state.command_log import CommandLogEntry
 from hbtui.state.model import AppModel
@@ -48,9 +48,11 @@ def is_effect_done(effect: PlannedEffect, status: ClusterStatus) -> bool | None:
     group = next((g for g in status.groups if g.name == effect.subject), None)
     if group is None:
         node = next((n for n in status.nodes if n.name == effect.subject), None)
-        if node is None or effect.kind != "mode" or effect.to is None:
+        if node is None or effect.kind != "mode" or effect.to not in get_args(NodeState):
             return None
         return node.state == effect.to
+    if group.instances and effect.kind != "move":  # it may concern an instance or a role
+        return None
     match effect.kind:
         case "stop":
             return group.state == "stopped" or (group.node is not None and group.node != effect.node)

@@ -11,6 +11,7 @@ from itertools import islice
 
 from hbcore.api.client.public import (
     Failover,
+    format_instances,
     format_progress,
     get_fencing_state,
     list_replica_notes,
@@ -203,13 +204,16 @@ def _render_node(status: ClusterStatus, node: NodeStatus, view: ViewContext) -> 
         glyph = (view.glyphs[link_style.glyph] + " ", link_style.tone)
         links.append((glyph, (f"{link.name}  ", "text"), (link_style.label, link_style.tone), reason))
     replicas = [replica for replica in status.replicas if replica.node == node.name]
+    attributes: Lines = [((f"{name}  ", "muted"), (value, "text")) for name, value in node.attributes.items()]
+    lines += _render_section("ATTRIBUTES", attributes)
     return lines + _render_replicas(replicas, view) + _render_section("LINKS", links)
 
 
 def _can_shut_down(status: ClusterStatus, node: NodeStatus) -> bool:
     """True if the node is in standby and quorum does not depend on its vote."""
     quorum = status.quorum
-    return node.state == "standby" and (quorum.mode != "majority" or 2 * (quorum.votes - 1) > quorum.expected)
+    needed = quorum.needed or quorum.expected // 2 + 1
+    return node.state == "standby" and (quorum.mode == "two-node" or quorum.votes > needed)
 
 
 def override_line(override: LocationOverride) -> Cell:
@@ -236,6 +240,8 @@ def _render_group(status: ClusterStatus, group: GroupStatus, view: ViewContext) 
         heading_line(view.glyphs[style.glyph], style.tone, group.display_name),
         _render_state(style, group.nodes, seconds_since(status, view, group.since)),
     ]
+    if instances := format_instances(group):
+        lines.append(labeled_line("runs", (instances, "text")))
     in_order = group.state in ("started", "maintenance") or group.target_state == "stopped"
     lines += message_lines("why", group.reasons, "text" if in_order else "warn")
     lines += [override_line(override) for override in status.location_overrides if override.group == group.name]
@@ -257,6 +263,8 @@ def _render_group(status: ClusterStatus, group: GroupStatus, view: ViewContext) 
         resources.append(
             (glyph, (pad(resource.name, name_width), "text"), (f"  {resource_style.label}", resource_style.tone))
         )
+        if group.promoted_max and resource.node:
+            resources.append((("  ", "text"), (resource.detail, "muted")))
         resources += [(("  ", "text"), (reason.text, "warn")) for reason in resource.reasons]
     lines += _render_replicas(status.list_group_replicas(group), view)
     return (

@@ -247,7 +247,7 @@ class GroupTable:
     def _update_layout(self, status: ClusterStatus, view: ViewContext) -> None:
         nodes = [node.name for node in status.nodes]
         names = [(group.display_name, [item.name for item in group.resources]) for group in status.groups]
-        has_clones = any(group.placements for group in status.groups)  # shown as "3 nodes"
+        has_clones = any(group.instances for group in status.groups)  # shown as "3 nodes"
         if (key := (view.width, view.glyphs, nodes, names, has_clones)) == self._layout_key:
             return
         self._layout_key = key
@@ -293,13 +293,19 @@ class GroupTable:
         expanded: bool,
     ) -> Row:
         nodes, addresses = group.nodes, _format_addresses(group)
-        if len(nodes) > 1:
+        if 0 < group.started_instances < group.instances:
+            text = format_message("pcmk-instances-short", running=group.started_instances, wanted=group.instances)
+            location = cell(text, "warn")
+        elif len(nodes) > 1:
             location = cell(format_message("tui-nodes", count=len(nodes)))
         else:
             location = cell(self._short_names.get(nodes[0], nodes[0])) if nodes else NO_VALUE
         note = sync or _build_failures_cell(sum(resource.failcount for resource in group.resources))
         if not note and override:
             note = cell(_("pinned") if override == "pin" else _("banned"), "calm")
+        elif not note and group.primaries:
+            primaries = ",".join(self._short_names.get(name, name) for name in group.primaries)
+            note = cell(format_message("pcmk-promoted-on", nodes=primaries), "muted")
         elif not note and is_displaced(group):
             note = cell(f"{view.glyphs.moved} {self._short_names.get(group.prefer[0], group.prefer[0])}", "calm")
         arrow = view.glyphs.expanded if expanded else view.glyphs.collapsed

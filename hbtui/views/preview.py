@@ -85,7 +85,10 @@ def render_steps(
 def _render_move_order(effect: PlannedEffect, model: impact.NameSource, width: int) -> list[Cell]:
     groups = model.status.groups if model.status else ()
     names = [
-        get_resource_label(resource) for group in groups if group.name == effect.subject for resource in group.resources
+        get_resource_label(resource)
+        for group in groups
+        if group.name == effect.subject and not group.instances
+        for resource in group.resources
     ]
     if len(names) < 2 or not effect.node or effect.to in (None, effect.node):
         return []

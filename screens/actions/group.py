@@ -51,6 +51,15 @@ def is_in_maintenance(group: GroupStatus) -> bool:
     return group.maintenance in ("pending", "on") or is_unmanaged(group)
 
 
+def is_promotable(group: GroupStatus) -> bool:
+    return group.kind == "promotable" or group.promoted_max > 0
+
+
+def needs_managing(group: GroupStatus) -> bool:
+    """True if the group is unmanaged or has a disabled monitor, which managing it enables."""
+    return is_unmanaged(group) or any(resource.monitor == "disabled" for resource in group.resources)
+
+
 def needs_cleanup(group: GroupStatus) -> bool:
     """True if the group is failed or blocked, or a resource has a failure on record."""
     return group.state in ("failed", "blocked") or any(resource.failcount for resource in group.resources)
@@ -127,11 +136,11 @@ ACTIONS = (
              "groups", GROUP, mutates=True, requires="group-ban"),
     UiAction("group.promote", "p", "Promote", partial(confirm_placement, "group-promote"),
              "Promote the instance on a node", "groups", GROUP, mutates=True, requires="group-promote", footer=1,
-             blocker=require(lambda group: group.kind == "promotable", "tui-blocked-not-promotable")),
+             blocker=require(is_promotable, "tui-blocked-not-promotable")),
     UiAction("group.unmanage", "U", "Unmanage", partial(confirm_on_group, "group-unmanage"),
              "Keep monitoring the group, but never start or stop it", "groups", GROUP,
-             mutates=True, requires="group-unmanage", when=when(lambda group: not is_unmanaged(group))),
+             mutates=True, requires="group-unmanage", when=when(lambda group: not needs_managing(group))),
     UiAction("group.manage", "U", "Manage", partial(confirm_on_group, "group-manage"),
              "Let the cluster start and stop the group again", "groups", GROUP,
-             mutates=True, requires="group-manage", footer=1, when=when(is_unmanaged)),
+             mutates=True, requires="group-manage", footer=1, when=when(needs_managing)),
 )  # fmt: skip

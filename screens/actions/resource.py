@@ -17,7 +17,7 @@ def find_disable_blocker(app: BaseApp) -> str | None:
     for index, resource in enumerate(group.resources if group is not None else ()):
         if resource.name == name and resource.agent == "address":
             return format_message("disable-address", resource=name)
-        if resource.name == name and index == 0 and group is not None:
+        if resource.name == name and index == 0 and group is not None and not group.kind:
             return format_message("disabled-first", resource=name, group=group.display_name)
     return None
 

@@ -13,6 +13,7 @@ from hbcore.api.requests.resource import AddResource, DisableResource, EnableRes
 from hbcore.config.edit import group_edit, yaml_edit
 from hbcore.config.parsers.haresources import ADDRESS_KINDS
 from hbcore.config.syntax.address import looks_like_ipv6
+from hbcore.pacemaker.cib import meta
 
 
 @plan_change.register
@@ -103,3 +104,25 @@ def plan_pacemaker_remove(request: RemoveResource, context: AdminContext) -> Cha
         return ""
 
     return plan_cib_change(context, remove)
+
+
+@plan_pacemaker_change.register
+def plan_pacemaker_disable(request: DisableResource, context: AdminContext) -> ChangePlan:
+    def disable(draft: CibDraft) -> str:
+        group, resource = cib_editor.find_resource(draft, request.resource, request.group)
+        if "@" in request.resource:
+            raise ControlError("pcmk-disable-instance", name=request.resource, group=group)
+        meta.override_attribute(draft.cib, resource, "target-role", "Stopped")
+        return group
+
+    return plan_cib_change(context, disable)
+
+
+@plan_pacemaker_change.register
+def plan_pacemaker_enable(request: EnableResource, context: AdminContext) -> ChangePlan:
+    def enable(draft: CibDraft) -> str:
+        group, resource = cib_editor.find_resource(draft, request.resource, request.group)
+        meta.enable_member(draft.cib, group, resource)
+        return group
+
+    return plan_cib_change(context, enable)

@@ -31,6 +31,16 @@ def format_quorum(status: ClusterStatus) -> str:
     return format_message("show-quorum-yes" if quorum.quorate else "show-quorum-no")
 
 
+def format_instances(group: GroupStatus) -> str:
+    """Return how many instances of a clone or bundle run and where it is promoted, or "" for another group."""
+    if not group.instances:
+        return ""
+    count = format_message("pcmk-instances", running=group.started_instances, wanted=group.instances)
+    if group.primaries:
+        return f"{count}, {format_message('pcmk-promoted-on', nodes=', '.join(group.primaries))}"
+    return f"{count}, {format_message('pcmk-no-primary')}" if group.promoted_max else count
+
+
 def get_address(resource: ResourceStatus) -> str:
     """Return the virtual IP address that a resource manages, or "" if it is another kind of resource."""
     if resource.agent == "address":

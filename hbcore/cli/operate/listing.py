@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from hbcore.admin import name_matching
 from hbcore.api.analysis.replicas import list_resource_replicas
+from hbcore.api.errors import ControlError
 from hbcore.api.schema import ClusterStatus, GroupStatus, ResourceStatus
 from hbcore.cli import status_text
 from hbcore.cli.command import Invocation, argument, command, option
@@ -67,7 +68,10 @@ def show_resource(invocation: Invocation, resource: str, group: str | None) -> i
     status = invocation.call_api(fetch_status)
     group, resource = name_matching.resolve_resource(resource, group, status)
     parent, colorize = _find_group(status, group), Colorizer(sys.stdout)
-    selected = next(item for item in parent.resources if item.name == resource)
+    selected = next((item for item in parent.resources if item.name == resource), None)
+    if selected is None:  # the name of a clone's resource, which stands for all instances
+        names = [item.name for item in parent.resources if item.name.startswith(f"{resource}@")]
+        raise ControlError("pcmk-name-instance", name=resource, names=", ".join(names))
     checks = [(parent, check) for check in status.list_group_checks(parent) if check.resource == resource]
     lines = status_text.format_resources(status, [replace(parent, resources=[selected])], colorize)
     lines += status_text.format_checks(status, checks, colorize)

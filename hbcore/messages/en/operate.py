@@ -116,7 +116,8 @@ MESSAGES: dict[str, str] = {
     "help-promoted-node": "the node whose instance is promoted",
     "help-group-unmanage": "Stop managing a group, but monitor it (Pacemaker).",
     "example-group-unmanage": "hbctl group unmanage web",
-    "help-group-manage": "Resume managing a group (Pacemaker).",
+    "help-group-manage": "Resume managing a group (Pacemaker). This also ends its maintenance and enables its "
+    "monitors.",
     "example-group-manage": "hbctl group manage web",
     # Resources and agents
     "help-resource-list": "List the resources of all groups, in start order.",

@@ -19,9 +19,8 @@ MESSAGES: dict[str, str] = {
     "pcmk-why-stop-all": "All resources are stopped by the cluster option stop-all-resources.",
     "pcmk-why-maintenance": "The cluster is in maintenance mode and does not start, stop or recover resources.",
     "pcmk-why-stopped": "{name} was stopped by an operator. Start it: hbctl group start {name}",
-    "pcmk-why-stopped-member": "Group member {name} has target-role=Stopped. Start it: crm_resource --resource {name} "
-    "--meta --delete-parameter target-role",
-    "pcmk-why-unmanaged": "{name} is unmanaged (is-managed=false), so the cluster does not start it.",
+    "pcmk-why-stopped-member": "{name} is disabled (target-role=Stopped). Start it: hbctl resource enable {name}",
+    "pcmk-why-unmanaged": "{name} is unmanaged or in maintenance, so the cluster does not start or promote it.",
     "pcmk-why-ticket": "Requires a ticket that is not granted to this cluster: {tickets}.",
     "pcmk-why-after": "Starts after {other}, which is not running.",
     "pcmk-why-needs": "Depends on {other}, which is not running.",
@@ -99,8 +98,8 @@ MESSAGES: dict[str, str] = {
         by="left",
     ),
     "pcmk-quorum-lost": Plural(
-        "Quorum is lost: {left} vote, {needed} needed. All resources would stop.",
-        "Quorum is lost: {left} votes, {needed} needed. All resources would stop.",
+        "Quorum is lost: {left} vote, {needed} needed. no-quorum-policy={policy} then applies.",
+        "Quorum is lost: {left} votes, {needed} needed. no-quorum-policy={policy} then applies.",
         by="left",
     ),
     "pcmk-no-group": "{group} does not exist in the cluster.",
@@ -125,13 +124,80 @@ MESSAGES: dict[str, str] = {
     "manage {group}, or hbctl maintenance off",
     "pcmk-already-configured": "The cluster is already configured that way.",
     "pcmk-already-running": "{group} is already running on {node}.",
-    "pcmk-still-standby": "{node} is still in standby. If that was set until the next reboot, end it with "
-    "`crm_standby --node {node} --lifetime reboot --delete`.",
+    "pcmk-still-standby": "{node} is still in standby. Check its attributes: cibadmin --query --scope nodes",
     "pcmk-result-on-fail": "{node} is still in standby, because a resource with on-fail=standby failed on it. Run "
     "`hbctl group cleanup GROUP`.",
     "pcmk-result-running": "{group} is running on {nodes}.",
     "pcmk-parameter": "{name} is not a Pacemaker fence device parameter.",
     "pcmk-result": "{group}: {state}. {reason}",
+    # Instances, roles and monitors
+    "pcmk-why-not-here": "Cannot run because {reasons}.",
+    "pcmk-why-not-here-failed": "Cannot run because {reasons}. Fix the cause, then retry: hbctl resource cleanup "
+    "{name}",
+    "pcmk-why-needs-primary": "Depends on the primary of {other}, which has none (constraint {id}).",
+    "pcmk-why-colocated": "Constraint {id} ties it to {other} on {nodes}.",
+    "pcmk-why-unpromotable": "No instance can be promoted: {reasons}.",
+    "pcmk-why-stopped-indirectly": "{name} gets target-role=Stopped from the resource defaults or from a rule.",
+    "pcmk-ineligible-promotion-banned": "{id} bans its promotion on {node}",
+    "pcmk-ineligible-no-score": "its agent has set no promotion score on {node}",
+    "pcmk-ineligible-negative-score": "its promotion score on {node} is negative",
+    "pcmk-ineligible-scores": "other constraints or scores prevail (see crm_simulate --live-check --show-scores)",
+    "pcmk-role-promoted": "promoted, promotion score {score}",
+    "pcmk-role-unpromoted": "unpromoted, promotion score {score}",
+    "pcmk-monitor-disabled": "Its monitor is disabled, so a failure would go unnoticed.",
+    "pcmk-monitor-missing": "It has no recurring monitor for its role, so a failure would go unnoticed.",
+    "pcmk-alarm-monitor-disabled": "The monitor of {resources} is disabled, so a failure would go unnoticed. Enable "
+    "it: hbctl group manage {group}",
+    "pcmk-alarm-instances": "{group} runs {running} of {wanted} instances. {reason} If that is intended, lower its "
+    "clone-max or replicas.",
+    "pcmk-alarm-no-primary": "{group} has no primary. {reason}",
+    "pcmk-alarm-few-primaries": "{group} has {count} of {wanted} primaries. {reason}",
+    "pcmk-alarm-demoted": "{group} is not promoted because of target-role=Unpromoted. Allow it: hbctl group start "
+    "{group}",
+    "pcmk-instances": "{running} of {wanted} instances",
+    "pcmk-instances-short": "{running} of {wanted}",
+    "pcmk-promoted-on": "promoted on {nodes}",
+    "pcmk-no-primary": "no primary",
+    "pcmk-node-attributes": "node attributes",
+    # Plans
+    "pcmk-set-meta": "set {values}",
+    "pcmk-set-meta-and-monitors": "set {values}, and enable all monitors",
+    "pcmk-effect-switchover": "demoted on {source}, then promoted on {target}",
+    "pcmk-effect-demote": "demoted, and no other instance is promoted",
+    "pcmk-effect-promote": "promoted",
+    "pcmk-quorum-tie": "Quorum is kept with half of the votes, because of auto_tie_breaker.",
+    "pcmk-quorum-unknown": "Only root can read Corosync's votes. This forecast assumes that quorum is kept.",
+    "pcmk-would-not-move": "Pacemaker would not move {group} to {node}: {reason}",
+    "pcmk-would-not-promote": "Pacemaker would not promote {group} on {node}: {reason}",
+    "pcmk-move-replica": "{group} already has an unpromoted instance on {node}. To make it the primary: hbctl group "
+    "promote {group} {node}",
+    "pcmk-name-instance": "{name} is cloned. Specify one of its instances: {names}",
+    "pcmk-not-running": "{name} is not running, so it cannot be restarted.",
+    "pcmk-old-schema": "The configuration uses the schema {schema}, which lacks the role Promoted. Upgrade it first: "
+    "cibadmin --upgrade --force",
+    "pcmk-disable-instance": "{name} is one instance of a clone. To stop only that one: hbctl group ban {group} NODE",
+    # Postconditions
+    "pcmk-result-unclean": "{group} was last seen on {nodes}, which is unreachable and has not been fenced.",
+    "pcmk-result-not-standby": "{node} is not in standby, because another attribute overrides that. Check: "
+    "crm_attribute --node {node} --name standby --lifetime reboot --query",
+    "pcmk-result-offline": "{node} is no longer in standby, but it is offline. Start Pacemaker there.",
+    "pcmk-result-maintenance": "{name} is still in maintenance, because a rule or another attribute set keeps it so.",
+    "pcmk-result-no-maintenance": "{name} is not in maintenance, because a rule or another attribute set overrides "
+    "that.",
+    "pcmk-result-managed": "{group} is still managed, because a rule or a shared attribute set overrides the change.",
+    "pcmk-result-unmanaged": "{group} is still unmanaged. End any maintenance of the cluster or of its node, and run: "
+    "hbctl group manage {group}",
+    "pcmk-result-unmonitored": "The monitor of {names} is still disabled. Enable it in the resource's template.",
+    "pcmk-result-enabled": "{group} may still start, because a rule or a shared attribute set overrides its "
+    "target-role.",
+    "pcmk-result-promoted": "{group} is promoted on {nodes}.",
+    "pcmk-result-no-constraint": "The location constraint of {group} for {node} is not in effect.",
+    "pcmk-result-constraint": "{group} still has a location constraint from a move or ban for {node}.",
+    "pcmk-result-failures": "{name} still has failures on record, or has failed again.",
+    "pcmk-result-not-restarted": "Not restarted: {names}.",
+    "pcmk-pin-removed": "The pin of {group} to {node} was removed, so that it cannot take effect later.",
+    "pcmk-pin-mandatory": "The pin of {group} keeps the score INFINITY, so Pacemaker returns it to {node} whenever "
+    "it can. To end that: hbctl group unpin {group}",
     # Editing groups
     "pcmk-bad-resource": "`{value}` is not a valid resource. Use an IP address, a service or CLASS:NAME, where CLASS "
     "is one of: {known}.",

@@ -84,14 +84,14 @@ def describe_settings(cib: Element) -> dict[str, list[str]]:
 def read_values(parent: Element, tag: str = META) -> dict[str, str]:
     """Return the values in an element's sets with this tag. If a name is in several sets, the first wins."""
     values: dict[str, str] = {}
-    for _, pair in _iter_pairs(parent, tag):
+    for _, pair in iter_pairs(parent, tag):
         values.setdefault(pair.get("name", ""), pair.get("value", ""))
     return values
 
 
 def write_value(parent: Element, name: str, value: str, tag: str = META) -> None:
     """Set a value wherever an element's sets with this tag have it, or else add it. "" removes it."""
-    existing = [(owner, pair) for owner, pair in _iter_pairs(parent, tag) if pair.get("name") == name]
+    existing = [(owner, pair) for owner, pair in iter_pairs(parent, tag) if pair.get("name") == name]
     for owner, pair in existing:
         if value:
             pair.set("value", value)
@@ -124,5 +124,6 @@ def _list_sets(parent: Element, tag: str) -> list[Element]:
     return sorted(sets, key=lambda item: item.get("id") != PROPERTY_SET_ID)
 
 
-def _iter_pairs(parent: Element, tag: str) -> Iterator[tuple[Element, Element]]:
+def iter_pairs(parent: Element, tag: str = META) -> Iterator[tuple[Element, Element]]:
+    """Yield each pair in an element's own unconditional sets with this tag, after the set that contains it."""
     return ((owner, pair) for owner in _list_sets(parent, tag) for pair in owner.findall("nvpair[@name]"))

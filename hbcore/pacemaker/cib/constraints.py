@@ -1,28 +1,31 @@
-"""Parse the location, colocation, order and ticket constraints in the CIB.
-
-Rules that test more than a node name and a date are ignored, because only Pacemaker's scheduler can evaluate them.
-"""
+"""Parse the location, colocation, order and ticket constraints in the CIB, with their roles."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import pairwise, product
 from math import inf
 from xml.etree.ElementTree import Element
 
 from msgspec import Struct
+from msgspec.structs import replace
+
+from hbcore.pacemaker.cib import rules
+from hbcore.pacemaker.cib.attributes import TRUE_VALUES
 
 RESOURCE_TAGS = ("primitive", "group", "clone", "master", "bundle")  # elements that a constraint can refer to
 MOVE_ID_PREFIX, BAN_ID_PREFIX = "cli-prefer-", "cli-ban-"  # constraints made by crm_resource --move and --ban
 
 
 class LocationConstraint(Struct, frozen=True):
-    """A location constraint for one resource and one node.
+    """A location constraint, as it applies to one resource and one node now.
 
     Attributes:
         score: The preference for the node; -inf bans the resource from it.
         until: When it expires, in ISO 8601 format, or "" for never.
-        role: The role that it applies to, or "" for all roles.
+        promoted: It affects only where the resource is promoted.
+        conditional: It depends on other node attributes than the name.
     """
 
     id: str
@@ -30,68 +33,132 @@ class LocationConstraint(Struct, frozen=True):
     node: str
     score: float
     until: str = ""
-    role: str = ""
+    promoted: bool = False
+    conditional: bool = False
 
 
 class ResourceDependency(Struct, frozen=True):
-    """A dependency of `resource` on `requires`, which must run on the same node or start first."""
+    """A dependency of `resource` on `requires`, which must run on the same node or start first.
 
+    Attributes:
+        id: The ID of the constraint.
+        promoted: Only the promotion of `resource` depends on it.
+        requires_promoted: `requires` must be promoted.
+        same_node: It is a colocation.
+    """
+
+    id: str
     resource: str
     requires: str
+    promoted: bool = False
+    requires_promoted: bool = False
+    same_node: bool = False
 
 
-def parse_locations(cib: Element) -> Iterator[LocationConstraint]:
-    """Yield the location constraints, one for each resource that a constraint names or matches."""
+def parse_locations(cib: Element, nodes: Mapping[str, Mapping[str, str]], at: float) -> Iterator[LocationConstraint]:
+    """Yield the location constraints in effect, one for each resource and node that a constraint names or matches.
+
+    Args:
+        cib: The CIB.
+        nodes: The attributes of each node, including `#uname`.
+        at: The Unix time for rules with dates.
+    """
     resources = [
         element.get("id", "")
         for element in cib.iterfind("configuration/resources//*[@id]")
         if element.tag in RESOURCE_TAGS
     ]
     for element in cib.iterfind("configuration/constraints/rsc_location"):
-        node, score, until = element.get("node", ""), element.get("score", ""), ""
-        if (rule := element.find("rule")) is not None:
-            if [expression.get("operation") for expression in rule.iterfind("expression")] != ["eq"]:
-                continue
-            uname_test = rule.find("expression[@attribute='#uname']")
-            date = rule.find("date_expression")
-            node = uname_test.get("value", "") if uname_test is not None else ""
-            score, until = rule.get("score", score), date.get("end", "") if date is not None else ""
-        role = element.get("role", "").removeprefix("Started")  # "Started" covers every role
-        pattern_matches = _match_names(element.get("rsc-pattern", ""), resources)
-        for name in (*_list_resource_ids(element), *pattern_matches) if node else ():
-            yield LocationConstraint(element.get("id", ""), name, node, parse_score(score), until, role)
+        roles = dict.fromkeys(_match_names(element.get("rsc-pattern", ""), resources), element.get("role", ""))
+        for name, role in (roles | dict(_list_resource_roles(element, "role"))).items():
+            base = LocationConstraint(element.get("id", ""), name, "", 0.0, promoted=is_promoted_role(role))
+            if node := element.get("node"):
+                yield replace(base, node=node, score=parse_score(element.get("score", "")))
+            for rule in element.iterfind("rule"):
+                yield from _apply_rule(base, rule, nodes, at)
+
+
+def _apply_rule(
+    base: LocationConstraint, rule: Element, nodes: Mapping[str, Mapping[str, str]], at: float
+) -> Iterator[LocationConstraint]:
+    date, score_attribute = rule.find("date_expression"), rule.get("score-attribute")
+    tested = {expression.get("attribute") for expression in rule.iter("expression")}
+    for node, attributes in nodes.items():
+        if rules.is_match(rule, attributes, at):
+            yield replace(
+                base,
+                node=node,
+                score=parse_score(
+                    attributes.get(score_attribute, "-INFINITY") if score_attribute else rule.get("score", "")
+                ),
+                until=date.get("end", "") if date is not None else "",
+                promoted=base.promoted or is_promoted_role(rule.get("role", "")),
+                conditional=tested != {"#uname"},
+            )
 
 
 def _match_names(pattern: str, names: Iterable[str]) -> list[str]:
-    """Return the names that match an `rsc-pattern`.
+    """Return the names that match an `rsc-pattern`. A leading "!" inverts it.
 
     The pattern is a POSIX extended regular expression (regcomp(3)). Python interprets the common ones in the same way.
     """
+    is_inverted, expression = pattern.startswith("!"), pattern.removeprefix("!")
     try:
-        return [name for name in names if re.search(pattern, name)] if pattern else []
+        return [name for name in names if bool(re.search(expression, name)) != is_inverted] if pattern else []
     except re.error:
         return []
 
 
 def parse_dependencies(cib: Element) -> Iterator[ResourceDependency]:
-    """Yield the mandatory colocations and orderings, which keep a resource stopped while another is not running."""
-    for constraint in cib.iterfind("configuration/constraints/rsc_colocation[@rsc]"):
-        if parse_score(constraint.get("score", "INFINITY")) == inf:
-            yield ResourceDependency(constraint.get("rsc", ""), constraint.get("with-rsc", ""))
-    for constraint in cib.iterfind("configuration/constraints/rsc_order[@first]"):
-        if constraint.get("kind", "Mandatory") == "Mandatory" and parse_score(constraint.get("score", "INFINITY")) > 0:
-            yield ResourceDependency(constraint.get("then", ""), constraint.get("first", ""))
+    """Yield the mandatory colocations and orderings, which keep a resource from starting or from being promoted."""
+    for item in cib.iterfind("configuration/constraints/rsc_colocation"):
+        if parse_score(item.get("score", "INFINITY")) == inf:
+            pair = (
+                (item.get("with-rsc", ""), item.get("with-rsc-role", "")),
+                (item.get("rsc", ""), item.get("rsc-role", "")),
+            )
+            # Each set is colocated with the next one, but each member of a set with the previous one.
+            sets = item.findall("resource_set")[::-1]
+            for (other, other_role), (name, role) in _pair_members(sets, "role", "") if sets else [pair]:
+                roles = is_promoted_role(role), is_promoted_role(other_role)
+                yield ResourceDependency(
+                    item.get("id", ""), name, other, *roles, same_node=item.get("node-attribute", "#uname") == "#uname"
+                )
+    for item in cib.iterfind("configuration/constraints/rsc_order"):
+        if item.get("kind", "Mandatory") == "Mandatory" and parse_score(item.get("score", "INFINITY")) > 0:
+            first = item.get("first-action", "start")
+            pair = (item.get("first", ""), first), (item.get("then", ""), item.get("then-action", first))
+            sets = item.findall("resource_set")
+            for (other, first), (name, then) in _pair_members(sets, "action", "start") if sets else [pair]:
+                if {first, then} <= {"start", "promote"}:
+                    yield ResourceDependency(item.get("id", ""), name, other, then == "promote", first == "promote")
 
 
-def find_missing_tickets(cib: Element) -> dict[str, list[str]]:
-    """Return, by resource, the required tickets (booth(8)) that are not granted to this cluster or are in standby."""
+def _pair_members(
+    sets: Sequence[Element], attribute: str, default: str
+) -> Iterator[tuple[tuple[str, str], tuple[str, str]]]:
+    """Yield (required, dependent) for the members of resource sets, each as its ID and its set's `attribute`."""
+    previous: list[tuple[str, str]] = []
+    for item in sets:
+        members = [(ref.get("id", ""), item.get(attribute, default)) for ref in item.iterfind("resource_ref")]
+        yield from product(previous, members)
+        if is_true(item.get("sequential", "true")):
+            yield from pairwise(members)
+        previous = members if is_true(item.get("require-all", "true")) else []
+
+
+def find_missing_tickets(cib: Element, *, promoted: bool = False) -> dict[str, list[str]]:
+    """Return, by resource, the required tickets (booth(8)) that are not granted to this cluster or are in standby.
+
+    With `promoted`, return those that only its promotion requires.
+    """
     granted = {
         element.get("id", "") for element in cib.iterfind("status/tickets/ticket_state") if is_ticket_granted(element)
     }
     missing: dict[str, list[str]] = {}
     for element in cib.iterfind("configuration/constraints/rsc_ticket"):
-        if (ticket := element.get("ticket", "")) not in granted and element.get("rsc-role", "Started") == "Started":
-            for name in _list_resource_ids(element):
+        for name, role in _list_resource_roles(element, "rsc-role"):
+            if (ticket := element.get("ticket", "")) not in granted and is_promoted_role(role) == promoted:
                 missing.setdefault(name, []).append(ticket)
     return missing
 
@@ -101,10 +168,23 @@ def is_ticket_granted(ticket: Element) -> bool:
     return ticket.get("granted") == "true" and ticket.get("standby", "false") == "false"
 
 
-def _list_resource_ids(constraint: Element) -> Iterator[str]:
-    """Return the resources that a constraint names in its `rsc` attribute or its resource sets."""
-    references = (reference.get("id", "") for reference in constraint.iterfind("resource_set/resource_ref"))
-    return filter(None, [constraint.get("rsc", ""), *references])
+def _list_resource_roles(constraint: Element, role_attribute: str) -> Iterator[tuple[str, str]]:
+    """Yield each resource that a constraint names in its `rsc` attribute or its resource sets, with its role."""
+    role = constraint.get(role_attribute, "")
+    if name := constraint.get("rsc"):
+        yield name, role
+    for item in constraint.iterfind("resource_set"):
+        yield from ((reference.get("id", ""), item.get("role", role)) for reference in item.iterfind("resource_ref"))
+
+
+def is_promoted_role(role: str) -> bool:
+    """True for the promoted role, which was called Master before Pacemaker 2.1."""
+    return role.lower() in ("promoted", "master")
+
+
+def is_true(value: str) -> bool:
+    """True for Pacemaker's spellings of true; see crm_is_true()."""
+    return value.lower() in TRUE_VALUES
 
 
 def parse_score(score: str) -> float:

@@ -38,7 +38,8 @@ def test_status_shows_nodes_quorum_links_and_groups(c: Cluster) -> None:
     version = c.run("node1", "crm_mon", "--version").out.splitlines()[0]
     assert (current["cluster"], current["node"], current["version"]) == ("demo", "node1", version)
     assert {node["name"]: node["state"] for node in current["nodes"]} == dict.fromkeys(NODES, "online")
-    assert current["quorum"] == {"quorate": True, "votes": 3, "expected": 3, "mode": "stop", "forced": False}
+    votes = {"votes": 3, "expected": 3, "needed": 2}
+    assert current["quorum"] == {"quorate": True, **votes, "mode": "stop", "forced": False}
     assert {(link["peer"], link["state"]) for link in current["links"]} == {("node2", "up"), ("node3", "up")}
     group = website(c)
     assert (group["kind"], group["state"], group["node"]) == ("group", "started", website_owner(c))

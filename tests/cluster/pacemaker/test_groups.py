@@ -181,6 +181,8 @@ def test_ineffective_commands_say_why_nothing_happens(c: Cluster) -> None:
     owner = website_owner(c)
     result = c.hbctl("node1", "group", "move", "website", owner, "--yes")
     assert result.code == 0 and f"website is already running on {owner}" in result.out, result
+    assert [(item["kind"], item["node"]) for item in status(c)["location_overrides"]] == [("pin", owner)]
+    assert c.hbctl("node1", "group", "unpin", "website", "--yes").code == 0
     assert c.hbctl("node1", "group", "unmanage", "website", "--yes", "--wait").code == 0
     result = c.hbctl("node1", "group", "restart", "website", "--yes", "--wait")
     assert result.code == 1 and "First run: hbctl group manage website" in result.err, result

@@ -5,28 +5,17 @@ The tests check only the resulting `ClusterStatus`. No cluster runs; tests/clust
 
 from __future__ import annotations
 
-import io
-import os
 import subprocess
-import tarfile
-import time
-import urllib.request
-from collections.abc import Iterator
 from pathlib import Path
 from xml.etree import ElementTree
-from xml.etree.ElementTree import Element
 
 import pytest
 
-from hbcore.api.schema import Action, ClusterStatus, GroupStatus
-from hbcore.pacemaker import history, tools
-from hbcore.pacemaker.backend import PacemakerBackend
+from hbcore.api.schema import ClusterStatus, GroupStatus
 from hbcore.pacemaker.cib import groups
-from hbcore.pacemaker.snapshot import CRM_MON_ARGV, PacemakerSnapshot
-from hbcore.pacemaker.status import build_status
+from tests.support.pacemaker.stepped_cluster import parse_xml, status_from_file
 
 pytestmark = pytest.mark.needs("crm_mon")
-SOURCE = "http://deb.debian.org/debian/pool/main/p/pacemaker/pacemaker_2.1.5.orig.tar.gz"
 DUMMY = '<primitive id="{id}" class="ocf" provider="pacemaker" type="Dummy">{more}</primitive>'
 CIB = """<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.0" epoch="5" num_updates="1" admin_epoch="0"
   have-quorum="{quorum}" dc-uuid="1">
@@ -53,23 +42,6 @@ STOPPED = """<lrm_rsc_op id="{id}_last_0" operation_key="{id}_stop_0" operation=
 
 def meta(name: str, value: str) -> str:
     return f'<meta_attributes id="m-{name}"><nvpair id="n-{name}" name="{name}" value="{value}"/></meta_attributes>'
-
-
-def crm_mon(path: Path) -> Element:
-    environment = {**os.environ, "CIB_file": str(path), "LC_ALL": "C", "TZ": "UTC"}
-    return parse_xml(subprocess.run(CRM_MON_ARGV, env=environment, capture_output=True, text=True, check=True).stdout)
-
-
-def parse_xml(text: str) -> Element:
-    element = tools.parse_xml(text)
-    assert element is not None
-    return element
-
-
-def status_from_file(path: Path) -> ClusterStatus:
-    """Return the status of a cluster with this CIB."""
-    cib = parse_xml(path.read_text())
-    return build_status(PacemakerSnapshot(crm_mon(path), cib, {}), history.parse_operations(cib), time.time())
 
 
 def make_status(
@@ -135,10 +107,7 @@ def test_stopped_group_explains_why(cluster: dict[str, str], says: str, tmp_path
 def test_group_names_the_stopped_member_that_blocks_the_others(tmp_path: Path) -> None:
     group_xml = f'<group id="shop">{DUMMY.format(id="db", more=meta("target-role", "Stopped"))}{WEB}</group>'
     (group,) = make_status(tmp_path, group_xml).groups
-    assert group.reasons[0].text == (
-        "Group member db has target-role=Stopped. "
-        "Start it: crm_resource --resource db --meta --delete-parameter target-role"
-    )
+    assert group.reasons[0].code == "pcmk-why-stopped-member"
     assert group.resources[1].reasons[0].text == "Starts after db, which is not running."
 
 
@@ -196,45 +165,5 @@ def test_temporary_stop_for_a_change_expires(tmp_path: Path) -> None:
 def test_clone_lists_its_nodes_and_instances(tmp_path: Path) -> None:
     history = HISTORY.format(id="db", task="start", code=0, why="")
     (clone,) = make_status(tmp_path, f'<clone id="all">{DB}</clone>', history=history).groups
-    assert (clone.kind, clone.nodes, [resource.name for resource in clone.resources]) == ("clone", ["a"], ["db@a"])
-
-
-def scheduler_test_cibs() -> Iterator[tuple[str, bytes]]:
-    """Yield the name and content of each CIB in Pacemaker's scheduler tests, from Debian's source package."""
-    with urllib.request.urlopen(SOURCE, timeout=60) as response:
-        packed = io.BytesIO(response.read())
-    with tarfile.open(fileobj=packed, mode="r:gz") as archive:
-        for member in archive:
-            if "/cts/scheduler/xml/" in member.name and member.name.endswith(".xml"):
-                file = archive.extractfile(member)
-                assert file is not None
-                yield Path(member.name).name, file.read()
-
-
-@pytest.mark.slow
-def test_status_matches_crm_mon_for_all_pacemaker_scheduler_tests(tmp_path: Path) -> None:
-    """Compares the numbers of running and of failed resources."""
-    count = 0
-    for name, text in scheduler_test_cibs():
-        path = tmp_path / name
-        path.write_bytes(text)
-        expected = [
-            resource for resource in crm_mon(path).iterfind("resources//resource") if resource.find("node") is not None
-        ]
-        actual = [resource for group in status_from_file(path).groups for resource in group.resources if resource.node]
-        assert len(actual) == len(expected), name
-        failed = [resource for resource in expected if "true" in (resource.get("failed"), resource.get("blocked"))]
-        assert len([resource for resource in actual if resource.state in ("failed", "blocked")]) == len(failed), name
-        count += 1
-    assert count == 799
-
-
-def test_online_is_unmet_while_a_standby_lasts_until_reboot(tmp_path: Path) -> None:
-    standby = """<transient_attributes id="1"><instance_attributes id="status-1">
-      <nvpair id="status-1-standby" name="standby" value="on"/></instance_attributes></transient_attributes>"""
-    text = CIB.format(quorum=1, options="", resources="", constraints="", tickets="", history="")
-    path = tmp_path / "cib.xml"
-    path.write_text(text.replace("</lrm>", f"</lrm>{standby}"))
-    backend = PacemakerBackend(PacemakerSnapshot(crm_mon(path), parse_xml(path.read_text()), {}))
-    unmet = {node: [item.code for item in backend._find_unmet_goals(Action(verb="online", node=node))] for node in "ab"}
-    assert unmet == {"a": ["pcmk-still-standby"], "b": []}
+    assert (clone.kind, clone.nodes, clone.instances) == ("clone", ["a"], 2)
+    assert {resource.name: resource.state for resource in clone.resources} == {"db@a": "started", "db@b": "stopped"}

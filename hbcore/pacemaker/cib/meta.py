@@ -1,0 +1,107 @@
+"""Read and override the meta attributes and monitors that decide whether Pacemaker runs and watches a resource.
+
+A meta attribute may be set on a resource, on its members, in several sets of one element, and in the resource defaults.
+`crm_resource` changes one of these places, or refuses. The functions here consider all of them, except sets with a
+rule, which only the scheduler can evaluate.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from xml.etree.ElementTree import Element
+
+from hbcore.pacemaker.cib import attributes, ids
+from hbcore.pacemaker.cib.constraints import RESOURCE_TAGS, is_promoted_role, is_true
+
+DEFAULTS = {"target-role": "Started", "is-managed": "true", "maintenance": "false"}
+_PROBE_INTERVALS = ("0", "0s", "0ms")
+
+
+def index_resources(cib: Element) -> dict[str, Element]:
+    """Return all primitives, groups, clones, bundles and templates by ID."""
+    tags = (*RESOURCE_TAGS, "template")
+    return {item.get("id", ""): item for item in cib.iterfind("configuration/resources//*[@id]") if item.tag in tags}
+
+
+def read_attribute(element: Element, *names: str) -> str | None:
+    """Return the first of these meta attributes that the element itself sets, or None."""
+    return next((pair.get("value", "") for name in names for _, pair in _iter_pairs(element, name)), None)
+
+
+def override_attribute(cib: Element, resource: str, name: str, value: str) -> None:
+    """Make a meta attribute in `DEFAULTS` have this value for a resource and all of its members.
+
+    Conflicting values are removed. The value is written only if the resource would not inherit it. Nothing happens if
+    the resource is not in the configuration.
+    """
+    resources = index_resources(cib)
+    if (element := resources.get(resource)) is None:
+        return
+    for member in [item for item in element.iter() if item.tag in RESOURCE_TAGS]:
+        _remove_conflicts(cib, member, name, value)
+    parents = [item for item in resources.values() if item is not element and element in item.iter()]
+    sources = [element, *reversed(parents), *cib.iterfind("configuration/rsc_defaults")]
+    effective = next((found for item in sources if (found := read_attribute(item, name)) is not None), DEFAULTS[name])
+    if _is_equal(name, effective, value):
+        return
+    with ids.ensure_unique(cib):
+        attributes.write_value(element, name, value)
+
+
+def enable_member(cib: Element, group: str, member: str) -> None:
+    """Let a member of a group start, with the members before it. A group that is stopped as a whole stays stopped."""
+    element = index_resources(cib)[group]
+    is_stopped = group != member and _is_equal("target-role", read_attribute(element, "target-role") or "", "Stopped")
+    for primitive in element.iter("primitive"):
+        if is_stopped:
+            _remove_conflicts(cib, primitive, "target-role", "Started")
+        else:
+            override_attribute(cib, primitive.get("id", ""), "target-role", "Started")
+        if primitive.get("id") == member:
+            return
+
+
+def list_monitors(primitive: Element, *, promoted: bool) -> list[Element]:
+    """Return the recurring monitors for a running instance. Only one with the promoted role watches a primary."""
+    return [
+        op
+        for op in _iter_monitors(primitive)
+        if op.get("role") != "Stopped" and is_promoted_role(op.get("role", "")) == promoted
+    ]
+
+
+def is_enabled(op: Element) -> bool:
+    return is_true(op.get("enabled") or read_attribute(op, "enabled") or "true")
+
+
+def enable_monitors(cib: Element, resource: str) -> None:
+    """Enable the recurring monitors of a resource and its members, which `pcs resource unmanage --monitor` disables."""
+    element = index_resources(cib).get(resource)
+    for primitive in element.iter("primitive") if element is not None else ():
+        for op in _iter_monitors(primitive):
+            if not is_enabled(op):
+                op.attrib.pop("enabled", None)
+                for attribute_set, pair in list(_iter_pairs(op, "enabled")):
+                    attribute_set.remove(pair)
+
+
+def _remove_conflicts(cib: Element, element: Element, name: str, value: str) -> None:
+    for attribute_set, pair in list(_iter_pairs(element, name)):
+        if not _is_equal(name, pair.get("value", ""), value):
+            attribute_set.remove(pair)
+            if not len(attribute_set) and cib.find(f".//*[@id-ref='{attribute_set.get('id')}']") is None:
+                element.remove(attribute_set)
+
+
+def _iter_monitors(primitive: Element) -> Iterator[Element]:
+    return (
+        op for op in primitive.iterfind("operations/op[@name='monitor']") if op.get("interval") not in _PROBE_INTERVALS
+    )
+
+
+def _iter_pairs(element: Element, name: str) -> Iterator[tuple[Element, Element]]:
+    return ((item, pair) for item, pair in attributes.iter_pairs(element) if pair.get("name") == name)
+
+
+def _is_equal(name: str, first: str, second: str) -> bool:
+    return first.lower() == second.lower() if name == "target-role" else is_true(first) == is_true(second)

@@ -1,0 +1,474 @@
+"""Build the status and the alarms of each top-level primitive, group, clone or bundle in crm_mon's output.
+
+A clone or bundle consists of instances, each with one or more resources. Their names are NAME@NODE. An instance that is
+missing is listed too: under the node that lacks it or, if it could run on one of several, as NAME@NUMBER.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from xml.etree.ElementTree import Element
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from hbcore.api.errors import make_message
+from hbcore.api.schema import (
+    Alarm,
+    CloneInstance,
+    GroupState,
+    GroupStatus,
+    Message,
+    MonitorGap,
+    Protection,
+    ResourceStatus,
+)
+from hbcore.config.parsers.haresources import is_secret
+from hbcore.messages.coded_text import coded
+from hbcore.pacemaker.cib import meta
+from hbcore.pacemaker.cib.constraints import MOVE_ID_PREFIX, LocationConstraint, is_promoted_role, parse_score
+from hbcore.pacemaker.history import OperationRecord, parse_int
+from hbcore.pacemaker.snapshot import PacemakerSnapshot
+from hbcore.pacemaker.stop_reasons import (
+    StopCauses,
+    collect_stop_causes,
+    explain_stopped,
+    explain_unpromoted,
+    strip_clone_suffix,
+)
+from hbcore.redact import mask_secrets
+
+STONITH_PREFIX = "stonith:"
+MAX_DETAIL_CHARS = 200
+INFINITY = 1_000_000  # Pacemaker's INFINITY; a single fatal failure sets the fail count to it
+UNPROMOTED_ROLES = ("unpromoted", "slave")  # Pacemaker 2.1 renamed the roles
+STATE_PRECEDENCE: tuple[GroupState, ...] = ("blocked", "failed", "stopping", "starting")
+PENDING_STATES: Mapping[str, GroupState] = {  # by the role that crm_mon shows during an operation
+    "starting": "starting",
+    "promoting": "starting",
+    "migrating": "starting",
+    "stopping": "stopping",
+    "demoting": "stopping",
+}
+
+
+class ResourceContext(Struct, frozen=True):
+    """Lookup tables for building the status of resources. Unless noted, the mappings are keyed by resource name."""
+
+    at: float
+    operations: Mapping[str, list[OperationRecord]]
+    causes: StopCauses
+    definitions: Mapping[str, Element]  # from the CIB
+    fail_counts: Mapping[str, dict[str, int]]  # resource -> node -> count
+    node_flags: Mapping[str, frozenset[str]]  # by node
+    node_attributes: Mapping[str, Mapping[str, str]]  # by node
+    clone_hosts: Sequence[str]  # all nodes except those that are the containers of bundles
+
+
+def collect_context(snapshot: PacemakerSnapshot, operations: Sequence[OperationRecord], at: float) -> ResourceContext:
+    by_resource: dict[str, list[OperationRecord]] = {}
+    for record in operations:
+        by_resource.setdefault(strip_clone_suffix(record.resource), []).append(record)
+    flags, bundled = snapshot.list_node_flags(), snapshot.mon.iterfind("resources/bundle/replica/resource")
+    containers = {resource.get("id") for resource in bundled}
+    return ResourceContext(
+        at,
+        by_resource,
+        collect_stop_causes(snapshot, operations, at),
+        meta.index_resources(snapshot.cib),
+        _parse_fail_counts(snapshot.mon),
+        flags,
+        snapshot.list_node_attributes(),
+        [node for node in flags if node not in containers],
+    )
+
+
+def build_group(item: Element, context: ResourceContext) -> tuple[GroupStatus, list[Alarm]]:
+    """Return the status and the alarms of one child of crm_mon's `resources` element."""
+    name, elements = item.get("id", ""), list(item.iter("resource"))
+    group = GroupStatus(
+        name=name,
+        state="stopped",
+        node=None,
+        kind=_classify_group(item),
+        prefer=[],
+        protection=Protection(level="full", gaps=[]),
+        reasons=[],
+        resources=[],
+        target_state="stopped" if elements and all(map(_is_disabled, elements)) else "started",
+        failback="",
+    )
+    alarms: list[Alarm] = []
+    if item.tag in ("clone", "bundle"):
+        group, alarms = _add_instances(group, item, context)
+    else:
+        group = _add_members(group, item, context)
+    if _is_unmanaged(item, context) and not any(resource.state == "blocked" for resource in group.resources):
+        blocker = make_message("failover-unmanaged", group=name) if group.state == "started" else None
+        group = replace(group, reasons=[make_message("pcmk-group-unmanaged"), *group.reasons], failover_blocker=blocker)
+    unwatched = dict.fromkeys(get_resource_id(entry) for entry in group.resources if entry.monitor == "disabled")
+    if unwatched:
+        text = coded("pcmk-alarm-monitor-disabled", resources=", ".join(unwatched), group=name)
+        alarms.append(Alarm(code="pcmk-monitor-disabled", text=text, since=context.at, subject=name))
+    return replace(group, since=max((entry.since or 0.0 for entry in group.resources), default=0.0) or None), alarms
+
+
+def get_resource_id(resource: ResourceStatus) -> str:
+    """Return the ID of a resource in the CIB: `db` for the clone instance `db@node1`."""
+    return resource.name.partition("@")[0]
+
+
+def _classify_group(item: Element) -> str:
+    if item.get("resource_agent", "").startswith(STONITH_PREFIX):
+        return "fencing"
+    return "promotable" if item.get("multi_state") == "true" else item.tag
+
+
+def _is_disabled(resource: Element) -> bool:
+    return resource.get("target_role", "").lower() == "stopped"
+
+
+def _is_unmanaged(item: Element, context: ResourceContext) -> bool:
+    """True if the item is unmanaged, or one of its members is for another reason than its node's maintenance."""
+    return item.get("managed") == "false" or any(
+        member.get("managed") == "false"
+        and member.get("orphaned") != "true"
+        and "maintenance" not in context.node_flags.get(_get_node(member) or "", ())
+        for member in item.iter("resource")
+    )
+
+
+def _combine_states(members: Sequence[ResourceStatus], default: GroupState) -> GroupState:
+    states = {member.state for member in members}
+    return next((state for state in STATE_PRECEDENCE if state in states), default)
+
+
+# -- Groups and primitives ---------------------------------------------------------------------------------------------
+
+
+def _add_members(group: GroupStatus, item: Element, context: ResourceContext) -> GroupStatus:
+    """Complete the status of a group or a standalone primitive. It is started if all enabled members are."""
+    members = _build_members(item, [], context)
+    if group.target_state == "stopped":
+        members = [replace(member, disabled=False) for member in members]
+    is_started = {member.state for member in members if not member.disabled} == {"started"}
+    nodes = list(dict.fromkeys(member.node for member in members if member.node))
+    first_stopped = next((member for member in members if not member.node and member.reasons), None)
+    return replace(
+        group,
+        state=_combine_states([m for m in members if m.node or not m.disabled], "started" if is_started else "stopped"),
+        node=nodes[0] if len(nodes) == 1 else None,
+        prefer=_list_preferred_nodes(context.causes.locations.get(group.name, ())),
+        reasons=first_stopped.reasons[:1] if first_stopped is not None else [],
+        resources=[replace(member, reasons=[]) if member is first_stopped else member for member in members],
+    )
+
+
+def _build_members(item: Element, parents: list[str], context: ResourceContext, host: str = "") -> list[ResourceStatus]:
+    """Build the status of the resources in a group, in one instance, or of a single one.
+
+    The members of a group start in order, so those after a stopped one wait for it, and those after a disabled one are
+    disabled too. `host` is the node of the instance, if any.
+    """
+    is_group = item.tag == "group"
+    parents = [strip_clone_suffix(item.get("id", "")), *parents] if is_group else parents
+    members: list[ResourceStatus] = []
+    predecessor, is_disabled = "", False
+    for element in item.iter("resource"):
+        member = _build_resource(element, parents, context, host, predecessor)
+        is_disabled = _is_disabled(element) or (is_group and is_disabled)
+        members.append(replace(member, disabled=is_disabled and not member.node))
+        if is_group and not member.node:
+            predecessor = predecessor or member.name
+    return members
+
+
+def _list_preferred_nodes(locations: Sequence[LocationConstraint]) -> list[str]:
+    preferences = [
+        location
+        for location in locations
+        if location.score > 0
+        and not location.id.startswith(MOVE_ID_PREFIX)
+        and not (location.promoted or location.conditional)
+    ]
+    return list(dict.fromkeys(item.node for item in sorted(preferences, key=lambda item: -item.score)))
+
+
+# -- Clones and bundles ------------------------------------------------------------------------------------------------
+
+
+def _add_instances(group: GroupStatus, item: Element, context: ResourceContext) -> tuple[GroupStatus, list[Alarm]]:
+    """Complete the status of a clone or bundle, and return it with its alarms.
+
+    It is started if at least one instance is, but blocked if it should have a primary and has none.
+    """
+    promoted_max = _read_promoted_max(group, context)
+    placements: list[CloneInstance] = []
+    resources: list[ResourceStatus] = []
+    instances = [child for child in item if child.tag in ("resource", "group", "replica")]
+    for instance in instances:
+        if host := _get_host(instance):
+            members = _build_members(instance, [group.name], context, host)
+            placement = _build_placement(instance, host, members, context, is_promotable=promoted_max is not None)
+            placements.append(placement)
+            resources += [_add_role(member, placement) for member in _add_suffix(members, host)]
+    wanted, missing = _list_missing(item, instances, [placement.node for placement in placements], context)
+    active = [member for member in resources if member.node]
+    for instance, host, suffix in missing:
+        resources += _add_suffix(_build_members(instance, [group.name], context, host), suffix)
+    is_wanted = group.target_state == "started"
+    resources = [replace(member, disabled=member.disabled and is_wanted) for member in _number_duplicates(resources)]
+    started = [placement for placement in placements if placement.state == "started"]
+    nodes = [p.node for p in placements if p.role == "promoted"] or list(dict.fromkeys(p.node for p in placements))
+    reasons = [member.reasons[0] for member in resources if not member.node and member.reasons]
+    group = replace(
+        group,
+        state=_combine_states(active or resources, "started" if started else "stopped"),
+        node=nodes[0] if len(nodes) == 1 else None,
+        placements=placements,
+        instances=wanted,
+        promoted_max=promoted_max or 0,
+        resources=resources,
+        target_state=group.target_state if wanted else "stopped",
+    )
+    if not started:
+        return replace(group, reasons=[_explain_no_instance(group, context, reasons)] if reasons else []), []
+    alarms = []
+    # A node that is offline, in standby or in maintenance is reported itself, so its instance needs no alarm.
+    flags = [context.node_flags[node] for node in context.clone_hosts]
+    usable = sum("online" in item and item.isdisjoint(("standby", "maintenance")) for item in flags)
+    is_wanted = is_wanted and group.state == "started"
+    if is_wanted and len(started) < (wanted if item.get("unique") == "true" else min(wanted, usable)):
+        reason = reasons[0].coded if reasons else ""
+        text = coded("pcmk-alarm-instances", group=group.name, running=len(started), wanted=wanted, reason=reason)
+        alarms.append(Alarm(code="pcmk-instances", text=text, since=context.at, subject=group.name))
+    if is_wanted and (alarm := _check_primaries(group, item, context)) is not None:
+        alarms.append(alarm)
+        reasons = [Message(code=alarm.code, text=alarm.coded)]
+        group = replace(group, state="blocked" if alarm.severity == "critical" else "started", reasons=reasons)
+    return group, alarms
+
+
+def _explain_no_instance(group: GroupStatus, context: ResourceContext, reasons: Sequence[Message]) -> Message:
+    """Return why a clone runs nowhere. `reasons` are those of its stopped resources, which are each for one node."""
+    if group.placements or group.kind == "bundle" or group.target_state == "stopped":
+        return reasons[0]
+    names = [*dict.fromkeys(map(get_resource_id, group.resources)), group.name]
+    return explain_stopped(context.causes, names)
+
+
+def _get_node(resource: Element) -> str | None:
+    return next((node.get("name", "") for node in resource.iterfind("node")), None)
+
+
+def _get_host(instance: Element) -> str:
+    """Return the node of an instance, or "" if none of its resources is active.
+
+    In a bundle, that is the container's node. The resource inside it runs on a guest node, which has the name of the
+    replica's connection resource.
+    """
+    guests = {member.get("id") for member in instance} if instance.tag == "replica" else set()
+    return next((name for node in instance.iter("node") if (name := node.get("name", "")) not in guests), "")
+
+
+def _list_missing(
+    item: Element, instances: Sequence[Element], hosts: Sequence[str], context: ResourceContext
+) -> tuple[int, list[tuple[Element, str, str]]]:
+    """Return the number of instances that should run, and each missing one with its node, if known, and name suffix.
+
+    crm_mon lists clone-max instances, but a node runs only one instance of an anonymous clone.
+    """
+    configured = [child for child in instances if not any(m.get("orphaned") == "true" for m in child.iter("resource"))]
+    stopped = [instance for instance in configured if not _get_host(instance)]
+    if item.tag == "bundle" or item.get("unique") == "true":
+        return len(configured), [(instance, "", str(instances.index(instance))) for instance in stopped]
+    wanted, free = min(len(configured), len(context.clone_hosts)), [n for n in context.clone_hosts if n not in hosts]
+    stopped = stopped[: max(0, wanted - len(hosts))]
+    if len(stopped) >= len(free):
+        return wanted, [(instance, node, node) for instance, node in zip(stopped, free, strict=False)]
+    return wanted, [(instance, "", str(number)) for number, instance in enumerate(stopped, len(hosts))]
+
+
+def _add_suffix(members: Sequence[ResourceStatus], suffix: str) -> list[ResourceStatus]:
+    return [replace(member, name=f"{member.name}@{suffix}") for member in members]
+
+
+def _number_duplicates(resources: Sequence[ResourceStatus]) -> Iterator[ResourceStatus]:
+    """Make the names unique. A node may run several instances of a globally unique clone."""
+    seen: Counter[str] = Counter()
+    for resource in resources:
+        seen[resource.name] += 1
+        yield resource if seen[resource.name] == 1 else replace(resource, name=f"{resource.name}@{seen[resource.name]}")
+
+
+def _build_placement(
+    instance: Element, host: str, members: Sequence[ResourceStatus], context: ResourceContext, *, is_promotable: bool
+) -> CloneInstance:
+    elements = list(instance.iter("resource"))
+    is_complete = all(member.state == "started" or member.disabled for member in members)
+    state = _combine_states([member for member in members if member.node], "started" if is_complete else "stopped")
+    if not is_promotable:
+        return CloneInstance(node=host, state=state)
+    # In a cloned group, all members must be promoted. In a bundle, only the resource in the container can be.
+    promoted = [is_promoted_role(element.get("role", "")) for element in elements if _get_node(element)]
+    is_promoted = any(promoted) if instance.tag == "replica" else all(promoted)
+    scores = [score for element in elements if (score := _read_promotion_score(element, host, context)) is not None]
+    return CloneInstance(
+        node=host,
+        role="promoted" if is_promoted else "unpromoted",
+        state=state,
+        promotion_score=sum(scores) if scores else None,
+    )
+
+
+def _read_promotion_score(resource: Element, host: str, context: ResourceContext) -> int | None:
+    """Return the score that the agent has set with `crm_attribute --promotion`, or None."""
+    name = resource.get("id", "")
+    for node in (_get_node(resource) or host, host):
+        for key in (f"master-{name}", f"master-{strip_clone_suffix(name)}"):
+            if (value := context.node_attributes.get(node, {}).get(key)) is not None:
+                return int(max(-INFINITY, min(INFINITY, parse_score(value))))
+    return None
+
+
+def _add_role(member: ResourceStatus, placement: CloneInstance) -> ResourceStatus:
+    if not placement.role or not member.node:
+        return member
+    score = placement.promotion_score
+    return replace(member, detail=coded(f"pcmk-role-{placement.role}", score="-" if score is None else score))
+
+
+def _read_promoted_max(group: GroupStatus, context: ResourceContext) -> int | None:
+    """Return how many instances may be promoted, or None if the clone or bundle is not promotable."""
+    definition = context.definitions.get(group.name, Element("none"))
+    if group.kind == "promotable":
+        return max(0, parse_int(meta.read_attribute(definition, "promoted-max", "master-max") or "1"))
+    values = (item.get(key) for item in definition for key in ("promoted-max", "masters") if group.kind == "bundle")
+    return max(map(parse_int, values), default=0) or None
+
+
+def _check_primaries(group: GroupStatus, item: Element, context: ResourceContext) -> Alarm | None:
+    """Return an alarm if fewer instances are promoted than could be. It is critical if there is no primary at all."""
+    started = [placement for placement in group.placements if placement.state == "started"]
+    count, wanted = sum(placement.role == "promoted" for placement in started), min(group.promoted_max, len(started))
+    if count >= wanted:
+        return None
+    if any(element.get("target_role", "").lower() in UNPROMOTED_ROLES for element in item.iter("resource")):
+        text = coded("pcmk-alarm-demoted", group=group.name)
+        return Alarm(code="pcmk-demoted", text=text, since=context.at, subject=group.name)
+    names = [
+        group.name,
+        *dict.fromkeys(
+            strip_clone_suffix(part.get("id", ""))
+            for part in item.iterfind(".//*[@id]")
+            if part.tag in ("group", "resource")
+        ),
+    ]
+    scores = {placement.node: placement.promotion_score for placement in started if placement.role != "promoted"}
+    reason = explain_unpromoted(context.causes, names, scores).coded
+    if count:
+        text = coded("pcmk-alarm-few-primaries", group=group.name, count=count, wanted=wanted, reason=reason)
+        return Alarm(code="pcmk-few-primaries", text=text, since=context.at, subject=group.name)
+    text = coded("pcmk-alarm-no-primary", group=group.name, reason=reason)
+    return Alarm(code="pcmk-no-primary", text=text, since=context.at, subject=group.name, severity="critical")
+
+
+# -- Resources ---------------------------------------------------------------------------------------------------------
+
+
+def _build_resource(
+    item: Element, parents: list[str], context: ResourceContext, host: str, predecessor: str
+) -> ResourceStatus:
+    """Build the status of one resource.
+
+    Args:
+        item: crm_mon's element.
+        parents: The enclosing group, clone or bundle, outermost last.
+        context: The lookup tables.
+        host: The node of the clone instance that it belongs to, or "".
+        predecessor: An earlier member of its group that is not running, or "".
+    """
+    name, nodes = strip_clone_suffix(item.get("id", "")), [node.get("name", "") for node in item.iterfind("node")]
+    node = nodes[0] if nodes else None
+    scope = node or host or None
+    fail_count = sum(count for failed, count in context.fail_counts.get(name, {}).items() if scope in (None, failed))
+    operations = [op for op in context.operations.get(name, ()) if scope in (None, op.node)]
+    primitive = context.definitions.get(name)
+    state = _derive_state(item, bool(nodes), fail_count)
+    last_failure = [op for op in operations if op.outcome == "failed"][-1:]
+    code = "pcmk-failed-before" if state == "started" else "pcmk-op-failed"
+    reasons = [make_message(code, task=op.task, node=op.node, reason=op.reason) for op in last_failure]
+    if len(nodes) > 1:
+        state = "failed" if state == "started" else state
+        reasons = [make_message("pcmk-why-multiple-active", nodes=", ".join(nodes))]
+    elif item.get("orphaned") == "true":
+        reasons = [make_message("pcmk-why-orphan", name=name)]
+    elif state == "blocked":
+        reasons = [make_message("pcmk-why-blocked", name=name, reason=last_failure[0].reason if last_failure else "-")]
+    elif "unclean" in context.node_flags.get(node or "", ()):
+        reasons = [make_message("pcmk-why-unclean", node=node)]
+    elif node is None and state != "starting":
+        waits_for = predecessor if state == "stopped" else ""
+        reasons = [explain_stopped(context.causes, [name, *parents], waits_for, host)]
+        if _is_disabled(item) and context.causes.stopped.isdisjoint([name, *parents]):
+            reasons = [make_message("pcmk-why-stopped-indirectly", name=name)]
+    monitor = _classify_monitor(item, primitive, context) if state == "started" else ""
+    return ResourceStatus(
+        name=name,
+        agent=item.get("resource_agent", ""),
+        state=state,
+        node=node,
+        failcount=fail_count,
+        detail=_format_detail(primitive),
+        since=max((op.at for op in operations), default=None),
+        reasons=[*reasons, *([make_message(f"pcmk-monitor-{monitor}")] if monitor else [])],
+        monitor=monitor,
+    )
+
+
+def _classify_monitor(item: Element, primitive: Element | None, context: ResourceContext) -> MonitorGap:
+    """Return `ResourceStatus.monitor` for a running resource. Pacemaker monitors a bundle's own resources itself."""
+    if primitive is None:
+        return ""
+    sources = primitive, context.definitions.get(primitive.get("template", ""), Element("none"))
+    is_promoted = is_promoted_role(item.get("role", ""))
+    monitors = [op for source in sources for op in meta.list_monitors(source, promoted=is_promoted)]
+    if not all(map(meta.is_enabled, monitors)):
+        return "disabled"
+    is_shared = primitive.find("operations[@id-ref]") is not None
+    return "" if monitors or is_shared or item.get("resource_agent", "").startswith(STONITH_PREFIX) else "missing"
+
+
+def _derive_state(item: Element, running: bool, fail_count: int) -> GroupState:
+    if item.get("blocked") == "true":
+        return "blocked"
+    if pending := PENDING_STATES.get(item.get("role", "").lower()):
+        return pending
+    if item.get("failed") == "true":
+        return "failed"
+    if running:
+        return "started"
+    return "failed" if fail_count else "stopped"
+
+
+def _format_detail(primitive: Element | None) -> str:
+    """Return the first parameter that is not a secret, with embedded passwords masked.
+
+    The first parameter is usually the most informative: an address, a device or a file.
+    """
+    pairs = primitive.iterfind("instance_attributes/nvpair") if primitive is not None else ()
+    values = (pair.get("value", "") for pair in pairs if not is_secret(f"{pair.get('name')}="))
+    return mask_secrets(next(values, ""))[:MAX_DETAIL_CHARS]
+
+
+def _parse_fail_counts(mon: Element) -> dict[str, dict[str, int]]:
+    """Return the fail counts by resource and node. INFINITY counts as one failure."""
+    counts: dict[str, dict[str, int]] = {}
+    for node in mon.iterfind("node_history/node"):
+        for entry in node.iterfind("resource_history[@fail-count]"):
+            count = parse_int(entry.get("fail-count"))
+            counts.setdefault(strip_clone_suffix(entry.get("id", "")), {})[node.get("name", "")] = (
+                count if count < INFINITY else 1
+            )
+    return counts

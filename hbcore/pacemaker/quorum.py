@@ -1,0 +1,75 @@
+"""Report and forecast quorum with Corosync's own numbers (votequorum(5)).
+
+The required number of votes is never computed here: it depends on two_node, last_man_standing, a quorum device and the
+votes of each node. Only root can read these numbers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from msgspec import Struct
+
+from hbcore.api.errors import make_message
+from hbcore.api.schema import Message, Quorum
+from hbcore.pacemaker.history import parse_int
+from hbcore.pacemaker.snapshot import PacemakerSnapshot
+
+
+class QuorumForecast(Struct, frozen=True):
+    """Whether the remaining nodes have quorum after others are lost, and the explanation for a plan."""
+
+    is_kept: bool
+    message: Message
+
+
+def build_quorum(snapshot: PacemakerSnapshot) -> Quorum:
+    """Return the current quorum. Without Corosync's numbers, it has Pacemaker's verdict and one vote for each node."""
+    corosync, members = snapshot.corosync, _list_members(snapshot)
+    dc, options = snapshot.mon.find("summary/current_dc"), snapshot.mon.find("summary/cluster_options")
+    by_pacemaker = dc is not None and dc.get("with_quorum") == "true"
+    return Quorum(
+        quorate=corosync["Quorate"] == "Yes" if "Quorate" in corosync else by_pacemaker,
+        votes=parse_int(corosync.get("Total votes")) or len(members),
+        expected=parse_int(corosync.get("Expected votes")) or len(snapshot.mon.findall("nodes/node[@type='member']")),
+        needed=parse_int(corosync.get("Quorum", "").partition(" ")[0]),  # "2 Activity blocked"
+        mode=options.get("no-quorum-policy", "") if options is not None else "",
+    )
+
+
+def forecast_quorum(snapshot: PacemakerSnapshot, lost: Collection[str]) -> QuorumForecast:
+    """Predict the quorum after these nodes fail at once. A quorum device is assumed to vote for the remaining nodes."""
+    quorum, members = build_quorum(snapshot), _list_members(snapshot)
+    remaining = {node_id for name, node_id in members.items() if name not in lost}
+    if not quorum.needed:
+        return QuorumForecast(quorum.quorate and bool(remaining), make_message("pcmk-quorum-unknown"))
+    lost_votes = sum(_get_votes(snapshot, members[name]) for name in members.keys() & set(lost))
+    left = quorum.votes - lost_votes if remaining else 0
+    if left >= quorum.needed and quorum.quorate:
+        return QuorumForecast(True, make_message("pcmk-quorum-kept", left=left, needed=quorum.needed))
+    if quorum.quorate and 2 * left == quorum.expected and _find_tie_breaker(snapshot, members.values()) in remaining:
+        return QuorumForecast(True, make_message("pcmk-quorum-tie"))
+    return QuorumForecast(False, make_message("pcmk-quorum-lost", left=left, needed=quorum.needed, policy=quorum.mode))
+
+
+def _list_members(snapshot: PacemakerSnapshot) -> dict[str, int]:
+    """Return the Corosync node ID of each online cluster node. Remote and guest nodes do not vote."""
+    nodes = snapshot.mon.iterfind("nodes/node[@type='member'][@online='true']")
+    return {node.get("name", ""): parse_int(node.get("id")) for node in nodes}
+
+
+def _get_votes(snapshot: PacemakerSnapshot, node_id: int) -> int:
+    for key, value in snapshot.corosync.items():
+        if key.startswith("nodelist.node.") and key.endswith(".nodeid") and value == str(node_id):
+            return parse_int(snapshot.corosync.get(key.removesuffix("nodeid") + "quorum_votes", "1"))
+    return 1
+
+
+def _find_tie_breaker(snapshot: PacemakerSnapshot, node_ids: Collection[int]) -> int | None:
+    """Return the ID of the node whose half keeps quorum in an even split, or None without auto_tie_breaker."""
+    if "AutoTieBreaker" not in snapshot.corosync.get("Flags", ""):
+        return None
+    choice = snapshot.corosync.get("quorum.auto_tie_breaker_node", "lowest")
+    if choice in ("lowest", "highest"):
+        return (min if choice == "lowest" else max)(node_ids, default=None)
+    return next((node_id for node_id in map(parse_int, choice.split()) if node_id in node_ids), None)
