@@ -13,7 +13,7 @@ import os
 import subprocess
 import time
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 from xml.etree.ElementTree import Element
 
@@ -220,12 +220,21 @@ class PacemakerBackend:
         self._unfinished_moves &= self._submitted.keys()
         return self._last_command_id
 
-    async def wait_for_group_change(self, group: str, timeout_s: float) -> SettleResult:
-        """Like `wait_settled`, for a change of a group's definition that has just been written to the CIB."""
-        goal = postconditions.define_goal(Action(verb=GROUP_CHANGE_VERB, group=group), self._observation)
-        return await self.wait_settled(
-            self._register_goal(goal if group else replace(goal, running=frozenset())), timeout_s
-        )
+    async def wait_for_config_change(
+        self, group: str, effects: Sequence[schema.PlannedEffect], timeout_s: float
+    ) -> SettleResult:
+        """Like `wait_settled`, for a change that has just been written to the CIB.
+
+        Args:
+            group: The group that was changed, or "" for a deletion or a setting.
+            effects: Those of the preview. Whatever they start or move must run afterward.
+            timeout_s: How long to wait.
+        """
+        goal = postconditions.define_goal(Action(verb=GROUP_CHANGE_VERB, group=group), self._observation, effects)
+        if not group:  # the change may stop groups on purpose, and only its effects tell what to wait for
+            planned = postconditions.list_planned_groups(self._observation, effects)
+            goal = replace(goal, action=replace(goal.action, group=None if effects else ""), running=planned)
+        return await self.wait_settled(self._register_goal(goal), timeout_s)
 
     async def request_exclusion(self, params: schema.ExclusionParams) -> schema.ExclusionAnswer:
         return schema.ExclusionAnswer(result="refused")  # Pacemaker has its own handler, crm-fence-peer.sh

@@ -44,13 +44,12 @@ def define_goal(action: Action, before: Observation, effects: Iterable[PlannedEf
     It covers the action's group, or else the groups that ran before, and whatever the plan starts or moves. A group
     that was already down does not make an unrelated command fail.
     """
-    planned = {name for effect in effects if effect.kind in ("start", "move") for name in effect.subject.split(", ")}
     running = {
         group.name
         for group in before.status.groups
-        if (not action.group and group.state == "started" and group.kind != "fencing")
-        or planned & {group.name, *map(get_resource_id, group.resources)}
+        if not action.group and group.state == "started" and group.kind != "fencing"
     }
+    running |= list_planned_groups(before, effects)
     running |= {action.group} if action.group else set()
     target = before.find_group(action.group)
     active = frozenset(
@@ -61,6 +60,14 @@ def define_goal(action: Action, before: Observation, effects: Iterable[PlannedEf
         (*history.parse_fence_history(before.snapshot.mon), *operations)
     )
     return ActionGoal(action, frozenset(() if action.verb in _PASSIVE_VERBS else running), active, records)
+
+
+def list_planned_groups(cluster: Observation, effects: Iterable[PlannedEffect]) -> frozenset[str]:
+    """Return the groups in which these effects start or move a resource."""
+    planned = {name for effect in effects if effect.kind in ("start", "move") for name in effect.subject.split(", ")}
+    return frozenset(
+        group.name for group in cluster.status.groups if planned & {group.name, *map(get_resource_id, group.resources)}
+    )
 
 
 def find_unmet(goal: ActionGoal, now: Observation) -> list[Message]:

@@ -30,6 +30,7 @@ from hbcore.api.schema import (
 from hbcore.messages.coded_text import coded
 from hbcore.pacemaker import history
 from hbcore.pacemaker.cib import constraints
+from hbcore.pacemaker.cib.attributes import MANAGED_PROPERTIES
 from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, MOVE_ID_PREFIX
 from hbcore.pacemaker.group_status import (
     MAX_DETAIL_CHARS,
@@ -261,7 +262,7 @@ def _build_settings(cib: Element, corosync: Mapping[str, str]) -> Iterator[Effec
     yield EffectiveSetting(option="deadtime", value=f"{token} ms", source="file")
     for pair in cib.iterfind("configuration/crm_config/cluster_property_set/nvpair"):
         name = pair.get("name", "")
-        if name not in ("dc-version", "cluster-infrastructure", "cluster-name", "last-lrm-refresh", "have-watchdog"):
+        if name not in MANAGED_PROPERTIES:
             yield EffectiveSetting(option=name, value=pair.get("value", ""), source="file")
     for ticket in cib.iterfind("status/tickets/ticket_state"):
         value = "granted" if constraints.is_ticket_granted(ticket) else "not granted"

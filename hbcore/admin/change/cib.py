@@ -135,7 +135,9 @@ async def _apply_change(
         return result
     on_progress(make_message("pcmk-awaiting-transition"))
     try:
-        settled = await (await PacemakerBackend.create()).wait_for_group_change(group, SETTLE_TIMEOUT_S)
+        settled = await (await PacemakerBackend.create()).wait_for_config_change(
+            group, change.effects, SETTLE_TIMEOUT_S
+        )
     except ControlError as error:
         return replace(result, refusal=error.message)
     if not settled.ok:

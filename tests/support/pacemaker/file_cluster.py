@@ -29,7 +29,9 @@ WRAPPER = """#!/bin/sh
 [ -z "$CIB_file" ] || exec {tool} "$@"
 export CIB_file={cib}
 {tool} "$@" || exit
-[ "$1" != --patch ] || {simulate} --xml-file {cib} --simulate --save-output {cib} >/dev/null
+[ "$1" != --patch ] || {simulate} --xml-file {cib} --simulate $(cat {cib}.options) --save-output {cib} >/dev/null
+[ "$1" != --patch ] || [ ! -s {cib}.options ] || {simulate} --xml-file {cib} --simulate --save-output {cib} >/dev/null
+exit 0
 """
 CIB = """<cib crm_feature_set="3.16.1" validate-with="{schema}" epoch="1" num_updates="0" admin_epoch="0"
  have-quorum="1" dc-uuid="1"><configuration>
@@ -67,6 +69,7 @@ class FileCluster:
             CIB.format(schema=schema, nodes=nodes, states=states, resources=resources, constraints=constraints)
         )
         self.run("crm_simulate", "--xml-file", str(self.path), "--simulate", "--save-output", str(self.path))
+        Path(f"{self.path}.options").touch()
         (folder / "bin").mkdir()
         for name in (*TOOLS, *COROSYNC_TOOLS):
             script = WRAPPER.format(tool=shutil.which(name), cib=self.path, simulate=shutil.which("crm_simulate"))
@@ -112,6 +115,10 @@ class FileCluster:
             code = error.code
         assert self.path.read_text() == before
         return code
+
+    def fail_operation(self, key: str) -> None:
+        """Let an operation such as "web_start_0" fail in later transitions, with an error that rules out all nodes."""
+        Path(f"{self.path}.options").write_text(" ".join(f"--op-fail {key}@{node}=6" for node in NODES))
 
     def is_unchanged_by(self, line: str) -> bool:
         return self.hbctl(f"{line} --dry-run") == 0 and not self.previewed.changed

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from hbcore.api.requests.config import ListSettings, ShowConfig
 from hbcore.api.requests.constraint import ListConstraints
@@ -166,3 +167,11 @@ def test_properties_defaults_and_node_attributes(tmp_path: Path, monkeypatch: py
         "reboot",
     )
     assert c.query(ShowConfig()).files["operation defaults"] == b"timeout=90s"
+
+
+def test_setting_succeeds_only_if_its_preview_comes_true(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    c = FileCluster(tmp_path, monkeypatch, "", WEB)
+    c.context = replace(c.context, wait=True)
+    assert [kind for kind, _, _ in list_effects(c.change("config set symmetric-cluster false"))] == ["stop"]
+    c.fail_operation("web_start_0")
+    assert c.hbctl("config set symmetric-cluster --unset") == 1 and not c.locate("web")
