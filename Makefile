@@ -89,7 +89,7 @@ kernel61: ## test the guard on Debian 12's kernel in an emulated machine; writes
 	@$(BIN)/python -m tests.tools.kernel61
 
 debian13: ## run the Pacemaker tests against Debian 13's Pacemaker; writes build/measurements/debian13.txt (root; 6 min)
-	@scripts/setup test
+	@scripts/setup clean-systems
 	@$(BIN)/python -m tests.tools.debian13
 
 deb rpm: ## build the Debian/Ubuntu or Red Hat package in dist/
@@ -97,7 +97,7 @@ deb rpm: ## build the Debian/Ubuntu or Red Hat package in dist/
 	@$(BIN)/python scripts/package.py $@
 
 installed: ## install, run, upgrade and remove the packages on clean systems (ARGS=deb or rpm; root)
-	@scripts/setup test
+	@scripts/setup clean-systems
 	@$(BIN)/python -m tests.tools.installed $(ARGS)
 
 lint: ## ruff, mypy --strict and the import contracts

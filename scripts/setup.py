@@ -1,4 +1,4 @@
-"""Install what a make target needs: `setup.py venv|demo|test|pictures|bench|test-system|test-all`.
+"""Install what a make target needs: `setup.py LEVEL`, with a level of packages.apt.
 
 This script manages `.venv`, its stamp files, and the system packages in `packages.apt`. It uses only the standard
 library. If the setup is already complete, it returns within milliseconds. A failed run leaves neither a stamp nor the
@@ -26,7 +26,8 @@ from typing import IO, NoReturn
 
 ROOT = Path(__file__).resolve().parent.parent
 VENV = ROOT / ".venv"
-LEVELS = ("venv", "demo", "test", "pictures", "bench", "test-system", "test-all")  # each includes the earlier ones
+# Each level includes the earlier ones, except that "clean-systems" needs no servers and builds directly on "test".
+LEVELS = ("venv", "demo", "test", "pictures", "bench", "test-system", "clean-systems", "test-all")
 LOCK_FILES = dict.fromkeys(LEVELS[:2], "requirements.lock") | dict.fromkeys(LEVELS[2:], "requirements-dev.lock")
 SEARCH_PATH = os.pathsep.join([os.environ.get("PATH", os.defpath), "/usr/local/sbin", "/usr/sbin", "/sbin"])
 POLICY_PATH = Path("/usr/sbin/policy-rc.d")
@@ -85,11 +86,12 @@ def fail(message: str) -> NoReturn:
 
 def list_packages(level: str) -> list[AptPackage]:
     """Return the packages in packages.apt that `level` needs, in order. Raises ValueError for a malformed line."""
+    base = "test" if level == "clean-systems" else level
     packages = []
     for line in (ROOT / "packages.apt").read_text().splitlines():
         if line and not line.startswith("#"):
             name, program, min_level, purpose = line.split(maxsplit=3)
-            if LEVELS.index(min_level) <= LEVELS.index(level):
+            if min_level == level or LEVELS.index(min_level) <= LEVELS.index(base):
                 packages.append(AptPackage(name, program, min_level, purpose))
     return packages
 

@@ -7,7 +7,6 @@ goes to build/measurements/debian13.txt.
 from __future__ import annotations
 
 import re
-import shutil
 import subprocess
 import sys
 
@@ -68,9 +67,6 @@ exit "${failed:-0}"
 
 def main() -> int:
     if not (CHROOT / "usr/sbin/pacemakerd").exists():
-        if shutil.which("mmdebstrap") is None:
-            print("mmdebstrap is not installed. Run: apt-get install mmdebstrap", file=sys.stderr)
-            return 2
         CHROOT.parent.mkdir(exist_ok=True)
         packages = f"--include={','.join(PACKAGES)}"
         subprocess.run(["mmdebstrap", "--variant=minbase", packages, "trixie", str(CHROOT), MIRROR], check=True)

@@ -258,9 +258,5 @@ def check_removal(pair: Sequence[Container], network: Network, manager: PackageM
 
 
 if __name__ == "__main__":
-    kinds = sys.argv[1:] or list(PACKAGE_MANAGERS)
-    needed = {"mmdebstrap": "mmdebstrap"} | ({"rpmbuild": "rpm"} if "rpm" in kinds else {})
-    if missing := [package for program, package in needed.items() if shutil.which(program) is None]:
-        sys.exit(f"Required packages are missing. Run: apt-get install {' '.join(missing)}")
-    for kind in kinds:
+    for kind in sys.argv[1:] or PACKAGE_MANAGERS:
         main(kind)
