@@ -38,7 +38,7 @@ test-system: ## tier 2: databases, Pacemaker, sshd, guest kernels and more fault
 	@scripts/setup test-system
 	@$(PYTEST) -n 2 $(PARALLEL) $(REPORT) -m "system and not slow" $(ARGS)
 
-test-all: ## every test; resumes an unfinished run (ARGS=--fresh or --across-commits); see docs/internals/measurements/test-all.md
+test-all: ## every test; resumes an unfinished run (ARGS=--fresh or --across-commits); see docs/internals/verification/test-all.md
 	@scripts/setup test-all
 	@$(PYTEST) -n 2 $(PARALLEL) $(REPORT) -p tests.tools.resume $(ARGS)
 

@@ -5,7 +5,7 @@ few faults, repairs them, and waits for the database. A round fails if two insta
 database does not come back, or if a daemon logged a traceback. `--seed N` repeats a round's faults.
 
 Rounds are appended to build/measurements/chaos.jsonl, so an interrupted run resumes. Logs of failed rounds are saved
-next to it. docs/internals/measurements/chaos.md is replaced once the rounds add up to two hours.
+next to it. docs/internals/verification/chaos.md is replaced once the rounds add up to two hours.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from tests.support.paths import ROOT
 from tests.tools.digest import RAW_RESULTS, current_commit
 
 RESULTS = RAW_RESULTS / "chaos.jsonl"
-PAGE = ROOT / "docs/internals/measurements/chaos.md"
+PAGE = ROOT / "docs/internals/verification/chaos.md"
 FULL_RUN_MINUTES = 120
 FAULTS_PER_ROUND, RECOVERY_LIMIT_S = 5, 120
 ALL_FAIL_MODES = ("", "keep", "stop")  # "" is a round without health checks

@@ -26,7 +26,7 @@ from typing import Any
 import pytest
 
 JOURNAL = "build/test-all/journal.jsonl"
-SUMMARY = "docs/internals/measurements/test-all.md"
+SUMMARY = "docs/internals/verification/test-all.md"
 PROGRESS_INTERVAL_S = 60.0
 Entry = dict[str, Any]
 

@@ -2,7 +2,7 @@
 
     python -m tests.tools.soak.simulator [--runs N] [--fresh] [--processes N]
 
-The totals and their page in docs/internals/measurements are updated after each batch of 100 runs. An interrupted run
+The totals and their page in docs/internals/verification are updated after each batch of 100 runs. An interrupted run
 therefore resumes, even on another machine or a newer commit. Use --fresh after a change of the engine.
 """
 
@@ -24,7 +24,7 @@ from tests.support.paths import ROOT
 from tests.support.sim.health_observer import HealthObserver
 from tests.tools.digest import current_commit
 
-PAGE = ROOT / "docs/internals/measurements/simulator.md"
+PAGE = ROOT / "docs/internals/verification/simulator.md"
 TOTALS_FILE = PAGE.with_suffix(".json")
 RUNS, BATCH_SIZE = 10_000, 100
 GC_THRESHOLD = 200_000  # at the default, garbage collection takes a quarter of the time
