@@ -11,13 +11,17 @@ import json
 import os
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
+from hbcore.lab.machines import syscalls
+from hbcore.lab.machines.power_loss import shut_down_filesystems
 from hbcore.lab.machines.rootfs import list_python_dirs
 from tests.support.cluster.queries import until
 
@@ -108,7 +112,7 @@ class Network:
     def __init__(self, pid: int, directory: Path) -> None:
         self.prefix, self.directory = _enter_network(pid), directory
         self.containers: list[Container] = []
-        self._port_numbers = itertools.count()
+        self._pid, self._port_numbers = pid, itertools.count()
         subprocess.run([*self.prefix, "sh", "-ec", BRIDGE_SCRIPT], check=True)
 
     def add(self, base: Path = HOST_ROOT, device: str = "eth0") -> Container:
@@ -118,12 +122,23 @@ class Network:
         container.boot()
         return container
 
-    def connect(self, pid: int, number: int, device: str) -> None:
+    def connect(self, pid: int, number: int, device: str) -> str:
+        """Give the namespace of `pid` the interface of a node, and return the name of its port on the bridge."""
         port, mac = f"port{next(self._port_numbers)}", f"02:68:62:00:00:{number:02x}"
         plug = f"ip link add {port} type veth peer name {device} address {mac} netns {pid}"
         subprocess.run([*self.prefix, "sh", "-ec", f"{plug}; ip link set {port} master br0 up"], check=True)
         script = f"ip addr add {NET}.{number}/24 dev {device}; ip link set {device} up; ip link set lo up"
         subprocess.run([*_enter_network(pid), "sh", "-ec", f"{script}; ip route add default via {NET}.254"], check=True)
+        return port
+
+    def create_socket(self) -> socket.socket:
+        """Return a TCP socket in the bridge's namespace."""
+        pidfd = os.pidfd_open(self._pid)
+        try:
+            with ThreadPoolExecutor(1, initializer=syscalls.setns, initargs=(pidfd, syscalls.NEWNET)) as thread:
+                return thread.submit(socket.socket).result()
+        finally:
+            os.close(pidfd)
 
     def fetch_page(self) -> str:
         """Return the page at the virtual IP, or "" if there is none."""
@@ -145,17 +160,23 @@ def create_network(directory: Path) -> Iterator[Network]:
 
 
 class Container:
-    """A Debian system with its own systemd. `pid` is that of its init process, or 0 while it is off."""
+    """A Debian system with its own systemd. It is powered off when the thread that has booted it ends.
+
+    Attributes:
+        pid: That of its init process, or 0 while it is off.
+        disk: The overlay, which holds the files that the system has written.
+    """
 
     def __init__(self, network: Network, number: int, base: Path, device: str) -> None:
         self.name, self.base, self.pid = f"node{number}", base, 0
         self._network, self._number, self._device = network, number, device
         self._directory, self._cgroup = network.directory / self.name, CGROUP / f"hbtui-{os.getpid()}-{self.name}"
         self._process: subprocess.Popen[bytes] | None = None
+        self._port = ""
         shutil.rmtree(self._directory, ignore_errors=True)
         for subdirectory in ("own/etc", "work", "root"):
             (self._directory / subdirectory).mkdir(parents=True)
-        own = self._directory / "own"
+        self.disk = own = self._directory / "own"
         (own / "etc/hostname").write_text(f"{self.name}\n")
         (own / "etc/hosts").write_text(HOSTS)
         if base == HOST_ROOT:
@@ -168,7 +189,7 @@ class Container:
         # The checkout may be on another file system. /usr must stay writable, so it comes from the overlay.
         shared = [str(d) for d in list_python_dirs() if self.base == HOST_ROOT and not d.is_relative_to("/usr")]
         with _hold_namespace() as holder, (self._directory / "console").open("ab") as console:
-            self._network.connect(holder, self._number, self._device)
+            self._port = self._network.connect(holder, self._number, self._device)
             argv = [*_enter_network(holder), *DIE_WITH_PARENT, "unshare", "--cgroup", "--mount", "--uts", "--ipc"]
             argv += ["--pid", "--fork", "--kill-child", "sh", "-ec", BOOT_SCRIPT]
             argv += [str(self._directory), self.name, str(self.base), *shared]
@@ -216,8 +237,12 @@ class Container:
         self.power_off()
 
     def power_off(self) -> None:
+        """Cut the power: no connection is closed, and unwritten data does not reach a loop device."""
         if self._process is None:
             return
+        subprocess.run([*self._network.prefix, "ip", "link", "delete", self._port], capture_output=True, check=False)
+        with suppress(OSError):  # the system has shut down
+            shut_down_filesystems(self.pid)
         self._process.kill()
         self._process.wait()
         self._process, self.pid = None, 0

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -48,6 +49,12 @@ class Workstation:
         with self._known_hosts.open("a") as file:
             file.write(f"{NET}.{len(self.network.containers)} {host_key}" if is_known else "")
         return server
+
+    def share_credentials(self, server: Container) -> None:
+        """Let root on a server log in to all servers that exist by now."""
+        shutil.copy(self._key, server.path("/root/.ssh/id_ed25519"))
+        known_hosts = self._known_hosts.read_text()
+        server.path("/root/.ssh/known_hosts").write_text(known_hosts + known_hosts.replace(f"{NET}.", "node"))
 
     def start(self, *arguments: str) -> subprocess.Popen[str]:
         return subprocess.Popen(
