@@ -14,7 +14,12 @@ import os
 import sys
 from contextlib import suppress
 
-__version__ = "0.1.0"
+__version__ = "0.9.0"
+
+if sys.platform == "linux" and not (hasattr(os, "pidfd_open") and hasattr(os, "memfd_create")):
+    from hbcore.portable_python import add_missing_calls
+
+    add_missing_calls()
 
 
 def python_argv(module: str, *arguments: str) -> list[str]:

@@ -17,6 +17,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from hbcore import __version__
 from tests.support.cluster.containers import VIP, Container, Network, create_network
 from tests.support.paths import ROOT
 
@@ -26,7 +27,7 @@ MIRROR = "http://deb.debian.org/debian"
 BASE_PACKAGES = "systemd-sysv,dbus,iproute2,procps,ca-certificates,apache2,openssh-server,openssh-client"
 MAIN_PID = "systemctl show -P MainPID hbcored"
 Reporter = Callable[[str], None]
-UPGRADE_VERSION = "0.1.999"
+UPGRADE_VERSION = f"{__version__}.999"  # later than any build of this tree, for dpkg and for rpm
 ALARM_CODES = {"peer-lost", "peer-one-way", "peer-restarted", "taken-over", "moving", "claiming", "lapsed"}
 
 # Fetches the page continuously until stdin is closed, then prints its statistics.

@@ -117,10 +117,10 @@ class NetlinkDumper:
                 if sequence != request_sequence:
                     continue
                 consistent = consistent and not flags & codec.NLM_F_DUMP_INTR
-                if message_kind == codec.NLMSG_ERROR:
-                    code = codec.unpack_errno(payload)
-                    raise OSError(code, os.strerror(code))
-                if message_kind == codec.NLMSG_DONE:
+                if message_kind in (codec.NLMSG_ERROR, codec.NLMSG_DONE):
+                    # A dump that fails after it has begun ends normally, with the errno in NLMSG_DONE.
+                    if code := codec.unpack_errno(payload):
+                        raise OSError(code, os.strerror(code))
                     return rows, consistent
                 if message_kind == reply_kind:
                     rows.append(payload)
