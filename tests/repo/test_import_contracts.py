@@ -101,9 +101,8 @@ def probe(package: str, *excluded: str, root: Path = ROOT) -> ImportTrace:
     assert result.returncode == 0, result.stderr
     report = json.loads(result.stdout)
     assert report["asked"] or root != ROOT, f"{package} is empty"  # a leftover folder imports as a namespace package
-    return ImportTrace(
-        report["imported"], set(report["loaded"]), {(importer, imported) for importer, imported in report["asked"]}
-    )
+    loaded = set(report["loaded"]) - {"hbcore.portable_python"}  # every process loads it if the interpreter needs it
+    return ImportTrace(report["imported"], loaded, {(importer, imported) for importer, imported in report["asked"]})
 
 
 def impure_imports(trace: ImportTrace) -> set[tuple[str, str]]:

@@ -3,10 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import errno
+import struct
+from contextlib import closing
 from typing import Any
 
+import pytest
 from pyroute2 import IPRoute
 
+from hbcore.host.netlink import codec, dump
 from hbcore.host.netlink.dump import NetlinkDumper
 from hbcore.host.vip_placement import HostAddress, HostInterface
 from tests.support.net.netns import in_namespace, ip
@@ -53,3 +58,13 @@ def test_interfaces_and_addresses_match_pyroute2() -> None:
         "10.1.2.3": ("br0:7", False),
         "10.1.2.4": ("br0", True),
     }
+
+
+async def test_dump_that_the_kernel_ends_with_an_error_raises() -> None:
+    """The kernel accepts a dump of an unknown namespace (IFLA_TARGET_NETNSID), and reports EINVAL in NLMSG_DONE."""
+    request = bytes(16) + codec.pack_attribute(46, struct.pack("=i", 2**31 - 1))
+    with closing(NetlinkDumper()) as dumper:
+        with pytest.raises(OSError) as raised:
+            await dumper._dump(dump._GET_LINK, request, dump.NEW_LINK)
+        assert raised.value.errno == errno.EINVAL
+        assert await dumper.list_interfaces()
