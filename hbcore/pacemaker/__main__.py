@@ -22,7 +22,7 @@ from hbcore.api.tasks import run_until_first_done
 from hbcore.pacemaker.backend import PacemakerBackend
 from hbcore.pacemaker.event_store import PacemakerEventStore
 
-# Pacemaker itself grants the haclient group full access.
+# Pacemaker itself grants the haclient group full access, unless its ACLs are enabled.
 GROUP_ROLES: Mapping[str, Role] = {OPERATOR_GROUP: "admin", VIEWER_GROUP: "viewer"}
 FLUSH_TIMEOUT_S = 2.0
 RETRY_INTERVAL_S = 1.0  # while Pacemaker is not running
@@ -61,7 +61,7 @@ async def listen() -> int:
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(stopping.wait(), RETRY_INTERVAL_S)
             continue
-        server = ApiServer(backend, group_roles=GROUP_ROLES)
+        server = ApiServer(backend, group_roles=GROUP_ROLES, are_groups_read_only=backend.uses_acls)
         await server.start()
         error = await run_until_first_done(stopping.wait(), backend.watch(server))
         await server.close()

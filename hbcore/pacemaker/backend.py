@@ -41,6 +41,7 @@ from hbcore.host.process.run import call_helper, kill_process
 from hbcore.messages.coded_text import coded
 from hbcore.pacemaker import history, pins, planner, postconditions, snapshot, stop_reasons
 from hbcore.pacemaker.cib import constraint_edit
+from hbcore.pacemaker.cib.constraints import is_true
 from hbcore.pacemaker.event_store import PacemakerEventStore
 from hbcore.pacemaker.planner import MAX_PATCH_ATTEMPTS, POLL_INTERVAL_S
 from hbcore.pacemaker.postconditions import GROUP_CHANGE_VERB, ActionGoal
@@ -136,6 +137,11 @@ class PacemakerBackend:
     @property
     def capabilities(self) -> BackendCapabilities:
         return ABILITIES
+
+    def uses_acls(self) -> bool:
+        """True if Pacemaker's ACLs may be enabled. A service that acts as root for its clients would bypass them."""
+        pairs = self._snapshot.cib.iterfind("configuration/crm_config/cluster_property_set/nvpair[@name='enable-acl']")
+        return any(is_true(pair.get("value", "")) for pair in pairs)
 
     def get_status(self) -> ClusterStatus:
         return self._status

@@ -11,7 +11,7 @@ import contextlib
 import logging
 import os
 import socket
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
 import msgspec
@@ -52,7 +52,11 @@ class ApiServer:
     """
 
     def __init__(
-        self, backend: ClusterBackend, path: Path | None = None, group_roles: Mapping[str, Role] = auth.GROUP_ROLES
+        self,
+        backend: ClusterBackend,
+        path: Path | None = None,
+        group_roles: Mapping[str, Role] = auth.GROUP_ROLES,
+        are_groups_read_only: Callable[[], bool] = lambda: False,
     ) -> None:
         """Create a server that is not listening yet.
 
@@ -60,6 +64,7 @@ class ApiServer:
             backend: Handles the requests.
             path: The path of the control socket, or None for the default.
             group_roles: The role of each Unix group's members, by group name, highest role first.
+            are_groups_read_only: While it returns True, members of those groups who connect get only the viewer role.
         """
         self.backend = backend
         self.path = path or listener.default_socket_path()
@@ -73,6 +78,7 @@ class ApiServer:
         self._roles_by_gid = {
             gid: role for name, role in group_roles.items() if (gid := auth.lookup_gid(name)) is not None
         }
+        self._are_groups_read_only = are_groups_read_only
         self._server_sock: socket.socket | None = None
         self._inode = 0
 
@@ -175,7 +181,8 @@ class ApiServer:
     def _admit_client(self, sock: socket.socket) -> tuple[CallerCredentials, Role] | None:
         """Return a new client's credentials and role, or reject it with an error and return None."""
         caller = auth.read_credentials(sock)
-        role = auth.resolve_role(caller, self._roles_by_gid)
+        viewers: dict[int, Role] = dict.fromkeys(self._roles_by_gid, "viewer")
+        role = auth.resolve_role(caller, viewers if self._are_groups_read_only() else self._roles_by_gid)
         if role is None:
             _reject_client(sock, -32001, "not-permitted", group=self._operator_group)
             return None

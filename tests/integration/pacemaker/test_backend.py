@@ -1,14 +1,16 @@
-"""Concurrent status refreshes in `PacemakerBackend`, with shell scripts in place of Pacemaker's tools."""
+"""Concurrent refreshes and ACL detection in `PacemakerBackend`, with stand-ins for Pacemaker's tools."""
 
 from __future__ import annotations
 
 import asyncio
 import os
 from pathlib import Path
+from xml.etree.ElementTree import XML
 
 import pytest
 
 from hbcore.pacemaker.backend import PacemakerBackend
+from hbcore.pacemaker.snapshot import PacemakerSnapshot
 
 CRM_MON = """#!/bin/sh
 cd "${0%/*}"
@@ -42,3 +44,12 @@ async def test_older_refresh_that_finishes_last_is_discarded(tmp_path: Path, mon
     await backend.refresh()
     await slow_refresh
     assert backend.get_status().coordinator == "third"
+
+
+@pytest.mark.parametrize(("values", "expected"), [((), False), (("false",), False), (("no", "Yes"), True)])
+def test_acls_count_as_enabled_if_any_property_set_enables_them(values: tuple[str, ...], expected: bool) -> None:
+    template = "<cluster_property_set><nvpair name='enable-acl' value='{}'/></cluster_property_set>"
+    sets = "".join(map(template.format, values))
+    cib = XML(f"<cib><configuration><crm_config>{sets}</crm_config></configuration></cib>")
+    mon = XML("<r><nodes><node id='1' name='a'/></nodes></r>")
+    assert PacemakerBackend(PacemakerSnapshot(mon, cib, {})).uses_acls() is expected

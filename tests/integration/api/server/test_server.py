@@ -281,6 +281,18 @@ async def test_group_members_get_their_role_and_other_users_are_refused(path: Pa
     await api_server.close()
 
 
+@pytest.mark.skipif(not IS_ROOT, reason="becoming other users takes root")
+async def test_read_only_groups_get_the_viewer_role_and_root_stays_admin(path: Path, cluster: FakeBackend) -> None:
+    nobody, daemon = 65534, 1
+    api_server = ApiServer(cluster, path, group_roles={"daemon": "admin"}, are_groups_read_only=lambda: True)
+    await api_server.start()
+    _, lines = await _probe_as_user(nobody, [daemon], path)
+    assert lines[0]["role"] == "viewer" and not cluster.actions
+    async with connect(str(path)) as client:
+        assert client.hello.role == "admin"
+    await api_server.close()
+
+
 def test_socket_without_groups_is_owner_only(path: Path) -> None:
     with listen(path, ()):
         assert stat.S_IMODE(path.stat().st_mode) == 0o600
