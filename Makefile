@@ -3,7 +3,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help venv lint quick test test-system test-all unit integration sim tui cluster repo stories soak chaos bench kernel61 \
+.PHONY: help venv lint quick test test-system test-all test-newest unit integration sim tui cluster repo stories soak chaos bench kernel61 \
 	debian13 golden snapshots translations docs pictures demo lock deb rpm installed clean
 
 unexport PYTHONDONTWRITEBYTECODE # otherwise every daemon that a test starts compiles its modules again
@@ -41,6 +41,9 @@ test-system: ## tier 2: databases, Pacemaker, sshd, guest kernels and more fault
 test-all: ## every test; resumes an unfinished run (ARGS=--fresh or --across-commits); see docs/internals/verification/test-all.md
 	@scripts/setup test-all
 	@$(PYTEST) -n 2 $(PARALLEL) $(REPORT) -p tests.tools.resume $(ARGS)
+
+test-newest: ## tier 1 on the newest Python from conda-forge, in a clone of the last commit (needs micromamba)
+	@scripts/test-newest
 
 unit integration sim tui cluster repo: ## run one test folder, including slow tests (ARGS="-k word" selects tests)
 	@scripts/setup test-all

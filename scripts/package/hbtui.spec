@@ -5,7 +5,7 @@ Release: 1
 Summary: High availability cluster manager with virtual IP failover and a TUI
 License: GPL-2.0-or-later
 AutoReqProv: no
-Requires: ((python3 >= @FIRST@ with python3 < @AFTER@) or python3.11 or python3.12 or python3.13 or python3.14)
+Requires: ((python3 >= @FIRST@ with python3 < @AFTER@) or python3.11 or python3.12 or python3.13 or python3.14 or python3.15)
 Requires: glibc >= @LIBC@, systemd, findutils
 Requires(pre): shadow-utils
 Recommends: nftables, iproute, logrotate, procps-ng
