@@ -21,7 +21,8 @@ from hbcore.model.config import ClusterConfig
 from hbcore.model.effects import Effect, StoredState
 from hbcore.model.events import Event
 from hbcore.model.keys import Keyring
-from tests.tools.golden import FILES, GOLDEN_DIR, HEARTBEAT, KEY, build_example, index_by_tag
+from tests.tools import interfaces
+from tests.tools.golden import FILES, GOLDEN_DIR, HEARTBEAT, INTERFACES_FILE, KEY, build_example, index_by_tag
 
 # Fields that the configuration digest leaves out. A new field must go into the digest or into this set.
 NOT_IN_DIGEST = {
@@ -47,6 +48,13 @@ def golden_bytes(name: str, label: str) -> bytes:
 @pytest.mark.parametrize("name", FILES)
 def test_format_matches_golden_file(name: str) -> None:
     assert list(FILES[name]()) == golden_lines(name), "a format changed; if that is intended, run `make golden`"
+
+
+def test_no_stable_name_was_removed() -> None:
+    recorded, names = golden_lines(INTERFACES_FILE), interfaces.collect_names()
+    assert interfaces.find_removed(recorded, names) == [], "read docs/reference/stability.md before `make golden`"
+    names["hbctl status"].remove("--json")
+    assert interfaces.find_removed(recorded, names) == ["hbctl status: --json"]
 
 
 def test_every_message_has_its_own_explicit_tag() -> None:

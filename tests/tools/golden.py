@@ -54,8 +54,10 @@ from hbcore.model.keys import AuthKey, AuthMethod
 from hbcore.model.tcp_flows import Flow
 from hbcore.tunnel.protocol import PeerAddresses, TunnelProblem, TunnelSetup
 from tests.support.paths import ROOT
+from tests.tools import interfaces
 
 GOLDEN_DIR = ROOT / "tests/data/golden"
+INTERFACES_FILE = "interfaces.txt"  # unlike FILES, it is not compared exactly; see `interfaces`
 
 OVERRIDES = (
     Override("mode", "node1", "standby", 1, 1_753_000_000, 1_753_003_600, "anna", "kernel update"),
@@ -289,7 +291,7 @@ FILES: dict[str, Callable[[], Iterator[str]]] = {
 def main() -> None:
     """Rewrite all golden files."""
     GOLDEN_DIR.mkdir(exist_ok=True)
-    for name, lines in FILES.items():
+    for name, lines in {**FILES, INTERFACES_FILE: interfaces.format_names}.items():
         (GOLDEN_DIR / name).write_text("".join(f"{line}\n" for line in lines()), encoding="utf-8")
 
 

@@ -24,7 +24,7 @@ HOOK = Hook(HookEvent.ACTIVE, "/bin/true", user=pwd.getpwuid(os.geteuid()).pw_na
 def make_runner(directory: Path, clock_ns: list[int]) -> hooks.HookRunner:
     return hooks.HookRunner(
         node="node1",
-        display_names={},
+        display_names={"web": "shop"},
         environment={},
         output_dir=directory,
         pid_dir=directory,
@@ -33,6 +33,14 @@ def make_runner(directory: Path, clock_ns: list[int]) -> hooks.HookRunner:
         now_ns=lambda: clock_ns[0],
         format_message=lambda code, **_: code,
     )
+
+
+async def test_hook_gets_the_documented_variables(tmp_path: Path) -> None:
+    record = tmp_path / "record"
+    variables = "$HBCORE_EVENT $HBCORE_GROUP $HBCORE_GROUP_ID $HBCORE_NODE"
+    hook = Hook(HookEvent.ACTIVE, f"/bin/sh -c 'echo {variables} >{record}'")
+    await make_runner(tmp_path, [0]).run(RunHook(1, "web", hook, 0))
+    assert record.read_text().split() == ["active", "shop", "web", "node1"]
 
 
 def test_active_hook_runs_although_every_lookup_outlasts_its_deadline(

@@ -345,6 +345,7 @@ async def test_failed_delivery_is_retried_after_restart_and_marked_late(
         server.close()
     by_hook, by_mail = read_alerts(tmp_path / "letters")
     assert by_hook["title"] == by_mail["title"] == "alarm-lost-node" and "delayed" in by_mail["text"]
+    assert by_hook["text"] and by_hook["type"] == "failure"
     assert [event.code for event in events].count("alert-sent") == 1
     assert state_file.stat().st_mode & 0o077 == 0
 

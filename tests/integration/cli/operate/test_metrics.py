@@ -21,23 +21,9 @@ from msgspec.structs import replace
 from hbcore.admin.metrics import prometheus
 from hbcore.admin.metrics.http_server import MetricsServer
 from hbcore.admin.metrics.prometheus import Metric, Sample
-from hbcore.api.schema import (
-    Alarm,
-    CheckStatus,
-    ClusterStatus,
-    FenceDeviceStatus,
-    LinkStatus,
-    LocationOverride,
-    LvsDirector,
-    LvsServer,
-    LvsService,
-    NodeStatus,
-    PingNodeStatus,
-    ReplicaStatus,
-)
 from hbcore.messages import CATALOG
 from tests.support.api.hbctl import HBCTL, NODE1, NODE2, ServerThread, runtime, served
-from tests.support.api.memory_backend import sample_status
+from tests.support.api.metrics_status import full_status, sample_director
 
 __all__ = ["runtime", "served"]
 
@@ -63,61 +49,6 @@ def parse_metrics(text: str) -> dict[str, float]:
         assert series not in values, "a duplicate series fails the whole scrape"
         values[series] = float(match[3])
     return values
-
-
-def full_status() -> ClusterStatus:
-    """Return a status with data for every metric."""
-    status = sample_status()
-    return replace(
-        status,
-        at=1_700_000_000.25,
-        cluster="linux-ha",
-        counters={"accepted": 7},
-        nodes=[
-            NodeStatus(name=NODE1, state="online", connectivity="ok"),
-            NodeStatus(name=NODE2, state="offline", connectivity="none"),
-        ],
-        links=[
-            LinkStatus(name="eth0", peer=NODE2, state="down", rtt_ms=None, reason="cut", age_ms=4000.0, late=3),
-            LinkStatus(name="eth1", peer=NODE2, state="up", rtt_ms=0.5, reason=None),
-        ],
-        pings=[PingNodeStatus(name="192.168.100.254", state="up", rtt_ms=0.25)],
-        alarms=[
-            Alarm(code="alarm-lost-node", text='"node2"\\ is | lost', since=1.0, subject="vip", severity="critical")
-        ],
-        location_overrides=[
-            LocationOverride(group="vip", node=NODE2, kind="ban", by="", at="", expires=None, reason=None)
-        ],
-        fence_devices=[
-            FenceDeviceStatus(node=NODE1, agent="fence_ipmilan"),
-            FenceDeviceStatus(node=NODE2, agent="fence_ipmilan", checked_at=1_699_999_990.0, error="no answer"),
-        ],
-        groups=[replace(status.groups[0], title="shop")],
-        checks=[CheckStatus(node=NODE1, group="vip", name="page", state="failing", checked_at=1.0, output="refused")],
-        replicas=[
-            ReplicaStatus(
-                node=NODE1,
-                group="vip",
-                resource="r0",
-                reported_by=NODE1,
-                state="resyncing",
-                role="Primary",
-                disk="UpToDate",
-                connection="SyncSource",
-                resync_percent=50.0,
-                out_of_sync_bytes=4096,
-                protected=True,
-            )
-        ],
-    )
-
-
-def sample_director() -> LvsDirector:
-    up = LvsServer(endpoint="192.168.100.3:80", state="up", connections=12)
-    down = LvsServer(endpoint="192.168.100.4:80", state="down", weight=0)
-    unknown = LvsServer(endpoint="192.168.100.5:80")
-    service = LvsService(endpoint="192.168.100.100:80", servers=[up, down, unknown])
-    return LvsDirector(node=NODE1, file="ldirectord.cf", serving=True, services=[service])
 
 
 def test_every_part_of_the_status_is_exported() -> None:
