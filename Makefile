@@ -10,10 +10,11 @@ unexport PYTHONDONTWRITEBYTECODE # otherwise every daemon that a test starts com
 
 BIN := .venv/bin
 PYTEST := $(BIN)/python -m pytest -q
-LONG := %_commands.py %_corpus.py %_monitoring.py %_period.py %_properties.py %_replay_protection.py %_scenarios.py \
-	tests/unit/engine/test_spec_% # too slow for `make quick`
-QUICK := $(filter-out $(LONG), $(sort $(shell find tests/unit/model tests/unit/engine tests/unit/config -name 'test_*.py'))) \
-	tests/sim/test_stories.py
+# `make quick` leaves out the unit tests that run the simulator, for which the stories stand in, and a few other long ones.
+LONG := %_commands.py %_corpus.py %_monitoring.py %_properties.py %_replay_protection.py %_scenarios.py \
+	tests/unit/engine/test_spec_%
+UNSIMULATED = $(shell grep -rLE --include='test_*.py' '(hbcore|tests\.support)\.sim' tests/unit/{model,engine,config})
+QUICK = $(filter-out $(LONG), $(sort $(UNSIMULATED))) tests/sim/test_stories.py
 # Tier 1 runs four workers, since many of its tests wait. The later tiers run two: each cluster or guest needs a core.
 PARALLEL := --dist loadfile --no-loadscope-reorder
 REPORT = --durations=10 --durations-min=8 --junitxml=build/$@.xml
