@@ -80,6 +80,7 @@ for unit in dbus.socket ssh.service apache2.service; do
 done
 ssh-keygen -q -t ed25519 -N '' -f /etc/ssh/ssh_host_ed25519_key
 printf 'UsePAM no\\nAuthorizedKeysFile /etc/ssh/authorized_keys\\n' >/etc/ssh/sshd_config
+echo 'Subsystem sftp internal-sftp' >>/etc/ssh/sshd_config
 hostname >/var/www/html/index.html
 ln -sf {bin_dir}/hbctl {bin_dir}/hbcored /usr/local/bin/
 """
