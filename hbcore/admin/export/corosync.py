@@ -14,6 +14,7 @@ from hbcore.api.errors import ControlError
 from hbcore.model.config import MS, ClusterConfig
 
 MAX_LINKS = 8  # Kronosnet's limit
+CONSENSUS_FACTOR = 1.2  # after a lost token, Corosync waits for this multiple of it before it drops a node
 NodeAddresses = Mapping[str, Sequence[str]]  # by node, its IP address on each link
 _Section = Sequence[tuple[str, "str | int | _Section"]]
 
@@ -45,9 +46,10 @@ def render_conf(conversion: Conversion, nodes: Sequence[str], arbiter: str, addr
     config = conversion.config
     _validate_addresses(config, nodes, addresses)
     _report_links(conversion, len(addresses.get(nodes[0], ())))
-    # Pacemaker fences or replaces a node as soon as the token is lost, so the token must cover the grace period.
+    # A stall that outlasts the token can end a node's membership, so the token must cover the grace period.
     token_ms = max(config.timing.deadtime_ns, config.timing.grace_ns) // MS
-    conversion.note(conversion.source.locate_timer("deadtime"), "export-token", seconds=f"{token_ms / 1000:g}")
+    times = {"seconds": f"{token_ms / 1000:g}", "failover": f"{token_ms * (1 + CONSENSUS_FACTOR) / 1000:g}"}
+    conversion.note(conversion.source.locate_timer("deadtime"), "export-token", **times)
     quorum: list[tuple[str, str | int | _Section]] = [("provider", "corosync_votequorum")]
     if arbiter:
         net = [("host", addresses.get(arbiter, [arbiter])[0]), ("algorithm", "ffsplit"), ("tls", "required")]

@@ -15,7 +15,6 @@ from hbcore.admin.export.conversion import Conversion, add_attributes, format_du
 from hbcore.agents import lookup, ocf
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent
-from hbcore.config.parsers.hbcore_yaml import MONITOR_NEVER
 from hbcore.model.config import Address, GroupDef, OnFail, Resource, SourceLocation
 from hbcore.pacemaker.cib import policies
 from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
@@ -171,7 +170,7 @@ def _apply_policy(primitive: Element, resource: Resource) -> None:
     policies.set_policy(
         primitive,
         {
-            "monitor": format_duration(policy.monitor_ns) if policy.monitor_ns else MONITOR_NEVER,
+            "monitor": format_duration(policy.monitor_ns) if policy.monitor_ns else "",
             "start": format_duration(policy.start_ns),
             "stop": format_duration(policy.stop_ns),
             "status": format_duration(policy.status_ns),
@@ -180,5 +179,7 @@ def _apply_policy(primitive: Element, resource: Resource) -> None:
             "restarts": "" if is_ignored else str(policy.restarts),
         },
     )
+    for operation in () if policy.monitor_ns else primitive.iterfind("operations/op[@name='monitor']"):
+        operation.set("interval", "0s")  # only the probe remains; a disabled monitor would raise a lasting alarm
     for operation in primitive.iter("op") if resource.is_notifier else ():
         operation.set("on-fail", "ignore")  # a mail that cannot be sent must not block the group or fence the node

@@ -77,8 +77,8 @@ DIFFERENCES = {
     "export-node-names": "Corosync uses the node names as addresses: make sure that none resolves to a loopback "
     "address, or give --address",
     "export-link-omitted": "the link on {device} is omitted: give each node's address on it with --address",
-    "export-token": "Corosync's token timeout is set to {seconds} s, the longer of deadtime and grace: no group fails "
-    "over sooner",
+    "export-token": "Corosync's token timeout is set to {seconds} s, the longer of deadtime and grace: it then takes "
+    "{failover} s to declare a node lost, and no group fails over sooner",
     "export-two-node": "after both nodes have been down, Pacemaker starts nothing until both are up again",
     "export-arbiter": "witness {node} has no fence device, so it becomes a quorum device: run corosync-qnetd there "
     "instead of Pacemaker, and corosync-qdevice on the other nodes",

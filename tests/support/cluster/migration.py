@@ -12,6 +12,7 @@ import shutil
 import socket
 import subprocess
 from collections.abc import Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import NamedTuple
@@ -125,17 +126,15 @@ class MigrationCluster:
             node.run(PREPARE_SCRIPT.format(haclient=grp.getgrnam("haclient").gr_gid))
             shutil.copy("/etc/corosync/corosync.conf", node.path("/etc/corosync"))
             self.admin.share_credentials(node)
-        self._link_shared_logs()
-
-    def _link_shared_logs(self) -> None:
         for name in SHARED_LOGS:
-            (self.directory / name).write_text("")
+            (self.directory / name).touch()
             for node in self.nodes:
-                (node.disk / "var/log" / name).unlink(missing_ok=True)
                 os.link(self.directory / name, node.disk / "var/log" / name)
 
     def run_everywhere(self, script: str) -> list[str]:
-        return [node.run(script) for node in self.nodes]
+        """Run a shell script on all nodes at the same time, and return its outputs."""
+        with ThreadPoolExecutor() as pool:
+            return list(pool.map(lambda node: node.run(script), self.nodes))
 
     def start_default_pacemaker(self) -> None:
         """Enable and start Pacemaker with Debian's one-node configuration, as installing the packages does."""
@@ -143,7 +142,15 @@ class MigrationCluster:
 
     def wait_healthy(self) -> None:
         """Wait until `hbctl health` reports OK, with either manager."""
-        until(lambda: self.node1.run("hbctl health"), TIMEOUT_S, 3, retry_on=(AssertionError,))
+        until(lambda: self.node1.run("hbctl health"), TIMEOUT_S, 2, retry_on=(AssertionError,))
+
+    def list_holders(self, address: str) -> list[str]:
+        """Return the nodes that are on and have the address."""
+        return [node.name for node in self.nodes if node.pid and node.run(f"ip -oneline address show to {address}")]
+
+    def wait_page(self, node: Container) -> None:
+        """Wait until the node serves the tutorial's page, which reads from the database."""
+        until(lambda: f"<h1>{node.name}</h1>" in self.network.fetch_page(), TIMEOUT_S, 1)
 
     def connect(self, port: int, timeout_s: float) -> socket.socket:
         """Connect to the address of the tutorial's group."""
@@ -157,6 +164,13 @@ class MigrationCluster:
         return connection
 
     # -- The ledger ----------------------------------------------------------------------------------------------------
+
+    def clear_records(self) -> None:
+        """Forget the ledger, the service's calls and the power commands so far."""
+        self.read_ledger()
+        self.rack.resets.clear()
+        for name in SHARED_LOGS:
+            os.truncate(self.directory / name, 0)
 
     def read_ledger(self) -> list[str]:
         """Return the writer of each record, as "node/start time". Raises AssertionError if two ever overlapped."""

@@ -10,7 +10,7 @@ import json
 import ssl
 import subprocess
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler
@@ -43,9 +43,9 @@ class PowerSwitch:
     def __init__(self) -> None:
         self._thread = ThreadPoolExecutor(1)  # a container lives as long as the thread that has booted it
 
-    def power_on(self, node: Container) -> None:
-        """Boot the node unless it is on, and wait until its services have started."""
-        self._thread.submit(lambda: None if node.pid else node.boot()).result()
+    def power_on(self, node: Container) -> Future[None]:
+        """Boot the node unless it is on. The future is done once its services have started."""
+        return self._thread.submit(lambda: None if node.pid else node.boot())
 
     def power_off(self, node: Container) -> None:
         self._thread.submit(node.power_off).result()

@@ -118,6 +118,13 @@ def test_resources_keep_their_agents_parameters_names_and_policies(tmp_path: Pat
     assert [op.get("on-fail") for op in members["MailTo"].iter("op")] == ["ignore"] * 3
 
 
+def test_unmonitored_resource_has_only_a_probe(tmp_path: Path) -> None:
+    yaml = options("resources: {httpd: {monitor: never, status: 7}}")
+    operations = read_cib(export(write_cluster(tmp_path, f"{VIP} httpd", yaml))).iterfind(".//*[@id='httpd']//op")
+    monitors = [op for op in operations if op.get("name") == "monitor"]
+    assert [(op.get("interval"), op.get("timeout"), op.get("enabled")) for op in monitors] == [("0s", "7s", None)]
+
+
 def test_fence_devices_keep_their_order_and_the_busier_node_wins_a_race(tmp_path: Path) -> None:
     yaml = """fencing:
       node1: {agent: fence_scsi, devices: /dev/sdb, key: a1}
