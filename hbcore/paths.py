@@ -7,6 +7,7 @@ from pathlib import Path
 
 DEFAULT_RUNTIME_DIR = "/run/hbcore"
 LOCK_FILE = "hbcored.lock"  # in the runtime directory; see hbcore.host.process.instance_lock
+PACEMAKER_LOCK_FILE = "hbtui-pacemaker.lock"  # in the runtime directory; locked while that service runs
 
 
 def get_config_dir() -> Path:

@@ -101,7 +101,8 @@ def compose_alert(incident: Incident, status: ClusterStatus) -> AlertMessage:
         lines = [coded("alert-since", at=format_datetime(incident.since))]
     lines += _format_group_lines(incident, status)
     if not incident.resolved:
-        lines += [coded("full-stop", text=advice)] if advice and not _is_mentioned(advice, lines) else []
+        if advice and not _is_mentioned(advice, lines):
+            lines.append(advice if advice.endswith(".") else coded("full-stop", text=advice))
         others = [alarm for alarm in incident.alarms[1:] if alarm.code not in (TAKEN_OVER, *UNAVAILABLE_CODES)]
         related = [alarm.coded for alarm in others if not _is_mentioned(alarm.text, lines)]
         lines += [coded("alert-also", text=text) for text in related[:MAX_RELATED_ALARMS]]

@@ -1,7 +1,7 @@
 """Check for incidents once a second, queue notifications and have a helper process deliver them.
 
-The incidents and the queue survive a restart of hbcored. No cluster decision waits for or depends on alerting, and a
-bug here does not stop the daemon.
+The incidents and the queue survive a restart of the daemon. No cluster decision waits for or depends on alerting, and
+a bug here does not stop the daemon.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from hbcore import low_priority_argv
 from hbcore.alerts.compose import AlertMessage, DeliveryRequest, DeliveryResult, compose_alert, format_cause
-from hbcore.alerts.incidents import TAKEN_OVER, Incident, record_peer_notification, update_incidents
+from hbcore.alerts.incidents import TAKEN_OVER, Incident, IncidentTable, record_peer_notification, update_incidents
 from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus
 from hbcore.host.process.run import call_helper
 from hbcore.host.storage import atomic_file
@@ -68,7 +68,7 @@ class AlertDispatcher:
         targets: tuple[AlertTarget, ...],
         path: Path,
         *,
-        get_status: Callable[[], ClusterStatus],
+        get_status: Callable[[], ClusterStatus | None],
         get_generation: Callable[[], int],
         is_standby: Callable[[str], bool],
         log_event: Callable[[LogEvent], None],
@@ -79,9 +79,9 @@ class AlertDispatcher:
         Args:
             targets: Where to send notifications.
             path: The state file. It must be in the runtime directory, which is in memory, so that writes never block.
-            get_status: Builds the current status.
-            get_generation: Returns `Engine.generation`, which increases when the engine's state changes.
-            is_standby: Returns True if an operator has put the named node in standby.
+            get_status: Builds the current status. While it returns None, no incident begins or ends.
+            get_generation: Returns a number that changes with the cluster's state, such as `Engine.generation`.
+            is_standby: Returns True if an operator has taken the named node out of service.
             log_event: Adds an event to the cluster's event log.
             config_dir: As in `DeliveryRequest`.
         """
@@ -98,6 +98,11 @@ class AlertDispatcher:
         self._state = AlertState()
         self._saved_state = b""
         self._warm_up_until = 0.0  # monotonic
+
+    @property
+    def incidents(self) -> IncidentTable:
+        """The current and recently resolved incidents."""
+        return self._state.incidents
 
     def record_event(self, event: ClusterEvent) -> None:
         """Queue an event from any node for the next poll, if it is relevant to alerting."""
@@ -137,7 +142,8 @@ class AlertDispatcher:
             polls, generation = polls + 1, self._get_generation()
             if generation != last_generation or self._events or self._state.incidents or polls % IDLE_POLL_FACTOR == 0:
                 last_generation = generation
-                self._process_status(self._get_status())
+                if (status := self._get_status()) is not None:
+                    self._process_status(status)
 
     def _process_status(self, status: ClusterStatus) -> None:
         now, state = time.monotonic(), self._state
@@ -186,7 +192,7 @@ class AlertDispatcher:
             alarm = Alarm(code=TAKEN_OVER, text=event.coded, since=event.at, subject=event.subject, severity="critical")
             is_planned = get_argument(event.coded, "peer") in self._state.manually_fenced  # it may have rebooted by now
             return alarm if event.node == status.node and not is_planned else None
-        elif event.node != status.node:
+        elif event.node != status.node or event.subject not in self._state.incidents:  # or its own, before a reboot
             resolved = event.code == RESOLUTION_SENT
             text = get_argument(event.coded, "cause") or event.text
             alarm = Alarm(code=ALERT_SENT, text=text, since=event.at, subject=event.subject, severity="critical")

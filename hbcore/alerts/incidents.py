@@ -31,10 +31,13 @@ TAKEN_OVER = "taken-over"  # the event with this code is treated as an alarm
 CONTACT_LOST_CODES = (
     "alarm-no-heartbeat",
     "alarm-no-majority",
+    "pcmk-why-no-quorum",
     "alarm-lost-node",
     "alarm-lost-node-quorum",
     "alarm-node-not-seen",
     "alarm-one-way",
+    "pcmk-node-unclean",
+    "pcmk-node-fencing",
 )
 # Group alarms that are only a consequence of lost contact.
 CONSEQUENCE_CODES = (
@@ -54,7 +57,12 @@ SUPPRESSED_CODES = (
     "alarm-membership-change",
     "why-config-differs",
 )  # expected during a configuration change
-MAINTENANCE_CODES = ("maintenance-running", "maintenance-partly-running", "maintenance-not-running")  # as planned
+MAINTENANCE_CODES = (  # as planned
+    "maintenance-running",
+    "maintenance-partly-running",
+    "maintenance-not-running",
+    "pcmk-why-maintenance",
+)
 UNAVAILABLE_CODES = (GROUP_DOWN, GROUP_OWNER_LOST, GROUP_PENDING)  # a group should be running but is not
 # Reasons for a stopped group that normally end by themselves, after a time that depends on deadtime.
 STARTS_SOON_CODES = (
@@ -69,7 +77,13 @@ STARTS_SOON_CODES = (
 )
 
 # How long an alarm must persist before it is reported.
-DELAY_BY_CODE_S = {TAKEN_OVER: 1.0, "alarm-lost-node": 1.0, "alarm-lost-node-quorum": 1.0, "alarm-node-not-seen": 60.0}
+DELAY_BY_CODE_S = {
+    TAKEN_OVER: 1.0,
+    "alarm-lost-node": 1.0,
+    "alarm-lost-node-quorum": 1.0,
+    "alarm-node-not-seen": 60.0,
+    "pcmk-no-primary": 20.0,  # longer than an ordinary switchover
+}
 # These delays are longer than an ordinary move, a failover with fencing, and a slow service's start, respectively.
 UNAVAILABLE_DELAY_S = {GROUP_DOWN: 20.0, GROUP_OWNER_LOST: 60.0, GROUP_PENDING: 300.0}
 DELAY_BY_SEVERITY_S = {"critical": 5.0, "warning": 60.0}
@@ -215,6 +229,8 @@ def _update_incident(
             )
             return Incident(subject, since, now, alarms, recurrences=recurrences, level=level, escalated_at=now)
         escalated_at = now if level > incident.level else incident.escalated_at
+        if not incident.first_seen_at and now - incident.cleared_at < NODE_STAGGER_S:  # a peer has just reported this
+            incident = replace(incident, notified_level=level)
         return replace(
             incident,
             first_seen_at=incident.first_seen_at or now,
@@ -254,10 +270,10 @@ def _should_notify_resolution(incident: Incident, status: ClusterStatus, now: fl
     """True if this node must send a notification now that the incident has ended.
 
     The alarms must have stayed clear for long enough. The node that reported the start also reports the end; another
-    node does so only if that one is unreachable.
+    node does so only if that one is unreachable. A node without quorum cannot know that anything has ended.
     """
     reachable = _list_reachable_nodes(status)
-    if incident.resolved or not incident.notified_by or not incident.cleared_at:
+    if incident.resolved or not incident.notified_by or not incident.cleared_at or not status.quorum.quorate:
         return False
     if incident.notified_by != status.node and (incident.notified_by in reachable or not incident.first_seen_at):
         return False
@@ -322,6 +338,8 @@ def _assign_subjects(
     lost_replicas = {replica.group for replica in status.replicas if replica.node in lost}
     # Each node sends its own alarms, with details that its heartbeats omit. A failing disk may keep it from doing so.
     peer_disks = [alarm for node in status.nodes for alarm in node.alarms if alarm.code == "alarm-disk"]
+    # Pacemaker's failures name a resource, or a resource of a clone without its "@NODE".
+    parents = {item.name.partition("@")[0]: g.name for g in status.groups if g.kind for item in g.resources}
     for alarm in (*status.alarms, *peer_disks, *takeovers):
         is_contact_alarm = alarm.code in CONTACT_LOST_CODES or (
             alarm.code in CONSEQUENCE_CODES and (contact_lost or alarm.code == TAKEN_OVER)
@@ -334,7 +352,7 @@ def _assign_subjects(
         subject = (
             f"{SEPARATE_INCIDENT_TOPICS[alarm.code]} of {alarm.subject}"
             if alarm.code in SEPARATE_INCIDENT_TOPICS
-            else alarm.subject
+            else parents.get(alarm.subject, alarm.subject)
         )
         yield (_choose_contact_subject(status, alarm, lost) if is_contact_alarm else subject), alarm
     # A node without quorum cannot know what the majority runs. It reports the loss of quorum, unless that was planned.
@@ -353,7 +371,8 @@ def _build_unavailable_alarms(status: ClusterStatus) -> Iterator[Alarm]:
     answering = {alarm.subject for alarm in status.alarms if alarm.code in PEER_ALIVE_CODES}
     for problem in find_group_problems(status):
         group = groups[problem.subject]
-        if group.target_state == "started" and group.name not in answering and group.state != "maintenance":
+        is_managed = group.state != "maintenance" and all(r.code != "pcmk-group-unmanaged" for r in group.reasons)
+        if group.target_state == "started" and group.name not in answering and is_managed:
             code = GROUP_PENDING if busy and group.state == "stopped" else problem.code
             severity: Literal["warning", "critical"] = "warning" if code == GROUP_PENDING else "critical"
             text = describe_group_problem(problem.code, group)
@@ -363,14 +382,14 @@ def _build_unavailable_alarms(status: ClusterStatus) -> Iterator[Alarm]:
 def _choose_contact_subject(status: ClusterStatus, alarm: Alarm, lost: list[str]) -> str:
     """Return the incident subject for a loss of contact, chosen so that all nodes use the same one.
 
-    In a two-node cluster, it is the pair of node names. In a larger cluster, it is the name of the node on the minority
-    side.
+    In a two-node cluster, it is the pair of node names. In a larger cluster, it is the name of the first node on the
+    minority side.
     """
     names = [node.name for node in status.nodes]
     if len(names) == 2:
         return " - ".join(sorted(names))
     if not status.quorum.quorate:
-        return status.node
+        return _list_reachable_nodes(status)[0]
     return alarm.subject if alarm.subject in names else next(iter(lost), alarm.subject)
 
 

@@ -731,9 +731,14 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
         return msgspec.structs.replace(self, checks=[*self.checks, *checks], replicas=replicas)
 
     @property
+    def is_pacemaker(self) -> bool:
+        """True if the status comes from Pacemaker rather than hbcored."""
+        return self.version.startswith("Pacemaker")
+
+    @property
     def software(self) -> str:
         """The name and version of the cluster software."""
-        return self.version if " " in self.version else f"hbcore {self.version}".strip()
+        return self.version if self.is_pacemaker else f"hbcore {self.version}".strip()
 
 
 class ActorInfo(ApiStruct, frozen=True, kw_only=True):

@@ -103,9 +103,8 @@ def _format_fencing(status: ClusterStatus) -> str:
     if status.fence_devices:
         working = sum(get_fencing_state(status, node) in ("ok", "unknown") for node in status.nodes)
         return f"{working}/{len(status.nodes)}"
-    is_pacemaker = status.coordinator is not None or any(group.kind for group in status.groups)
     return format_message(
-        "show-fencing-on" if is_pacemaker and status.protection.level != "none" else "show-fencing-off"
+        "show-fencing-on" if status.is_pacemaker and status.protection.level != "none" else "show-fencing-off"
     )
 
 

@@ -17,7 +17,7 @@ from msgspec import Struct
 from hbcore.config import cluster
 from hbcore.config.parsers import authkeys, ha_cf, haresources, hbcore_yaml
 from hbcore.config.syntax.lines import ProblemReport, find_closest
-from hbcore.model.config import ClusterConfig, Problem, Severity
+from hbcore.model.config import AlertTarget, ClusterConfig, Problem, Severity
 from hbcore.model.keys import Keyring
 
 MAX_FILE_BYTES = 64 * 1024
@@ -78,6 +78,14 @@ def load_config(config_dir: Path, node: str | None = None) -> LoadResult:
     problems += (*ha_problems, *resources_problems, *yaml_problems, *cluster_problems)
     problems.sort(key=lambda p: (p.location.file, p.location.line))
     return LoadResult(draft if cluster.is_valid(draft, problems) else None, keys, tuple(problems), draft)
+
+
+def load_alert_targets(config_dir: Path) -> tuple[tuple[AlertTarget, ...], Problem | None]:
+    """Return the valid alert targets in hbcore.yaml, and the file's first error. No other file needs to exist."""
+    problems: list[Problem] = []
+    text = read_config_file(config_dir, HBCORE_YAML, problems)
+    yaml, yaml_problems = hbcore_yaml.parse(text) if text is not None else (hbcore_yaml.HbcoreYaml(), ())
+    return yaml.alerts, next((p for p in (*problems, *yaml_problems) if p.severity is Severity.ERROR), None)
 
 
 def parse_draft(files: Mapping[str, bytes | None]) -> ClusterConfig:

@@ -4,7 +4,7 @@
 
 - Events come from pulse, from the `monitors` that watch the host, from API commands and from the engine's timer.
 - `executor` executes the effects that the engine returns, using `drivers` for the network, fencing and load balancers,
-  `state_writer` for persistent state and `event_log` for logging. Results return to the engine as events.
+  `state_writer` for persistent state and `hbcore.history.event_log`. Results return to the engine as events.
 - `api` builds the status and serves client requests.
 - `hot_restart` decides when the daemon may exit in favor of a new hbcored.
 

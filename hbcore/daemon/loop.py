@@ -35,7 +35,6 @@ from hbcore.daemon.drivers.fencing import Fencer, resolve_secret_paths
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
 from hbcore.daemon.drivers.network import NetworkDriver
 from hbcore.daemon.drivers.scsi_fencing import ScsiKeyMonitor
-from hbcore.daemon.event_log import EventLog
 from hbcore.daemon.executor import EffectExecutor
 from hbcore.daemon.hot_restart import HandoverCoordinator
 from hbcore.daemon.monitors import installation
@@ -51,6 +50,7 @@ from hbcore.daemon.uptime import Uptimes
 from hbcore.engine.effect_dispatch import dispatch_effects
 from hbcore.engine.engine import Engine
 from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.history.event_log import EventLog
 from hbcore.history.recorder import EngineRecorder
 from hbcore.history.store import HistoryStore
 from hbcore.host import clock

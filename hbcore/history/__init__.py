@@ -1,10 +1,11 @@
-"""The status history and engine recordings that a node keeps on disk.
+"""The event log, and the status history and engine recordings that a node keeps on disk.
 
+Both backends use `event_log` and `store`. `event_log` has the recent events and writes them to the log.
 `store` writes status changes and events, which the API method "history" returns to hbctl and the TUI.
 
 `recorder` captures the input and output of every engine step for `hbctl replay` (docs/decisions/0029).
 `recording_format` encodes and decodes those files, and `recording_retention` decides which of them to keep.
 
-`quota` divides disk space between the two. Both write from background threads, so a slow or full disk causes gaps in
-the records but never delays the daemon.
+`quota` divides disk space between history and recordings. Both write from background threads, so a slow or full disk
+causes gaps in the records but never delays the daemon.
 """

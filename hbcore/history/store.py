@@ -42,10 +42,14 @@ _SNAPSHOT_MARKER = b'"snapshot":{'
 
 
 class HistoryStore:
-    """The writer and reader of one node's history. Each daemon has one instance."""
+    """The writer and reader of one node's history. Each daemon has one instance.
+
+    Attributes:
+        node: The name of that node.
+    """
 
     def __init__(self, node: str, state_dir: Path, runtime_dir: Path) -> None:
-        self._node = node
+        self.node = node
         self._directory = state_dir / quota.HISTORY_DIR
         marker = runtime_dir / BOOT_MARKER_NAME
         self._booted = not marker.exists()
@@ -77,8 +81,8 @@ class HistoryStore:
         """Record the status if it has changed. Call this once a second; it never raises.
 
         Args:
-            generation: `Engine.generation`. While it is unchanged and no event occurs, the status is sampled less
-                often.
+            generation: A number that changes with the cluster's state, such as `Engine.generation`. While it is
+                unchanged and no event occurs, the status is sampled less often.
             get_status: Builds the current status.
         """
         try:
@@ -139,6 +143,10 @@ class HistoryStore:
         """
         self._write_failed = True
         return b"lost\n"
+
+    def flush(self, timeout_s: float) -> bool:
+        """Wait up to `timeout_s` for the queued records to be written, and return True if they have been."""
+        return self._writer.flush(timeout_s)
 
     def close(self, timeout_s: float) -> bool:
         """Wait up to `timeout_s` for reads in progress, and return True if they have finished."""
@@ -205,7 +213,7 @@ class HistoryStore:
 
     def _flush_and_read(self, at: float) -> msgspec.Raw:
         self._writer.flush(1.0)
-        return read_segment(self._directory, self._node, at)
+        return read_segment(self._directory, self.node, at)
 
 
 def read_recent_events(directory: Path) -> list[ClusterEvent]:

@@ -1,8 +1,8 @@
 """The `ClusterBackend` implementation for Pacemaker.
 
-The backend caches the latest snapshot and the events seen so far. It does not poll Pacemaker while the cluster is idle;
-a background crm_mon signals changes. While the cluster does not respond, nothing is published, so that clients show the
-age of their last status.
+The backend caches the latest snapshot. While the cluster is idle, it only checks that the daemons respond; a background
+crm_mon signals changes. While the cluster does not respond, nothing is published, so that clients show the age of their
+last status.
 """
 
 from __future__ import annotations
@@ -12,10 +12,8 @@ import contextlib
 import os
 import subprocess
 import time
-from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Any
-from xml.etree.ElementTree import Element
 
 import msgspec
 from msgspec import Struct
@@ -37,12 +35,14 @@ from hbcore.api.schema import (
     SettleResult,
 )
 from hbcore.api.server.server import ApiServer
+from hbcore.api.tasks import run_until_first_done
+from hbcore.history.event_log import EventLog
+from hbcore.history.store import HistoryStore
 from hbcore.host.process.run import call_helper, kill_process
-from hbcore.messages.coded_text import coded
 from hbcore.pacemaker import history, pins, planner, postconditions, snapshot, stop_reasons
 from hbcore.pacemaker.cib import constraint_edit
 from hbcore.pacemaker.cib.constraints import is_true
-from hbcore.pacemaker.event_store import PacemakerEventStore
+from hbcore.pacemaker.events import extract_events
 from hbcore.pacemaker.planner import MAX_PATCH_ATTEMPTS, POLL_INTERVAL_S
 from hbcore.pacemaker.postconditions import GROUP_CHANGE_VERB, ActionGoal
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
@@ -59,12 +59,10 @@ FAST_POLL_WINDOW_S = 2.5  # how long to keep polling after a change
 IDLE_INTERVAL_S = 1.0
 LINK_POLL_INTERVAL_S = 2.0  # Corosync's links show a lost node seconds before Pacemaker does.
 FENCE_POLL_INTERVAL_S = 60.0  # between queries for the nodes that the fence devices can fence
+PROBE_INTERVAL_S = 10.0  # with tools.TIMEOUT_S, a hung daemon is noticed within health's MAX_STATUS_AGE_S
 CLUSTER_LOST_AFTER_S = 5.0  # without a response
 WATCH_RESTART_DELAY_S = 2.0
-MAX_EVENTS = 2000
 MAX_SUBMITTED_ACTIONS = 1000
-# Negative IDs sort a configuration change before the operations that it causes in the same second.
-CONFIG_EVENT_ID_BASE = -(2**31)
 
 IDLE_POLLS_TO_SETTLE = 2  # consecutive idle polls after which an action counts as finished
 REACTION_TIME_S = 3.0  # a cleanup or a transient attribute reaches the CIB only after its tool has returned
@@ -100,15 +98,17 @@ class SubmittedAction(Struct, frozen=True):
 class PacemakerBackend:
     """The API backend for a Pacemaker cluster.
 
-    Build it with `create` and keep it current with `watch`. An `event_store`, if given, supplies the events of earlier
-    runs and receives new ones.
+    Build it with `create` and keep it current with `watch`. It adds Pacemaker's records to `event_log`. Only the
+    service has a `history_store`.
     """
 
-    def __init__(self, state: PacemakerSnapshot, event_store: PacemakerEventStore | None = None) -> None:
-        self._event_store = event_store
-        self._events: deque[ClusterEvent] = deque(maxlen=MAX_EVENTS)
-        self._event_keys: dict[tuple[float, str, int], None] = {}
-        self._unpublished: list[ClusterEvent] = []
+    def __init__(
+        self, state: PacemakerSnapshot, event_log: EventLog | None = None, history_store: HistoryStore | None = None
+    ) -> None:
+        self._event_log = event_log or EventLog("", None, lambda event: None)
+        self._history_store = history_store
+        self._event_keys: set[tuple[float, int, str]] = set()  # of the records in the latest snapshot
+        self._alarms_since: dict[tuple[str, str], float] = {}  # by code and subject
         self._submitted: dict[int, SubmittedAction] = {}  # by command ID
         self._last_command_id = 0
         self._unfinished_moves: set[int] = set()  # by command ID
@@ -118,25 +118,31 @@ class PacemakerBackend:
         self._next_fence_poll_s = 0.0
         self._unfenceable_nodes: list[str] = []
         self._status: ClusterStatus
-        for event in event_store.read() if event_store is not None else ():
-            self._event_keys[event.at, event.node, event.id] = None
-            self._events.append(event)
         self._apply_snapshot(state)
 
     @classmethod
-    async def create(cls, event_store: PacemakerEventStore | None = None) -> PacemakerBackend:
+    async def create(
+        cls, event_log: EventLog | None = None, history_store: HistoryStore | None = None
+    ) -> PacemakerBackend:
         """Create a backend from a new snapshot of the cluster.
 
         Raises:
-            ControlError: The cluster state cannot be read.
+            ControlError: The cluster state cannot be read, or one of Pacemaker's daemons does not respond.
         """
-        return cls(await snapshot.capture(), event_store)
+        state = await snapshot.capture()
+        await snapshot.probe_daemons()
+        return cls(state, event_log, history_store)
+
+    @property
+    def snapshot(self) -> PacemakerSnapshot:
+        """The snapshot on which the current status is based."""
+        return self._snapshot
 
     # -- API requests --------------------------------------------------------------------------------------------------
 
     @property
     def capabilities(self) -> BackendCapabilities:
-        return ABILITIES
+        return ABILITIES if self._history_store is None else replace(ABILITIES, queries=[*ABILITIES.queries, "history"])
 
     def uses_acls(self) -> bool:
         """True if Pacemaker's ACLs may be enabled. A service that acts as root for its clients would bypass them."""
@@ -147,7 +153,7 @@ class PacemakerBackend:
         return self._status
 
     def get_events(self, since: float | None, limit: int, *, local_only: bool) -> list[ClusterEvent]:
-        return [event for event in self._events if event.at >= (since or 0.0)][-limit:]
+        return self._event_log.query(since, limit)
 
     async def get_output(self, params: schema.OutputParams, *, local_only: bool) -> list[schema.OperationOutput]:
         return []  # Pacemaker keeps exit codes and reasons, but no agent output
@@ -158,8 +164,12 @@ class PacemakerBackend:
     async def get_directors(self, *, local_only: bool) -> list[schema.LvsDirector]:
         return []  # under Pacemaker, ldirectord is an ordinary resource agent
 
-    async def get_history(self, params: schema.HistoryParams) -> schema.HistorySegment:
-        raise ControlError("history-unsupported")
+    async def get_history(self, params: schema.HistoryParams) -> msgspec.Raw:
+        if self._history_store is None:
+            raise ControlError("pcmk-service-missing")
+        if params.node not in ("", self._status.node):
+            raise ControlError("pcmk-history-remote", node=params.node)
+        return await self._history_store.read(params.at)
 
     async def list_agents(self, params: schema.AgentsParams) -> list[str]:
         return msgspec.json.decode(await _call_worker("agents", params), type=list[str])
@@ -302,15 +312,27 @@ class PacemakerBackend:
 
     # -- Watching the cluster ------------------------------------------------------------------------------------------
 
-    async def watch(self, server: ApiServer) -> None:
-        """Publish the status and new events to `server` until the cluster stops responding.
+    async def watch(self, server: ApiServer) -> ControlError:
+        """Publish the status to `server` until the cluster stops responding, and return the last error."""
+        error = await run_until_first_done(self._poll(server), self._probe_daemons())
+        if isinstance(error, ControlError):
+            return error
+        raise error or AssertionError("the loops end only with an error")
+
+    async def _probe_daemons(self) -> None:
+        while True:
+            await asyncio.sleep(PROBE_INTERVAL_S)
+            if not await snapshot.probe_daemons():
+                self._changed.set()
+
+    async def _poll(self, server: ApiServer) -> None:
+        """Keep the status current. Raises ControlError if that has failed for `CLUSTER_LOST_AFTER_S`.
 
         The full state is polled after each change for `FAST_POLL_WINDOW_S`, and while operations are pending. Otherwise
         only the links and fence devices are polled.
         """
         watcher = asyncio.create_task(self._run_crm_mon())
         fast_poll_until_s, next_link_poll_s = 0.0, 0.0
-        self._unpublished.clear()  # clients request earlier events when they connect
         try:
             while True:
                 with contextlib.suppress(TimeoutError):
@@ -330,14 +352,11 @@ class PacemakerBackend:
                         self._mark_fresh()  # crm_mon would have signaled a change
                 except ControlError:
                     if time.monotonic() - self._refreshed_s > CLUSTER_LOST_AFTER_S:
-                        return
+                        raise
                     await asyncio.sleep(POLL_INTERVAL_S)
                     fast_poll_until_s = time.monotonic() + FAST_POLL_WINDOW_S
                     continue
                 server.publish_status(self._status)
-                for event in self._unpublished:
-                    server.publish_event(event)
-                self._unpublished.clear()
         finally:
             watcher.cancel()
 
@@ -381,6 +400,8 @@ class PacemakerBackend:
         link_stats = await snapshot.fetch_link_stats()
         names = {node.get("id", ""): node.get("name", "") for node in self._snapshot.mon.iterfind("nodes/node")}
         link_states = list(build_links({**self._snapshot.corosync, **link_stats}, names))
+        if [link.state for link in link_states] != [link.state for link in self._status.links]:
+            self._changed.set()  # the alarms depend on them
         self._status = replace(self._status, links=link_states)
         self._mark_fresh()
 
@@ -415,77 +436,15 @@ class PacemakerBackend:
         self._operations = history.parse_operations(state.cib)
         if state.cib.get("epoch") != self._epoch:
             self._epoch, self._next_fence_poll_s = state.cib.get("epoch"), 0.0
-        self._status = self._add_fencing_gaps(build_status(state, self._operations, time.time()))
-        for event in sorted(self._extract_events(state), key=lambda event: (event.at, event.id)):
-            key = event.at, event.node, event.id
-            if key not in self._event_keys:
-                self._event_keys[key] = None
-                self._events.append(event)
-                self._unpublished.append(event)
-                if self._event_store is not None:
-                    self._event_store.add(event)
-        while len(self._event_keys) > 2 * MAX_EVENTS:
-            del self._event_keys[next(iter(self._event_keys))]
-
-    def _extract_events(self, state: PacemakerSnapshot) -> Iterator[ClusterEvent]:
-        """Yield all events that the cluster currently has on record. Their IDs are the same on every node."""
-        yield from (_operation_to_event(record) for record in self._operations if record.outcome != "running")
-        for record in history.parse_fence_history(state.mon):
-            if record.at:
-                yield ClusterEvent(
-                    id=0,
-                    at=record.at,
-                    node=record.node,
-                    code="pcmk-fenced",
-                    subject=record.node,
-                    kind="fence",
-                    severity="warning",
-                    text=coded(
-                        "pcmk-fenced", node=record.node, action=record.action, by=record.origin, state=record.state
-                    ),
-                )
-        yield from _extract_config_events(state.cib)
-
-
-def _operation_to_event(operation: history.OperationRecord) -> ClusterEvent:
-    failed = operation.outcome == "failed"
-    code = "pcmk-failed" if failed else "pcmk-done"
-    return ClusterEvent(
-        id=operation.call_id,
-        at=operation.at,
-        node=operation.node,
-        code=code,
-        subject=operation.resource,
-        text=coded(
-            code,
-            resource=operation.resource,
-            task=operation.task,
-            node=operation.node,
-            reason=operation.reason,
-            seconds=round(operation.duration_ms / 1000),
-        ),
-        kind="failure" if failed else "stop" if operation.task == "stop" else "start",
-        severity="error" if failed else "info",
-    )
-
-
-def _extract_config_events(cib: Element) -> Iterator[ClusterEvent]:
-    """Yield an event for the latest configuration change, the only one that Pacemaker records.
-
-    Its timestamp is in ctime(3) format, in the local time of the node that wrote it. This node's time zone is assumed.
-    """
-    with contextlib.suppress(ValueError, OverflowError):  # a CIB that was never changed has no timestamp
-        at = time.mktime(time.strptime(cib.get("cib-last-written", ""), "%a %b %d %H:%M:%S %Y"))
-        node, user, tool = (cib.get(f"update-{name}", "") for name in ("origin", "user", "client"))
-        yield ClusterEvent(
-            id=CONFIG_EVENT_ID_BASE + int(cib.get("epoch", "0")),
-            at=at,
-            node=node,
-            code="pcmk-changed",
-            kind="config",
-            text=coded("pcmk-changed", tool=tool, node=node),
-            actor=ActorInfo(name=user, tool=tool),
-        )
+        status = self._add_fencing_gaps(build_status(state, self._operations, time.time()))
+        # Pacemaker does not record when most problems began, so an alarm keeps the time at which it was first seen.
+        alarms = [replace(a, since=self._alarms_since.get((a.code, a.subject), a.since)) for a in status.alarms]
+        self._alarms_since = {(alarm.code, alarm.subject): alarm.since for alarm in alarms}
+        self._status = replace(status, alarms=alarms)
+        recorded = {(event.at, event.id, event.node): event for event in extract_events(state, self._operations)}
+        for key in sorted(recorded.keys() - self._event_keys):
+            self._event_log.add_peer_event(recorded[key])
+        self._event_keys = set(recorded)
 
 
 def _describe_command_failure(submitted: SubmittedAction) -> list[Message]:

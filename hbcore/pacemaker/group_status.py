@@ -139,6 +139,12 @@ def _is_unmanaged(item: Element, context: ResourceContext) -> bool:
     )
 
 
+def _is_lost(node: str, context: ResourceContext) -> bool:
+    """True if the node is unreachable and not fenced yet. crm_mon still lists its resources as started."""
+    flags = context.node_flags.get(node, frozenset())
+    return "unclean" in flags and "online" not in flags
+
+
 def _combine_states(members: Sequence[ResourceStatus], default: GroupState) -> GroupState:
     states = {member.state for member in members}
     return next((state for state in STATE_PRECEDENCE if state in states), default)
@@ -155,12 +161,16 @@ def _add_members(group: GroupStatus, item: Element, context: ResourceContext) ->
     is_started = {member.state for member in members if not member.disabled} == {"started"}
     nodes = list(dict.fromkeys(member.node for member in members if member.node))
     first_stopped = next((member for member in members if not member.node and member.reasons), None)
+    state = _combine_states([m for m in members if m.node or not m.disabled], "started" if is_started else "stopped")
+    reasons = first_stopped.reasons[:1] if first_stopped is not None else []
+    if state == "started" and (lost := [node for node in nodes if _is_lost(node, context)]):
+        state, reasons = "unknown", [make_message("pcmk-why-unclean", node=lost[0])]
     return replace(
         group,
-        state=_combine_states([m for m in members if m.node or not m.disabled], "started" if is_started else "stopped"),
+        state=state,
         node=nodes[0] if len(nodes) == 1 else None,
         prefer=_list_preferred_nodes(context.causes.locations.get(group.name, ())),
-        reasons=first_stopped.reasons[:1] if first_stopped is not None else [],
+        reasons=reasons,
         resources=[replace(member, reasons=[]) if member is first_stopped else member for member in members],
     )
 

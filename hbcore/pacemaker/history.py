@@ -66,6 +66,7 @@ class FenceRecord(Struct, frozen=True):
         origin: The node that requested it.
         state: "success", "failed" or "pending".
         at: When it completed, in Unix seconds, or 0 if it has not.
+        is_manual: An operator requested it. That does not include `stonith_admin --confirm` for a lost node.
     """
 
     node: str
@@ -73,6 +74,7 @@ class FenceRecord(Struct, frozen=True):
     origin: str
     state: str
     at: float
+    is_manual: bool = False
 
 
 def parse_operations(cib: Element) -> list[OperationRecord]:
@@ -130,6 +132,7 @@ def parse_fence_history(mon: Element) -> Iterator[FenceRecord]:
             event.get("origin", ""),
             event.get("status", ""),
             parse_timestamp(event.get("completed", "")),
+            event.get("client", "").startswith("stonith_admin") and event.get("delegate") != "a human",
         )
 
 

@@ -84,6 +84,22 @@ async def capture() -> PacemakerSnapshot:
     )
 
 
+async def probe_daemons() -> bool:
+    """Query pacemakerd, the CIB manager and the controller, and return True if none of them reports an error.
+
+    A daemon that hangs causes no change that crm_mon could signal, and a hung controller does not affect `capture`.
+
+    Raises:
+        ControlError: "pcmk-tool-timeout" if one of them does not respond.
+    """
+    results = await asyncio.gather(
+        tools.run("crmadmin", "--pacemakerd"),
+        tools.run("cibadmin", "--query", "--no-children"),
+        tools.run("crm_node", "--quorum"),
+    )
+    return not any(result.exit_code for result in results)
+
+
 async def fetch_link_stats() -> dict[str, str]:
     """Return the link statistics of Corosync's knet transport. Older transports have none.
 

@@ -7,7 +7,7 @@ from crm_mon.
 from __future__ import annotations
 
 import zlib
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, count
 from xml.etree.ElementTree import Element
 
@@ -39,13 +39,14 @@ from hbcore.pacemaker.group_status import (
     build_group,
     collect_context,
 )
-from hbcore.pacemaker.history import OperationRecord, parse_int
+from hbcore.pacemaker.history import FenceRecord, OperationRecord, parse_int
 from hbcore.pacemaker.quorum import build_quorum
 from hbcore.pacemaker.snapshot import LOCAL_HOSTNAME_KEY, PacemakerSnapshot
 from hbcore.pacemaker.stop_reasons import StopCauses
 from hbcore.redact import MASK, is_secret_name, mask_secrets
 
 MAX_LINKS = 8  # corosync.conf(5), linknumber
+TOKEN_KEY = "runtime.config.totem.token"  # the time after which a silent node is lost
 DEFAULT_TOKEN_MS = "1000"  # corosync's own default (corosync.conf(5), token)
 MAX_NODE_ATTRIBUTES = 100
 
@@ -80,12 +81,20 @@ def build_status(snapshot: PacemakerSnapshot, operations: Sequence[OperationReco
     reports = [build_group(item, context) for item in mon.iterfind("resources/*")]
     groups = [group for group, _ in reports]
     # crm_mon lists the newest record first; reversing lets it override the older ones.
-    fence_states = {record.node: record.state for record in reversed([*history.parse_fence_history(mon)])}
+    fencings = {
+        record.node: record for record in reversed([*history.parse_fence_history(mon)]) if record.action != "on"
+    }
+    fence_states = {node: record.state for node, record in fencings.items()}
+    # Fencing erases a node's operation history, which a clean shutdown after an earlier fencing does not.
+    for node_state in cib.iterfind("status/node_state[lrm]"):
+        if fence_states.get(name := node_state.get("uname", "")) == "success":
+            del fence_states[name]
     nodes = [
         _build_node(item, local_node, fence_states, context, _list_addresses(corosync, item.get("id", "")))
         for item in mon.iterfind("nodes/node")
     ]
-    fence_failed = {name for name, fence_state in fence_states.items() if fence_state == "failed"}
+    links = list(build_links(corosync, names_by_id))
+    token_s = parse_int(corosync.get(TOKEN_KEY, DEFAULT_TOKEN_MS)) / 1000
     gaps = _find_protection_gaps(snapshot, options, groups)
     fingerprint = repr([(n.name, n.state) for n in nodes] + [(g.name, g.state, g.node) for g in groups])
     return ClusterStatus(
@@ -97,13 +106,14 @@ def build_status(snapshot: PacemakerSnapshot, operations: Sequence[OperationReco
         quorum=build_quorum(snapshot),
         protection=Protection(level="none" if gaps else "full", gaps=gaps),
         nodes=nodes,
-        links=list(build_links(corosync, names_by_id)),
+        links=links,
         groups=groups,
         location_overrides=list(_build_overrides(context.causes)),
         at=at,
         version=f"Pacemaker {dc.get('version', '').partition('-')[0]}".strip(),
         alarms=[
-            *_build_alarms(context.causes, operations, nodes, fence_failed, at),
+            *_build_alarms(context.causes, operations, at),
+            *_build_node_alarms(nodes, links, fencings, at, token_s),
             *(alarm for _, alarms in reports for alarm in alarms),
         ],
         settings=list(_build_settings(cib, corosync)),
@@ -142,7 +152,7 @@ def _build_node(
         else "two-way"
         if "online" in flags
         else "lost"
-        if "expected_up" in flags
+        if "expected_up" in flags or "unclean" in flags or name in fence_states
         else "left"
     )
     return NodeStatus(
@@ -216,22 +226,40 @@ def _build_overrides(causes: StopCauses) -> Iterator[LocationOverride]:
             )
 
 
-def _build_alarms(
-    causes: StopCauses,
-    operations: Sequence[OperationRecord],
+def _build_node_alarms(
     nodes: Sequence[NodeStatus],
-    fence_failed: Container[str],
+    links: Sequence[LinkStatus],
+    fencings: Mapping[str, FenceRecord],
     at: float,
+    token_s: float,
 ) -> Iterator[Alarm]:
+    """Yield the alarms of lost nodes and of redundant links. `fencings` has the latest record of each node."""
+    for node in nodes:
+        record = fencings.get(node.name)
+        since = at - token_s if node.contact == "lost" else at
+        if node.state in ("unclean", "fencing"):
+            code = "pcmk-alarm-not-fenced" if record and record.state == "failed" else f"pcmk-alarm-{node.state}"
+            text = coded(code, node=node.name)
+            yield Alarm(code=f"pcmk-node-{node.state}", text=text, since=since, subject=node.name, severity="critical")
+        elif node.contact == "lost":
+            is_fenced = any(reason.code == "pcmk-node-fenced" for reason in node.reasons)
+            text = coded("pcmk-alarm-fenced" if is_fenced else "pcmk-alarm-lost", node=node.name)
+            since = min(since, record.at - token_s) if is_fenced and record and record.at else since
+            yield Alarm(code="alarm-lost-node", text=text, since=since, subject=node.name, severity="critical")
+    reachable = {link.peer for link in links if link.state == "up"}
+    for name in dict.fromkeys(link.name for link in links):
+        if peers := [
+            link.peer for link in links if link.name == name and link.state != "up" and link.peer in reachable
+        ]:
+            text = coded("pcmk-alarm-link", link=name, nodes=", ".join(peers))
+            yield Alarm(code="pcmk-link", text=text, since=at, subject=name)
+
+
+def _build_alarms(causes: StopCauses, operations: Sequence[OperationRecord], at: float) -> Iterator[Alarm]:
     blocker = causes.cluster_blocker
     if blocker is not None:
         critical = blocker.code in ("pcmk-why-no-quorum", "pcmk-why-no-dc")
         yield Alarm(code=blocker.code, text=blocker.coded, since=at, severity="critical" if critical else "warning")
-    for node in nodes:
-        if node.state in ("unclean", "fencing"):
-            code = "pcmk-alarm-not-fenced" if node.name in fence_failed else f"pcmk-alarm-{node.state}"
-            text = coded(code, node=node.name)
-            yield Alarm(code=f"pcmk-node-{node.state}", text=text, since=at, subject=node.name, severity="critical")
     failed: dict[tuple[str, str], list[OperationRecord]] = {}
     for op in operations:
         if op.outcome == "failed":
@@ -258,7 +286,7 @@ def _find_protection_gaps(
 
 
 def _build_settings(cib: Element, corosync: Mapping[str, str]) -> Iterator[EffectiveSetting]:
-    token = corosync.get("runtime.config.totem.token", DEFAULT_TOKEN_MS)
+    token = corosync.get(TOKEN_KEY, DEFAULT_TOKEN_MS)
     yield EffectiveSetting(option="deadtime", value=f"{token} ms", source="file")
     for pair in cib.iterfind("configuration/crm_config/cluster_property_set/nvpair"):
         name = pair.get("name", "")

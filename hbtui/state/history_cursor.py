@@ -147,7 +147,7 @@ class HistoryCursor:
             segment = await self._get_segment(node, boundary)
 
     async def _was_running(self, node: str, segment: HistorySegment, at: float) -> bool:
-        """True if hbcored was running on the node at `at`.
+        """True if the daemon was running on the node at `at`.
 
         An idle daemon records nothing either, so a gap counts as downtime only if the next segment begins with a daemon
         start.
@@ -161,7 +161,7 @@ class HistoryCursor:
         restarts = [
             event.at
             for event in _extract_events(next_segment)
-            if (event.code, event.node) == ("daemon-started", segment.node)
+            if event.code in ("daemon-started", "pcmk-service-started") and event.node == segment.node
         ]
         return not any(abs(restart_at - next_start) < FIRST_STATUS_DELAY_S for restart_at in restarts)
 

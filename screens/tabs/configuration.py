@@ -53,6 +53,7 @@ COLUMNS: dict[Section, tuple[Column, ...]] = {
 }
 PACEMAKER_COLUMNS: dict[Section, tuple[Column, ...]] = {
     "settings": configuration.PACEMAKER_SETTING_COLUMNS,
+    "alerts": configuration.RECIPIENT_COLUMNS,
     "constraints": configuration.PACEMAKER_CONSTRAINT_COLUMNS,
 }
 RELOAD_INTERVAL_S = 60.0  # the status does not show manual edits of the files
@@ -359,7 +360,8 @@ class ConfigurationTab(TableDetailView):
         data.tests[name] = None
         self.paint()
         try:
-            results = await self.model.get_client(data.target).query(SendTestAlert(name=name, all_nodes=True))
+            request = SendTestAlert(name=name, all_nodes=not self.model.is_pacemaker)
+            results = await self.model.get_client(data.target).query(request)
         except ControlError as error:
             results = [AlertRecipient(name=name, node=self.model.source.name, error=str(error))]
         data.tests[name] = results

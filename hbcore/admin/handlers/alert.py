@@ -7,17 +7,28 @@ from __future__ import annotations
 
 import hashlib
 import re
+import stat
 import time
 from collections.abc import Iterable, Sequence
 
+from hbcore.admin.change.ha_cf_change import compute_digest, encode_text
 from hbcore.admin.change.rollout import Rollout, query_peers
 from hbcore.admin.check.preflight import get_local_node_name
-from hbcore.admin.dispatch import AdminContext, ChangePlan, answer_query, plan_change, plan_pacemaker_change
+from hbcore.admin.diff import format_config_diff
+from hbcore.admin.dispatch import (
+    AdminContext,
+    ChangePlan,
+    ProgressCallback,
+    answer_query,
+    plan_change,
+    plan_pacemaker_change,
+)
 from hbcore.admin.groups.file_editor import GroupFileEditor
 from hbcore.admin.groups.settings import make_absence_note, make_finding
 from hbcore.alerts import delivery
 from hbcore.alerts.compose import AlertMessage, DeliveryRequest
-from hbcore.api.errors import ControlError
+from hbcore.api.client.pacemaker_launcher import is_service_running
+from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.alert import (
     AddAlertRecipient,
     AlertRecipient,
@@ -25,14 +36,60 @@ from hbcore.api.requests.alert import (
     RemoveAlertRecipient,
     SendTestAlert,
 )
+from hbcore.api.schema import ApplyResult, DraftResult
 from hbcore.config.edit import yaml_edit
+from hbcore.config.load import HBCORE_YAML, load_alert_targets
 from hbcore.config.parsers.alert_targets import URL
+from hbcore.host.storage import atomic_file
+from hbcore.host.storage.secret_files import write_secret
 from hbcore.messages import format_message
-from hbcore.messages.coded_text import with_ref
+from hbcore.messages.coded_text import coded, with_ref
 from hbcore.model.config import SECRETS_DIR, AlertTarget, is_shared_secret
 
 PATH = ("alerts", "to")
 _STORED_PATH = re.compile(rf"{SECRETS_DIR}/alert-([\w-]+)\.[0-9a-f]+")
+
+
+class _LocalYamlEditor(GroupFileEditor):
+    """An editor for hbcore.yaml on a Pacemaker node, which has no other configuration file and no way to its peers."""
+
+    def plan(self) -> ChangePlan:
+        context, old, new = self._context, encode_text(self._original.yaml), encode_text(self.yaml)
+        path = context.config_dir / HBCORE_YAML
+
+        def apply(on_progress: ProgressCallback) -> ApplyResult:
+            context.config_dir.mkdir(exist_ok=True)
+            for name, data in self._other_files.items():
+                write_secret(context.config_dir / name, data)
+            atomic_file.write_bytes(path, new, stat.S_IMODE(path.stat().st_mode) if path.exists() else 0o644)
+            message = make_message("pcmk-alerts-written", path=path, node=get_local_node_name())
+            return ApplyResult(changed=True, messages=[message])
+
+        diff = list(map(self._mask_new_secret_paths, format_config_diff(old, new, HBCORE_YAML, HBCORE_YAML)[2:]))
+        preview = DraftResult(
+            command=context.command, files={HBCORE_YAML: diff} if diff else {}, base=compute_digest(old)
+        )
+        codes = ["pcmk-alerts-local", *([] if is_service_running() else ["pcmk-service-missing"])]
+        return ChangePlan(preview, apply).add_findings(
+            [*self.notes, *(make_finding("warning", code) for code in codes)]
+        )
+
+
+def _open_editor(context: AdminContext) -> GroupFileEditor:
+    return _LocalYamlEditor(context) if context.is_pacemaker else GroupFileEditor(context)
+
+
+def _load_targets(context: AdminContext) -> tuple[AlertTarget, ...]:
+    """Return the configured targets. Raises ControlError if they are unreadable, or no service would send to them."""
+    if not context.is_pacemaker:
+        return context.load_draft()[0].alerts
+    if not is_service_running():
+        raise ControlError("pcmk-service-missing")
+    targets, problem = load_alert_targets(context.config_dir)
+    if problem is not None:
+        location = f"{context.config_dir / HBCORE_YAML}:{problem.location.line}"
+        raise ControlError("problem-at", location=location, text=coded(problem.code, **dict(problem.args)))
+    return targets
 
 
 def _derive_name(entry: str) -> str:
@@ -61,10 +118,8 @@ def _make_unknown_error(entries: Iterable[str]) -> ControlError:
 
 @answer_query.register
 def list_recipients(request: ListAlertRecipients, context: AdminContext) -> list[AlertRecipient]:
-    if context.is_pacemaker:
-        raise ControlError("pcmk-use-instead", command="pcs alert config")
     recipients, node = [], get_local_node_name()
-    for name, target in _expand(context.load_draft()[0].alerts, context):
+    for name, target in _expand(_load_targets(context), context):
         label = location = delivery.format_location(target.location)
         error = ""
         try:
@@ -77,14 +132,14 @@ def list_recipients(request: ListAlertRecipients, context: AdminContext) -> list
 
 @answer_query.register
 def send_test(request: SendTestAlert, context: AdminContext) -> list[AlertRecipient]:
-    if context.is_pacemaker:
-        raise ControlError("pcmk-no-alert-test")
-    config, node = context.load_draft()[0], get_local_node_name()
-    targets = tuple(target for target in config.alerts if request.name in ("", _derive_name(target.to)))
+    if context.is_pacemaker and request.all_nodes:
+        raise ControlError("pcmk-alert-all-nodes")
+    configured, node = _load_targets(context), get_local_node_name()
+    targets = tuple(target for target in configured if request.name in ("", _derive_name(target.to)))
     if request.url:
         targets = (AlertTarget(_parse_url(request.url)[0]),)
     elif not targets:
-        raise _make_unknown_error(target.to for target in config.alerts)
+        raise _make_unknown_error(target.to for target in configured)
     names = {delivery.format_location(target.location): name for name, target in _expand(targets, context)}
     message = AlertMessage(
         "", format_message("alert-test"), (format_message("alert-test-body", node=node),), time.time()
@@ -102,7 +157,7 @@ def send_test(request: SendTestAlert, context: AdminContext) -> list[AlertRecipi
     if request.all_nodes:
         rollout = Rollout.from_config_dir(context.config_dir)
         forwarded = SendTestAlert(name=request.name, url=request.url)
-        for peer, reply in query_peers(rollout, config.peers_of(node), forwarded).items():
+        for peer, reply in query_peers(rollout, context.load_draft()[0].peers_of(node), forwarded).items():
             if isinstance(reply, ControlError):
                 results += [AlertRecipient(name=_derive_name(t.to), node=peer, error=reply.coded) for t in targets]
             else:
@@ -122,9 +177,10 @@ def _parse_url(data: bytes) -> tuple[str, str]:
 
 
 @plan_change.register
+@plan_pacemaker_change.register
 def plan_add(request: AddAlertRecipient, context: AdminContext) -> ChangePlan:
     url, host = _parse_url(request.url)
-    editor = GroupFileEditor(context)
+    editor = _open_editor(context)
     existing = [entry for entry in yaml_edit.list_items(editor.yaml, PATH) if _derive_name(entry) == request.name]
     path = editor.store_secret(f"alert-{request.name}", url, list(filter(is_shared_secret, existing)))
     if path in existing:
@@ -135,12 +191,14 @@ def plan_add(request: AddAlertRecipient, context: AdminContext) -> ChangePlan:
         editor.yaml = yaml_edit.replace_scalars(editor.yaml, PATH, {existing[0]: path})
     else:
         raise ControlError("alert-exists", name=request.name)
-    return editor.plan().add_findings([make_finding("note", "alert-added", name=request.name, host=host)])
+    code = "pcmk-alert-added" if context.is_pacemaker else "alert-added"
+    return editor.plan().add_findings([make_finding("note", code, name=request.name, host=host)])
 
 
 @plan_change.register
+@plan_pacemaker_change.register
 def plan_remove(request: RemoveAlertRecipient, context: AdminContext) -> ChangePlan:
-    editor = GroupFileEditor(context)
+    editor = _open_editor(context)
     entries = yaml_edit.list_items(editor.yaml, PATH)
     matches = [index for index, entry in enumerate(entries) if _derive_name(entry) == request.name]
     for index in reversed(matches):
@@ -150,13 +208,3 @@ def plan_remove(request: RemoveAlertRecipient, context: AdminContext) -> ChangeP
     elif len(matches) == len(entries):
         editor.notes.append(make_finding("warning", "alert-last-removed"))
     return editor.plan()
-
-
-@plan_pacemaker_change.register
-def refuse_add(request: AddAlertRecipient, context: AdminContext) -> ChangePlan:
-    raise ControlError("pcmk-use-instead", command="pcs alert create path=AGENT")
-
-
-@plan_pacemaker_change.register
-def refuse_remove(request: RemoveAlertRecipient, context: AdminContext) -> ChangePlan:
-    raise ControlError("pcmk-use-instead", command="pcs alert remove ID")

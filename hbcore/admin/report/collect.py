@@ -35,12 +35,16 @@ class ClusterHistory(Struct, frozen=True):
 
 
 async def collect_history(client: ApiClient, status: ClusterStatus, since: float, until: float) -> ClusterHistory:
-    """Fetch and merge the history of each reachable node between `since` and `until`, in Unix seconds."""
+    """Fetch and merge the history of each reachable node between `since` and `until`, in Unix seconds.
+
+    With Pacemaker, only the queried node's history is available. It has the events of all nodes.
+    """
     errors: dict[str, str] = {}
     records: dict[str, list[HistoryRecord]] = {}
     offsets_s: dict[str, float] = {}
     raw_offsets_s: dict[str, float] = {}  # relative to this client's clock
-    for node in sorted(status.nodes, key=lambda node: node.name != status.node):
+    nodes = [node for node in status.nodes if node.name == status.node or not status.is_pacemaker]
+    for node in sorted(nodes, key=lambda node: node.name != status.node):
         try:
             sent_at = time.time()
             raw_offset_s = (await client.get_history(until, node.name)).now - (sent_at + time.time()) / 2

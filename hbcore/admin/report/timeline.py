@@ -14,6 +14,7 @@ from typing import Literal
 
 from msgspec import Struct, field
 
+from hbcore.admin.report.pacemaker_events import add_implied_events
 from hbcore.alerts.incidents import CONSEQUENCE_CODES, CONTACT_LOST_CODES, DELAY_BY_SEVERITY_S, SUPPRESSED_CODES
 from hbcore.api.analysis.failover import FAILURE_EVENTS, PLANNED_STOP_CAUSES, get_stop_cause
 from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus, GroupStatus, LinkStatus
@@ -121,6 +122,7 @@ def build_timeline(
     """
     # Events from before the first snapshot are old ones that were reported a second time.
     history_start = min((history.snapshots[0][0] for history in histories if history.snapshots), default=since)
+    events = add_implied_events([status for history in histories for _, status in history.snapshots], events)
     in_range = [event for event in events if min(history_start, since) - STATUS_LAG_S <= event.at <= until]
     node_faults = _find_node_faults(histories, in_range)
     alarms = [
@@ -162,8 +164,9 @@ def _find_node_faults(histories: Sequence[NodeHistory], events: Sequence[Cluster
     """Return a fault for each period in which a node was out of contact.
 
     Both sides of a partition report the other as lost, so concurrent reports are attributed to as few nodes as
-    possible.
+    possible. If only one node's history is available, nothing shows that the nodes which it lost were still up.
     """
+    witness = histories[0].node if len(histories) == 1 else ""
     faults: list[TimelineFault] = []
     losses = [event for event in events if event.code in ("peer-lost", "peer-one-way")]
     while losses:
@@ -178,6 +181,8 @@ def _find_node_faults(histories: Sequence[NodeHistory], events: Sequence[Cluster
                 concurrent[0],
                 Counter(name for event in concurrent for name in (event.node, event.subject)),
             )
+            if first.node == witness:
+                del mentions[witness]
             lost_node = max(mentions, key=lambda name: (mentions[name], name == first.subject))
             related = [event for event in concurrent if lost_node in (event.node, event.subject)]
             concurrent = [event for event in concurrent if event not in related]

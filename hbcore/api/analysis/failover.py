@@ -230,7 +230,7 @@ class FailoverTracker:
         if key != self._replay_key:
             self._replay, self._replay_key = _Replay(deadtime_s), key
             # Pacemaker's times are whole seconds, within which a stop precedes a start.
-            steps = [*_convert_events(events, status), *self._steps]
+            steps = [*convert_events(events, status), *self._steps]
             for step in sorted(steps, key=lambda step: (step.at, step.kind in _START_KINDS)):
                 self._replay.add(step)
         ongoing = (self._replay.find_ongoing(group, status) for group in status.groups if group.state != "started")
@@ -242,7 +242,8 @@ def _is_movable(group: GroupStatus) -> bool:
     return group.kind in ("", "group", "resource")
 
 
-def _convert_events(events: Iterable[ClusterEvent], status: ClusterStatus) -> Iterator[FailoverStep]:
+def convert_events(events: Iterable[ClusterEvent], status: ClusterStatus) -> Iterator[FailoverStep]:
+    """Yield the steps that the events imply. `status` tells to which group each of Pacemaker's resources belongs."""
     groups = {r.name: group for group in status.groups if group.kind and _is_movable(group) for r in group.resources}
     for event in events:
         at, code, subject = event.at, event.code, event.subject

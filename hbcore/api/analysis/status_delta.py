@@ -79,8 +79,10 @@ def compute_delta(previous: ClusterStatus, current: ClusterStatus) -> StatusDelt
     """Return the changes between two stabilized statuses, or None if there are none.
 
     Raises:
-        ValueError: The statuses do not have the same nodes, links and groups in the same order.
+        ValueError: The statuses do not have the same nodes, links and groups in the same order, or the same DC.
     """
+    if previous.coordinator != current.coordinator:
+        raise ValueError("a delta cannot change the DC")
     parts: dict[str, Any] = {
         "nodes": _find_changed(previous.nodes, current.nodes, _name_key),
         "links": _find_changed(previous.links, current.links, _link_key),

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from hbcore import python_argv
 from hbcore.api.server.listener import SOCKET_NAME
-from hbcore.paths import DEFAULT_RUNTIME_DIR, LOCK_FILE, get_config_dir, get_runtime_dir
+from hbcore.paths import DEFAULT_RUNTIME_DIR, LOCK_FILE, PACEMAKER_LOCK_FILE, get_config_dir, get_runtime_dir
 
 COROSYNC_CONF = Path("/etc/corosync/corosync.conf")
 UNIX_SOCKETS = Path("/proc/self/net/unix")  # proc_net(5)
@@ -57,6 +57,11 @@ def is_pacemaker_host() -> bool:
             return False
     is_reachable = any(os.path.basename(name).strip("@") in PACEMAKER_SOCKETS for name in sockets)
     return is_reachable or (os.path.exists(COROSYNC_CONF) and not has_ha_cf)
+
+
+def is_service_running() -> bool:
+    """True if the service hbtui-pacemaker runs on this host. Raises PermissionError unless the caller is root."""
+    return _is_locked(get_runtime_dir() / PACEMAKER_LOCK_FILE)
 
 
 def _list_unix_sockets() -> set[str]:

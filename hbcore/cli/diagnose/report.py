@@ -18,12 +18,15 @@ from hbcore.admin.report.collect import ClusterHistory, collect_history
 from hbcore.admin.report.timeline import FaultTimeline, ServiceOutage, TimelineFault, build_timeline
 from hbcore.api.analysis.replicas import format_progress, list_replica_notes
 from hbcore.api.client.public import ApiClient, ControlError
+from hbcore.api.requests.report import CollectPacemakerFiles
+from hbcore.api.sanitize import sanitize_text
 from hbcore.api.schema import ClusterStatus, ReplicaStatus
 from hbcore.cli import render
+from hbcore.cli.changes import run_query
 from hbcore.cli.command import Invocation, command, option
 from hbcore.cli.operate.status import parse_time_option
 from hbcore.cli.output import EXIT_OK, print_json, print_lines, print_notice
-from hbcore.messages import format_message
+from hbcore.messages import CATALOG, format_message
 from hbcore.messages.i18n import first_sentence, is_translating
 from hbcore.messages.short_names import build_short_names, shorten_node_names
 from hbcore.messages.time_format import format_datetime, format_duration, format_time
@@ -31,6 +34,7 @@ from hbcore.redact import redact_secrets
 
 PAGE_WIDTH = 100
 MAX_FAULTS = 12
+PACEMAKER_DOWN_CODES = ("pcmk-stopped", "pcmk-tool-timeout", "pcmk-unreadable")  # its files can still be collected
 MAX_EVENTS = 60  # in the text report; --json has no limit
 OMITTED_EVENT_CODES = (
     "alert-sent",
@@ -60,9 +64,17 @@ def report(invocation: Invocation, start: str, end: str | None, output: str | No
         current = await client.get_full_status() if current.replicas else current  # with the peer's own view of DRBD
         return current, await collect_history(client, current, since, until)
 
-    status, history = invocation.call_api(collect)
+    try:
+        status, history = invocation.call_api(collect)
+    except ControlError as error:
+        if not output or invocation.json or error.code not in PACEMAKER_DOWN_CODES:
+            raise
+        _write_report(invocation, output, [error.text], _collect_attachments(invocation, since, until))
+        raise
     if not history.node_histories:
         raise ControlError("report-nothing", next(iter(history.errors.values()), ""))
+    has_attachments = status.is_pacemaker and (invocation.json or bool(output))
+    attachments = _collect_attachments(invocation, since, until) if has_attachments else {}
     timeline = build_timeline(history.node_histories, history.events, since, until)
     names = build_short_names([node.name for node in status.nodes])
     if invocation.json:
@@ -77,23 +89,40 @@ def report(invocation: Invocation, start: str, end: str | None, output: str | No
             "missing": history.errors,
             "events": events,
         }
-        print_json(_mask_secrets(msgspec.to_builtins(document)))
+        print_json(_mask_secrets(msgspec.to_builtins(document)) | ({"files": attachments} if attachments else {}))
         return EXIT_OK
     lines = [
         redact_secrets(shorten_node_names(line, names))
         for line in format_report(timeline, history, status, since, until)
     ]
     if output:
-        _write_report(Path(output), render.wrap_lines(lines, PAGE_WIDTH))
-        print_notice(f"{invocation.tool}: {format_message('report-written', path=output)}")
+        _write_report(invocation, output, lines, attachments)
     else:
-        print_lines(render.wrap_lines(lines, PAGE_WIDTH))
+        hint = ["", format_message("pcmk-report-attachments")] if status.is_pacemaker else []
+        print_lines(render.wrap_lines([*lines, *hint], PAGE_WIDTH))
     return EXIT_OK
 
 
-def _write_report(path: Path, lines: Sequence[str]) -> None:
+def _collect_attachments(invocation: Invocation, since: float, until: float) -> dict[str, str]:
+    """Return the text of Pacemaker's configuration and logs by name, or a note on why they are missing."""
+    try:
+        files = run_query(invocation, CollectPacemakerFiles(since=since, until=until))
+    except ControlError as error:
+        return {"error": format_message("pcmk-report-no-attachments", reason=error.text)}
+    return {
+        name: "".join(f"{sanitize_text(line)}\n" for line in data.decode("utf-8", "replace").expandtabs().splitlines())
+        for name, data in files.items()
+    }
+
+
+def _write_report(invocation: Invocation, output: str, lines: Sequence[str], attachments: Mapping[str, str]) -> None:
+    path = Path(output)
     path.touch(0o600)
-    path.write_text("".join(f"{line}\n" for line in lines))
+    path.write_text(
+        "".join(f"{line}\n" for line in render.wrap_lines(lines, PAGE_WIDTH))
+        + "".join(f"\n===== {name} =====\n{text}" for name, text in attachments.items())
+    )
+    print_notice(f"{invocation.tool}: {format_message('report-written', path=output)}")
 
 
 def _mask_secrets(value: Any) -> Any:
@@ -211,29 +240,34 @@ def _format_action_items(timeline: FaultTimeline, status: ClusterStatus, labels:
     for kind in ("node", "service", "link", "alarm"):
         for fault in open_faults:
             if fault.kind == kind:
-                yield _format_advice(fault, labels)
+                yield _format_advice(fault, status)
     for node in status.nodes:
         if node.contact == "left":
-            yield format_message("report-action-left", node=node.name)
+            yield format_message(_choose_code("report-action-left", status), node=node.name)
         elif node.state == "standby":
             yield format_message("report-action-standby", node=node.name)
     for fault in timeline.faults:
         if fault.until is not None and fault.kind in ("node", "service"):
-            yield _format_follow_up(fault, labels)
+            yield _format_follow_up(fault, status)
 
 
-def _format_advice(fault: TimelineFault, labels: Mapping[str, str]) -> str:
+def _choose_code(code: str, status: ClusterStatus) -> str:
+    """Return the code of a message's variant for Pacemaker, if it applies and there is one."""
+    return f"pcmk-{code}" if status.is_pacemaker and f"pcmk-{code}" in CATALOG else code
+
+
+def _format_advice(fault: TimelineFault, status: ClusterStatus) -> str:
     if fault.kind == "alarm":
         return _ensure_full_stop(fault.reasons[0])
     code = f"report-action-{fault.kind}" + (f"-{fault.detail}" if fault.detail in ("cut", "stuck") else "")
-    return format_message(code, subject=labels.get(fault.subject, fault.subject), node=fault.node)
+    subject = status.display_names.get(fault.subject, fault.subject)
+    return format_message(_choose_code(code, status), subject=subject, node=fault.node)
 
 
-def _format_follow_up(fault: TimelineFault, labels: Mapping[str, str]) -> str:
+def _format_follow_up(fault: TimelineFault, status: ClusterStatus) -> str:
     code = f"report-investigate-{fault.detail if fault.kind == 'node' else fault.kind}"
-    return format_message(
-        code, subject=labels.get(fault.subject, fault.subject), node=fault.node, at=format_time(fault.since)
-    )
+    subject = status.display_names.get(fault.subject, fault.subject)
+    return format_message(_choose_code(code, status), subject=subject, node=fault.node, at=format_time(fault.since))
 
 
 def _format_impact(
@@ -258,7 +292,8 @@ def _format_impact(
         non_exclusive = any(item.name == group and not item.exclusive for item in status.groups)
         code = "report-split-brain-non-exclusive" if non_exclusive else "report-split-brain"
         lines.append(format_message(code, group=labels.get(group, group), at=format_time(event.at)))
-    return lines if split_brains or not timeline.faults else [*lines, format_message("report-no-split-brain")]
+    is_ruled_out = not split_brains and not status.is_pacemaker  # Pacemaker has no such events
+    return lines if not is_ruled_out or not timeline.faults else [*lines, format_message("report-no-split-brain")]
 
 
 def _format_fault_title(fault: TimelineFault, labels: Mapping[str, str]) -> str:

@@ -125,7 +125,10 @@ async def _fetch_events(
 ) -> tuple[ClusterStatus, Sequence[ClusterEvent]]:
     recent, current = await client.get_events(since, limit), await client.get_status()
     capabilities = client.hello.capabilities
-    if since is None or capabilities is None or "history" not in capabilities.queries:
+    has_history = capabilities is not None and "history" in capabilities.queries
+    if current.is_pacemaker and not has_history:  # Pacemaker itself has only the last operation of each resource
+        print_notice(format_message("pcmk-service-missing"))
+    if since is None or not has_history:
         return current, recent
     # The stored history also has the events from before the daemons last started.
     from hbcore.admin.report.collect import collect_history

@@ -26,10 +26,10 @@ from hbcore.daemon.api.config_worker import CONFIG_APPLIED_CODE, CONFIG_PARTLY_A
 from hbcore.daemon.api.peer_clients import PeerClients
 from hbcore.daemon.api.status import group_message_args
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
-from hbcore.daemon.event_log import ALARM_ACK_CODE, EventLog
 from hbcore.engine.engine import Engine
 from hbcore.engine.operator import config_forecast, planner
 from hbcore.engine.operator.repetition import Repetition, find_repetition
+from hbcore.history.event_log import ALARM_ACK_CODE, EventLog
 from hbcore.history.store import HistoryStore
 from hbcore.host import clock
 from hbcore.messages.coded_text import coded, split_first_sentence

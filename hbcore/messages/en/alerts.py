@@ -68,6 +68,7 @@ MESSAGES: dict[str, str] = {
     "alert-exists": "The recipient {name} already has another URL. Add --replace to change it, or use another name.",
     "alert-unknown": "No recipient has that name. The recipients are: {names}.",
     "alert-added": "{name} sends to {host}. To try it, run `hbctl alert test {name} --all-nodes`",
+    "pcmk-alert-added": "{name} sends to {host}. To try it, run `hbctl alert test {name}`",
     "alert-last-removed": "no recipient remains, so no alerts will be sent",
     "alert-test": "Test alert from hbtui",
     "alert-test-body": "This test alert was sent from {node} with `hbctl alert test`. No action is needed.",

@@ -57,7 +57,8 @@ DIFFERENCES = {
     "export-hooks": "the hooks of group {group} are omitted: turn them into resources of the group, or into alert "
     "agents",
     "export-respawn": "Pacemaker does not keep {program} running: give it a systemd unit",
-    "export-alerts": "alert targets are not part of the CIB: Pacemaker itself sends nothing to them",
+    "export-alerts": "alert targets are not part of the CIB: keep hbcore.yaml and its secrets on every node, and "
+    "enable the service hbtui-pacemaker there, which sends the alerts",
     "export-failback-delay": "Pacemaker cannot delay a failback: group {group} returns as soon as its preferred node "
     "is online",
     "export-group-check": "check {name} has no equivalent: group {group} stays on a node on which it would fail",

@@ -72,6 +72,10 @@ MESSAGES: dict[str, str] = {
     "stonith_admin --history {node}. If you are sure that it is powered off: hbctl fence confirm {node}",
     "pcmk-alarm-fencing": "{node} is being fenced, after which its resources start elsewhere. If fencing does not "
     "complete and you are sure that it is powered off: hbctl fence confirm {node}",
+    "pcmk-alarm-fenced": "{node} is down and has been fenced. Check its power and network, then start Pacemaker on it.",
+    "pcmk-alarm-lost": "{node} is unreachable. Check its power and network, and run `systemctl status pacemaker "
+    "corosync` on it.",
+    "pcmk-alarm-link": "Corosync link {link} to {nodes} is down. Check its cable, switch and firewall.",
     "pcmk-alarm-failed": "{resource}: {task} failed on {nodes}: {reason}. Fix the cause, then run: hbctl resource "
     "cleanup {resource}",
     # Protection gaps
@@ -86,10 +90,36 @@ MESSAGES: dict[str, str] = {
     "pcmk-failed": "{resource}: {task} on {node} failed: {reason}",
     "pcmk-fenced": "{node}: {action} requested by {by}: {state}",
     "pcmk-changed": "The configuration was changed with {tool} on {node}",
+    # The service hbtui-pacemaker
+    "pcmk-service-missing": "With Pacemaker, alerts and history need the service hbtui-pacemaker on every node. Run "
+    "there: systemctl enable --now hbtui-pacemaker. If that unit does not exist, first run: hbctl system install "
+    "service --pacemaker",
+    "pcmk-service-started": "hbtui-pacemaker {version} started",
+    "pcmk-not-responding": "Pacemaker or Corosync is not responding on {node}. Run `systemctl status pacemaker "
+    "corosync` there. Cause: {reason}",
+    "pcmk-not-joined": "the node has not joined a cluster that has a designated controller (DC)",
+    "pcmk-history-remote": "With Pacemaker, each node records the history of the whole cluster. For that of {node}, "
+    "connect to it with --host.",
+    "pcmk-alerts-loaded": "alert recipients in {path}: {count}",
+    "pcmk-alerts-invalid": "{location}: {error}. Alerts may not reach every recipient",
+    "pcmk-alerts-local": "Pacemaker does not distribute this file, and any node may have to send an alert. Repeat the "
+    "command for every other node, with --host root@NODE. No reload is needed",
+    "pcmk-alerts-written": "{path} was updated on {node}.",
+    "pcmk-alert-all-nodes": "--all-nodes is not supported with Pacemaker. For each node, run: hbctl alert test --host "
+    "root@NODE",
+    "pcmk-report-action-left": "Start Pacemaker on {node} when maintenance is finished: `systemctl start pacemaker`.",
+    "pcmk-report-action-node": "Check the power and network of {subject}. If it is up, run `systemctl status pacemaker "
+    "corosync` on it, and start them if necessary.",
+    "pcmk-report-investigate-off": "Find out why {subject} was lost at {at}: run `hbctl report --output FILE` on it, "
+    "which includes its logs.",
+    "pcmk-report-investigate-service": "Find out why {subject} failed on {node}: run `hbctl report --output FILE` "
+    "there, which includes Pacemaker's log.",
+    "pcmk-report-attachments": "With --output or --json, the report includes the CIB, corosync.conf and this node's "
+    "logs.",
+    "pcmk-report-no-attachments": "The CIB, corosync.conf and the logs are missing: {reason}",
     # Operator commands
     "pcmk-unsupported-command": "This command is not yet supported with Pacemaker. Use crm_resource, pcs or crm.",
     "pcmk-use-instead": "This command is not supported with Pacemaker. Use `{command}` instead.",
-    "pcmk-no-alert-test": "Pacemaker cannot send a test alert. To list its alert agents, run `pcs alert config`.",
     "pcmk-no-undo": "Undo is not supported with Pacemaker, which keeps previous configurations in "
     "/var/lib/pacemaker/cib. Revert a group change with `hbctl group edit`.",
     "pcmk-quorum-kept": Plural(

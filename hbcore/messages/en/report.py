@@ -6,7 +6,6 @@ from hbcore.messages.plural import Plural
 
 MESSAGES: dict[str, str] = {
     "history-unreadable": "Cannot read the history in {path}: {reason}.",
-    "history-unsupported": "History is not available with Pacemaker: use `crm_report` instead.",
     "history-node-unreachable": "{node} is not responding.",
     # hbctl report
     "help-report-since": "start time: 2h, 3d (ago), 14:05, or a date (default: 2h)",

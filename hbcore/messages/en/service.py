@@ -51,8 +51,8 @@ MESSAGES: dict[str, str] = {
     "install-conflict": "Nothing was installed: {path} exists and does not belong to hbtui. If it comes from Debian's "
     "heartbeat package, remove that package first.",
     "install-failed": "Cannot write {path}: {error}",
-    "help-service-pacemaker": "on a Pacemaker node: install the service that records history and provides read-only "
-    "access",
+    "help-service-pacemaker": "on a Pacemaker node: install the service that sends alerts, records history and "
+    "provides read-only access",
     "help-print": "print the unit and the logrotate file without installing them",
     "hbcored-already-running": "hbcored is already running (PID {pid}, {path})",
     "help-by-systemd": "act only if systemd is restarting the unit",

@@ -257,6 +257,17 @@ def test_backend_service_keeps_history_and_gives_viewers_read_only_access(c: Clu
     assert (hello["role"], answer["error"]["data"]) == ("viewer", "role-too-low"), result
 
 
+def test_report_has_the_configuration_and_logs_but_no_current_or_former_password(c: Cluster) -> None:
+    for password in ("formerword", "currentword"):
+        result = c.run("node1", "crm_resource", "-r", "power", "--set-parameter", "password", "-v", password)
+        assert result.code == 0, result
+    until(lambda: "currentword" in c.run("node1", "cat", "/var/log/pacemaker.log").out, START_TIMEOUT_S, 0.5)
+    assert c.hbctl("node1", "report", "--output", "/run/report.txt").code == 0
+    report = c.run("node1", "cat", "/run/report.txt").out
+    assert all(text in report for text in ('name="password"', "ring0_addr", "pacemaker-based", "[TOTEM ]"))
+    assert [line for line in report.splitlines() if "formerword" in line or "currentword" in line] == []
+
+
 @pytest.mark.slow
 def test_dry_run_warns_of_an_address_that_another_host_uses(c: Cluster) -> None:
     result = c.hbctl("node1", "--json", "group", "add", CLIENT, "--name", "other", "--dry-run")

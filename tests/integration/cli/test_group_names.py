@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from hbcore.api.schema import Action
 from hbcore.daemon.api.backend import DaemonBackend
-from hbcore.daemon.event_log import EventLog
 from hbcore.engine.groups.log_buffer import GroupLog
+from hbcore.history.event_log import EventLog
 from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.engine.single_node import owner_node
 from tests.support.forking import run_module

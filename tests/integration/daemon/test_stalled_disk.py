@@ -14,7 +14,7 @@ import threading
 from pathlib import Path
 
 from hbcore.config.load import load_config
-from hbcore.daemon.event_log import EventLog
+from hbcore.history.event_log import EventLog
 from hbcore.host.process import async_writer
 from hbcore.model.effects import LogEvent
 from hbcore.pulse.loop import PulseLoop, PulseSettings, ReloadResult

@@ -16,8 +16,8 @@ from hbcore.api.analysis.status_delta import REPLACED_FIELDS, apply_delta, compu
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import ClusterEvent, ClusterStatus, HistoryRecord, HistorySegment, StatusDelta
 from hbcore.daemon.api.status import StatusInputs, build_status
-from hbcore.daemon.event_log import EventLog
 from hbcore.history import quota, store
+from hbcore.history.event_log import EventLog
 from hbcore.history.store import HistoryStore, read_segment
 from hbcore.model.effects import LogEvent
 from tests.support.daemon.real_node import START_TIMEOUT_S, running_node

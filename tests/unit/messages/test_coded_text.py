@@ -16,7 +16,7 @@ from hbcore.api import schema
 from hbcore.api.client.translate import translate
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.sanitize import MAX_TEXT_BYTES, MalformedMessageError, decode
-from hbcore.daemon.event_log import EventLog
+from hbcore.history.event_log import EventLog
 from hbcore.messages import CATALOG, format_message, i18n
 from hbcore.messages.coded_text import MAX_DEPTH, MAX_SIZE, MessageRef, coded, join_reasons, ref_of, render
 from hbcore.model.effects import LogEvent

@@ -51,7 +51,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The cluster daemon is not responding on {{ $labels.instance }}"
-          description: "Groups cannot fail over to this node. Run systemctl status hbcored on it."
+          description: "Groups cannot fail over to this node. Run systemctl status hbcored on it, or systemctl status pacemaker corosync."
 
       - alert: HbtuiDataOld
         expr: time() - hbcore_data_timestamp_seconds > 180

@@ -37,8 +37,8 @@ from hbcore.daemon.api.backend import DaemonBackend
 from hbcore.daemon.api.config_worker import MAX_WORKERS, ConfigWorkerClient
 from hbcore.daemon.api.peer_clients import PeerClients
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
-from hbcore.daemon.event_log import EventLog
 from hbcore.engine.operator.postconditions import PendingCommand
+from hbcore.history.event_log import EventLog
 from hbcore.history.store import HistoryStore
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring

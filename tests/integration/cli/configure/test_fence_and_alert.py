@@ -210,16 +210,20 @@ def test_recipient_written_by_hand_can_be_removed(place: Path) -> None:
     assert (place / "hbcore.yaml").read_text() == f"{YAML}alerts:\n  to:\n    - /no/such/file  # pager\n"
 
 
-def test_pacemaker_refuses_every_request(place: Path) -> None:
+def test_pacemaker_refuses_fence_requests_and_names_the_missing_service(
+    place: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("HBCORE_RUNTIME", str(place))
     context = AdminContext(config_dir=place, is_pacemaker=True)
     for request in (
         AddFenceDevice(node="node1", agent="fence_pdu"),
         RemoveFenceDevice(node="node1"),
-        AddAlertRecipient(name="ops", url=b"http://a/"),
-        RemoveAlertRecipient(name="ops"),
     ):
         refusal = dispatch.preview_change(request, context).refusal
         assert refusal is not None and refusal.code == "pcmk-use-instead"
+    for change_request in (AddAlertRecipient(name="ops", url=b"http://a/"), RemoveAlertRecipient(name="ops")):
+        (findings,) = dispatch.preview_change(change_request, context).findings.values()
+        assert "pcmk-service-missing" in [finding.code for finding in findings]
     queries: list[Any] = [ListFenceDevices(), CheckFenceDevices(), ListAlertRecipients(), SendTestAlert()]
     for query in queries:
         with pytest.raises(ControlError, match="Pacemaker"):

@@ -12,7 +12,7 @@ import pytest
 
 from hbcore.cli import hbcored, manpages, tree
 from hbcore.config.parsers import ha_cf_directives
-from hbcore.daemon.event_log import EventLog
+from hbcore.history.event_log import EventLog
 from hbcore.host.process import async_writer
 from hbcore.model.effects import LogEvent
 from tests.support.api.hbctl import hbctl

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.daemon import event_log
-from hbcore.daemon.event_log import (
+from hbcore.history import event_log
+from hbcore.history.event_log import (
     MAX_OPERATOR_REPEATS,
     MAX_RATE_LIMIT_KEYS,
     MAX_REPEATS,

@@ -13,6 +13,7 @@ import sys
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
+from itertools import chain
 from pathlib import Path
 
 import msgspec
@@ -81,6 +82,7 @@ class EventLog:
     """The recent events of this node and its peers.
 
     Attributes:
+        node: The name of this node.
         events: This node's events, oldest first.
         failures: The text of the latest resource failure, by (node, group).
         acks: The latest acknowledgment of each alarm on any node, keyed by "CODE SUBJECT".
@@ -93,16 +95,18 @@ class EventLog:
         logfile: str | None,
         on_event: Callable[[ClusterEvent], None],
         display_names: Mapping[str, str] | None = None,
+        program: str = "hbcored",
     ) -> None:
         """Create an empty log.
 
-        `on_event` is called with every new event, including those of peers.
+        `on_event` is called with every new event, including those of peers. `program` is the name in each log line.
         """
         self.events: deque[ClusterEvent] = deque(maxlen=MAX_EVENTS)
         self.failures: dict[tuple[str, str], str] = {}
         self.acks: dict[str, ClusterEvent] = {}
         self._peer_events: dict[str, deque[ClusterEvent]] = {}  # by node
-        self._node = node
+        self.node = node
+        self._program = program
         self.display_names = dict(display_names or {})
         self._path = Path(logfile) if logfile else None
         self._log_file = async_writer.AsyncWriter(self._append_to_file, self._format_dropped_line)
@@ -125,7 +129,7 @@ class EventLog:
             self._emit(replace(last, code="message-repeated", args=args))
 
     def _format_text(self, entry: LogEvent) -> str:
-        args = {"node": self._node, **name_groups(entry.code, entry.args, self.display_names)}
+        args = {"node": self.node, **name_groups(entry.code, entry.args, self.display_names)}
         if f"cause-{args.get('why')}" in CATALOG:  # the engine passes the cause as a code
             args["why"] = coded(f"cause-{args['why']}")
         return coded(entry.code, **args)
@@ -150,7 +154,7 @@ class EventLog:
         fields = {
             "id": self._next_id,
             "at": now,
-            "node": self._node,
+            "node": self.node,
             "code": entry.code,
             "text": text,
             "severity": entry.severity,
@@ -186,7 +190,7 @@ class EventLog:
         self.events.clear()
         self._peer_events.clear()
         for event in sorted(unique.values(), key=lambda event: event.at):
-            is_local = event.node == self._node
+            is_local = event.node == self.node
             self._store(
                 event, self.events if is_local else self._peer_events.setdefault(event.node, deque(maxlen=MAX_EVENTS))
             )
@@ -199,9 +203,11 @@ class EventLog:
         """Store and publish a peer's event, without writing it to this node's log file.
 
         Duplicates are ignored: after a hot restart, the peer resends events that the previous daemon has received.
+        Pacemaker's own records are added in the same way, also if they concern this node.
         """
         events = self._peer_events.setdefault(event.node, deque(maxlen=MAX_EVENTS))
-        if not any((known.id, known.at) == (event.id, event.at) for known in events):
+        known = chain(events, self.events if event.node == self.node else ())
+        if not any(item.id == event.id and item.at == event.at for item in known):
             self._store(event, events)
             self._on_event(event)
 
@@ -212,18 +218,20 @@ class EventLog:
         """
         buffers = [self.events, *(() if local_only else self._peer_events.values())]
         matches = [e for events in buffers for e in events if since is None or e.at > since]
-        return sorted(matches, key=lambda e: e.at)[-limit:]
+        return sorted(matches, key=lambda e: (e.at, e.id))[-limit:]
 
     def _write_line(self, event: ClusterEvent) -> None:
         by = f" by {event.actor.name or event.actor.uid}" if event.actor else ""
         line = f"{event.severity}: {event.code}: {event.text}{by}"
-        print(f"{_PRIORITY_PREFIXES[event.severity]}hbcored[{os.getpid()}]: {line}", file=sys.stderr, flush=True)
+        print(
+            f"{_PRIORITY_PREFIXES[event.severity]}{self._program}[{os.getpid()}]: {line}", file=sys.stderr, flush=True
+        )
         if self._path is not None:
             self._log_file.put(self._format_line(event.at, line))
 
     def _format_line(self, at_s: float, line: str) -> bytes:
         stamp = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(at_s))
-        return f"{stamp} {self._node} hbcored[{os.getpid()}]: {line}\n".encode()
+        return f"{stamp} {self.node} {self._program}[{os.getpid()}]: {line}\n".encode()
 
     def _format_dropped_line(self, count: int) -> bytes:
         return self._format_line(
@@ -237,7 +245,7 @@ class EventLog:
             async_writer.write_all(self._fd, data)
         except OSError as error:
             self._close()
-            print(f"<4>hbcored: {self._path}: {error.strerror}", file=sys.stderr, flush=True)
+            print(f"<4>{self._program}: {self._path}: {error.strerror}", file=sys.stderr, flush=True)
 
     def _open(self) -> None:
         """Open the log file, or reopen it if it has been rotated."""

@@ -1,0 +1,75 @@
+"""Convert Pacemaker's records of operations, fencing and configuration changes to the API's events."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Iterator, Sequence
+from xml.etree.ElementTree import Element
+
+from hbcore.api.schema import ActorInfo, ClusterEvent
+from hbcore.messages.coded_text import coded
+from hbcore.pacemaker import history
+from hbcore.pacemaker.snapshot import PacemakerSnapshot
+
+# Negative IDs sort a configuration change before the operations that it causes in the same second.
+CONFIG_EVENT_ID_BASE = -(2**31)
+
+
+def extract_events(state: PacemakerSnapshot, operations: Sequence[history.OperationRecord]) -> Iterator[ClusterEvent]:
+    """Yield all events that the cluster currently has on record. Their IDs are the same on every node."""
+    yield from (_operation_to_event(record) for record in operations if record.outcome != "running")
+    for record in history.parse_fence_history(state.mon):
+        if record.at:
+            yield ClusterEvent(
+                id=0,
+                at=record.at,
+                node=record.node,
+                code="pcmk-fenced",
+                subject=record.node,
+                kind="fence",
+                severity="warning",
+                text=coded("pcmk-fenced", node=record.node, action=record.action, by=record.origin, state=record.state),
+            )
+    yield from _extract_config_events(state.cib)
+
+
+def _operation_to_event(operation: history.OperationRecord) -> ClusterEvent:
+    failed = operation.outcome == "failed"
+    code = "pcmk-failed" if failed else "pcmk-done"
+    return ClusterEvent(
+        id=operation.call_id,
+        at=operation.at,
+        node=operation.node,
+        code=code,
+        subject=operation.resource,
+        text=coded(
+            code,
+            resource=operation.resource,
+            task=operation.task,
+            node=operation.node,
+            reason=operation.reason,
+            seconds=round(operation.duration_ms / 1000),
+        ),
+        kind="failure" if failed else "stop" if operation.task == "stop" else "start",
+        severity="error" if failed else "info",
+    )
+
+
+def _extract_config_events(cib: Element) -> Iterator[ClusterEvent]:
+    """Yield an event for the latest configuration change, the only one that Pacemaker records.
+
+    Its timestamp is in ctime(3) format, in the local time of the node that wrote it. This node's time zone is assumed.
+    """
+    with contextlib.suppress(ValueError, OverflowError):  # a CIB that was never changed has no timestamp
+        at = time.mktime(time.strptime(cib.get("cib-last-written", ""), "%a %b %d %H:%M:%S %Y"))
+        node, user, tool = (cib.get(f"update-{name}", "") for name in ("origin", "user", "client"))
+        yield ClusterEvent(
+            id=CONFIG_EVENT_ID_BASE + int(cib.get("epoch", "0")),
+            at=at,
+            node=node,
+            code="pcmk-changed",
+            kind="config",
+            text=coded("pcmk-changed", tool=tool, node=node),
+            actor=ActorInfo(name=user, tool=tool),
+        )
