@@ -103,8 +103,10 @@ def test_every_code_has_a_message_and_supplies_its_arguments() -> None:
     count = 0
     for code, arguments, is_failure in message_calls():
         count += 1
-        assert code in MESSAGES, code
-        assert placeholders(MESSAGES[code]) <= arguments | (FAILURE_ARGUMENTS if is_failure else set()), code
+        assert code in hbcore.messages.CATALOG, code
+        assert placeholders(hbcore.messages.CATALOG[code]) <= arguments | (
+            FAILURE_ARGUMENTS if is_failure else set()
+        ), code
     assert count > 120
     for code, arguments in DYNAMIC_CODES.items():
         assert placeholders(MESSAGES[code]) <= arguments, code

@@ -25,7 +25,14 @@ def test_links_import_no_large_modules() -> None:
 
 
 def test_pulse_does_not_import_daemon_dependencies() -> None:
-    assert loaded_packages("import hbcore.cli.hbcored") & {"asyncio", "ctypes", "ssl", "html", "logging"} == set()
+    unavoidable = loaded_packages("import subprocess") & {"ctypes"}  # in conda-forge's build of Python
+    assert (loaded_packages("import hbcore.cli.hbcored") - unavoidable) & {
+        "asyncio",
+        "ctypes",
+        "ssl",
+        "html",
+        "logging",
+    } == set()
 
 
 def test_daemon_starts_without_ssl_but_can_import_it_later() -> None:

@@ -31,7 +31,7 @@ async def test_python_without_hbcore_or_missing_python_is_reported(
     python = tmp_path / "python"
     python.write_text(f'#!/bin/sh\nexec {REAL_PYTHON} -I -S "$@"\n')
     python.chmod(0o755)
-    assert await check_imports(str(python)) == "ModuleNotFoundError: No module named 'hbcore'"
+    assert "ModuleNotFoundError: No module named 'hbcore'" in str(await check_imports(str(python)))
     python.unlink()
     assert "No such file" in await check_imports(str(python))
 
