@@ -25,7 +25,7 @@ def test_links_import_no_large_modules() -> None:
 
 
 def test_pulse_does_not_import_daemon_dependencies() -> None:
-    unavoidable = loaded_packages("import subprocess") & {"ctypes"}  # in conda-forge's build of Python
+    unavoidable = loaded_packages("import hbcore, subprocess") & {"ctypes"}  # see hbcore.portable_python
     assert (loaded_packages("import hbcore.cli.hbcored") - unavoidable) & {
         "asyncio",
         "ctypes",
