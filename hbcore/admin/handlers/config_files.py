@@ -23,9 +23,10 @@ from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.config_files import HostFiles, InstallFiles, ReadHostFiles
 from hbcore.api.schema import ApplyResult, DraftResult, Message
 from hbcore.config.load import CONFIG_FILES, get_size_limit
-from hbcore.host.storage import atomic_file
+from hbcore.host.storage import atomic_file, node_state
 from hbcore.host.storage.config_versions import VERSIONED_FILES, FileContents
 from hbcore.model.config import Severity, is_shared_secret
+from hbcore.paths import get_state_dir
 
 
 @answer_query.register
@@ -102,6 +103,8 @@ def _install(request: InstallFiles, directory: Path, before: FileContents, after
     backups: list[str] = []
     refusal = None
     try:
+        if request.clear_overrides:  # before the files, because a repeated setup skips a host that has them
+            node_state.clear_overrides(get_state_dir())
         directory.mkdir(mode=0o755, exist_ok=True)
         for name, data in after.items():
             path, previous, mode = directory / name, before[name], choose_file_mode(directory, name)

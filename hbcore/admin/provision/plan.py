@@ -126,7 +126,8 @@ def complete_files(host: Host, files: FileContents) -> dict[str, bytes | None]:
 
 def plan_files(host: Host, files: FileContents) -> Iterator[ProvisionStep]:
     """Yield the step that installs a configuration, unless the host has it. No backup overwrites an earlier one."""
-    request = InstallFiles(files=dict(files), backup_suffix=time.strftime(".before-%Y%m%d-%H%M%S"))
+    suffix = time.strftime(".before-%Y%m%d-%H%M%S")
+    request = InstallFiles(files=dict(files), backup_suffix=suffix, clear_overrides=not host.survey.daemon_running)
     if (draft := preview(host.node, host.channel, request)).changed:
         code = "setup-step-replace" if host.files else "setup-step-write"
         description = make_message(code, suffix=request.backup_suffix)

@@ -19,7 +19,6 @@ from hbcore.admin.channel import ChannelFactory
 from hbcore.admin.dispatch import ProgressCallback
 from hbcore.admin.doctor.rules import DoctorFinding
 from hbcore.admin.first_config import InitOptions, check_services, parse_address, parse_option, render_files
-from hbcore.admin.group_suspension import list_suspended
 from hbcore.admin.provision import plan
 from hbcore.admin.provision.hosts import (
     Host,
@@ -33,7 +32,6 @@ from hbcore.admin.provision.hosts import (
 from hbcore.admin.provision.plan import ProvisionOutcome, ProvisionPlan, ProvisionStep
 from hbcore.admin.provision.preflight import check_hosts
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.requests.host import ResumeGroups
 from hbcore.api.requests.provision import HostSubnet, RehearseFailover
 from hbcore.api.schema import ClusterStatus, GroupStatus, Message
 from hbcore.config.load import HBCORE_YAML, parse_draft
@@ -114,7 +112,7 @@ def plan_setup(
         findings=findings,
         steps=steps,
         files={name: _list_settings(data) for name in VERSIONED_FILES if newcomers and (data := files.get(name))},
-        verify=partial(_verify, hosts, parse_draft(files), options, is_new=len(newcomers) == len(hosts)),
+        verify=partial(_verify, hosts, parse_draft(files), options),
     )
 
 
@@ -273,17 +271,12 @@ def _verify(
     options: SetupOptions,
     on_progress: ProgressCallback,
     timeout_s: float,
-    *,
-    is_new: bool,
 ) -> ProvisionOutcome:
     if idle := [host.node for host in hosts if not host.survey.has_systemd and not host.survey.daemon_running]:
         raise ControlError("setup-start-manually", nodes=", ".join(idle))
     on_progress(make_message("setup-waiting"))
     first = hosts[0]
     status = plan.await_status(first, lambda status: list(_list_pending(status, config)), timeout_s)
-    if is_new and list_suspended(status):  # the replaced cluster was stopped, and had a group with the same address
-        ProvisionStep(first.node, first.channel, ResumeGroups(), "", []).run(on_progress)
-        status = plan.await_status(first, lambda status: list(_list_pending(status, config)), timeout_s)
     messages = [make_message("setup-ready", nodes=", ".join(config.nodes))]
     messages += [
         make_message("setup-group-running", group=group.display_name, node=group.node)

@@ -43,6 +43,8 @@ class InstallFiles(ChangeRequest, frozen=True, kw_only=True):
         files: The new contents by relative path; null removes a file. A secret that the host does not need is dropped.
         reload_keys: Then make a running hbcored reload authkeys.
         backup_suffix: What to append to a file's name for its backup.
+        clear_overrides: First discard the stored overrides, such as standby and pins, because the host changes to
+            another cluster. Its hbcored must be stopped.
     """
 
     COMMAND = "config copy"
@@ -50,6 +52,7 @@ class InstallFiles(ChangeRequest, frozen=True, kw_only=True):
     files: Annotated[dict[str, bytes | None], Meta(max_length=MAX_FILES)]
     reload_keys: bool = False
     backup_suffix: Annotated[str, Meta(pattern=r"\A\.before[-\w]{0,40}\Z")] = ".before"
+    clear_overrides: bool = False
 
     def list_arguments(self) -> Iterator[str]:
         return iter(())  # the command reads the files from its own node

@@ -345,7 +345,11 @@ def _build_group(
         for member, resource in zip(group.lifecycle.resources, resources, strict=True):
             if (resource["state"], resource["node"]) == ("started", state.node_name):
                 resource["since"] = uptime.resources.get(member.resource.name, resource["since"])
-    resources += map(_build_disabled_resource, definition.disabled)
+    # Heartbeats do not list resources. A holder that still runs a disabled one has a group alarm.
+    is_doubtful = holder in state.peers and AlarmFlag.GROUP_WARNING in _peer_flags(state.peers[holder], now_ns)
+    resources += (
+        _build_disabled_resource(item, "unknown" if is_doubtful else "stopped") for item in definition.disabled
+    )
     fields: dict[str, object] = {
         "name": group.name,
         "title": definition.title,
@@ -508,11 +512,11 @@ def _build_resource(
     }
 
 
-def _build_disabled_resource(resource: Resource) -> dict[str, object]:
+def _build_disabled_resource(resource: Resource, run_state: str) -> dict[str, object]:
     return {
         "name": resource.name,
         "agent": _format_agent(resource),
-        "state": "stopped",
+        "state": run_state,
         "node": None,
         "failcount": 0,
         "reasons": [make_message("why-resource-disabled", resource=resource.name)],
@@ -906,12 +910,20 @@ def _add_peer_alarms(
         alarm("alarm-link", name, "warning", peer.links[name].heard_ns, node=peer.name, link=name, left=remaining)
 
 
+def _list_disabled_but_running(group: Group) -> str:
+    """Return the names of the resources that were disabled by a reload, which stops nothing, while they ran here."""
+    disabled = {resource.name for resource in group.configured.disabled}
+    return abbreviate_names([e.resource.name for e in group.lifecycle.running if e.resource.name in disabled])
+
+
 def _add_group_alarms(
     state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: Callable[..., None]
 ) -> None:
     name, display_name = group.name, group.definition.display_name
     if events := ", ".join(group.hooks.failed):
         alarm("alarm-hook-failed", name, "warning", group=display_name, events=events, node=state.node_name)
+    if not group.is_current and (running := _list_disabled_but_running(group)):
+        alarm("alarm-disabled-running", name, "warning", group=display_name, resources=running, node=state.node_name)
     if state.maintenance_of(name) is not None:
         code, severity, args = _describe_maintenance(state, group, now_ns)
         alarm(code, name, severity, **args)

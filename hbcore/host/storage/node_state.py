@@ -53,6 +53,20 @@ def save(directory: Path, stored: StoredState) -> None:
     atomic_file.write(directory / STATE_FILE, STATE_FORMAT, stored, reserve=True)
 
 
+def clear_overrides(directory: Path) -> None:
+    """Remove the overrides from the stored state, and keep the rest, such as the votes. hbcored must be stopped.
+
+    A file that cannot be decoded is left for hbcored to report.
+
+    Raises:
+        OSError: The write failed.
+    """
+    with contextlib.suppress(atomic_file.StateFileError):
+        stored = atomic_file.read(directory / STATE_FILE, STATE_FORMAT, StoredState)
+        if stored is not None and stored.overrides:
+            save(directory, msgspec.structs.replace(stored, overrides=()))
+
+
 def probe_write(directory: Path) -> None:
     """Test with a real, blocking write whether `save` would succeed.
 

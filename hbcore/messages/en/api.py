@@ -36,7 +36,8 @@ MESSAGES: dict[str, str] = {
     "config-dir-not-accepted": "The daemon manages only its own configuration directory. Omit --config, or use it "
     "without --socket and without a forced SSH command.",
     "not-permitted": "Permission denied. Use sudo, or join the group {group}.",
-    "role-too-low": "{method} requires the role {required_role}; your role is {role}.",
+    "role-too-low": "Permission denied: this request ({method}) requires the role {required_role}, and your role is "
+    "{role}. Members of haclient are operators; root is an admin (--sudo).",
     "too-many-clients": "The daemon has reached its limit of {max} clients. Close one and try again.",
     "too-many-requests": "The limit of {max} concurrent requests is reached. Wait for one to finish.",
     "line-too-long": "A message exceeded {max} bytes.",
@@ -65,6 +66,7 @@ MESSAGES: dict[str, str] = {
     "tunnel-unreachable": (
         "hbcored on {node} is unreachable ({reason}). Run `hbctl system firewall` to see the required rules."
     ),
+    "tunnel-no-socket": "No connection to {node}: its tunnel socket {path} does not respond. Add {node} as a target.",
     "tunnel-lost": "The management tunnel to {node} is down.",
     "tunnel-listen-failed": "The management tunnel cannot listen on TCP port {port} on {device} ({error}), so other "
     "nodes cannot fetch this node's events.",

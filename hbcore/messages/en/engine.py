@@ -421,6 +421,8 @@ MESSAGES: dict[str, str] = {
     "shows the cause. Fix it, then run `hbctl group cleanup {group}`",
     "alarm-hook-failed": "{group}: hook failed on {node} ({events}). `hbctl resource logs hooks --group {group}` "
     "shows the cause. Fix it, then run `hbctl group cleanup {group}`",
+    "alarm-disabled-running": "{group}: disabled, but still running on {node}: {resources}. To apply the change, run "
+    "`hbctl group stop {group}`, then `hbctl group start {group}`",
     "alarm-unmanaged": "hbcored on {node} died. Its services are still running but are unmanaged: start hbcored there",
     "alarm-config": "configuration of {node} differs ({differences}). Until it matches, failover uses each group's "
     "last common settings, and new groups do not start. If a node has not reloaded yet, run `hbctl system reload` on "

@@ -136,10 +136,12 @@ def test_other_cluster_is_replaced_only_with_overwrite_and_is_backed_up(admin: W
 
 
 @pytest.mark.slow
-def test_stopped_cluster_that_is_overwritten_starts_its_group(admin: Workstation) -> None:
+def test_stopped_cluster_that_is_overwritten_loses_its_overrides(admin: Workstation) -> None:
     admin.add_server()
     admin.add_server()
     admin.run(*SETUP, "--yes")
+    admin.run("group", "move", "apache2", "node2", "--host", "node1")
+    admin.run("standby", "node1", "--host", "node1")
     admin.run("cluster", "stop", "--all", "--host", "node1")
     admin.run(*SETUP, "--name", "shop", "--overwrite", "--yes")
     assert admin.network.fetch_page() == "node1"

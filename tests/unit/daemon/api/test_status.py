@@ -64,6 +64,22 @@ def test_resource_keeps_its_uptime_while_another_one_is_down() -> None:
     assert group.resources[0].since == 1000.0 and group.resources[-1].since != 1001.0
 
 
+def test_resource_that_runs_although_disabled_is_an_alarm_and_not_stopped_for_the_peer() -> None:
+    owner, peer = owner_node(), non_owner_node()
+    group = owner.engine.state.groups["web"]
+    *kept, last = group.definition.resources
+    group.configured = replace(group.definition, resources=tuple(kept), disabled=(last,))
+    assert [a.code for a in build_status(owner.engine, StatusInputs(), owner.now).alarms] == ["alarm-disabled-running"]
+    peer.engine.state.groups["web"].definition = group.configured
+    view = peer.engine.state.peer
+    for flags, expected in (
+        (0, "stopped"),
+        (compute_alarm_flags(owner.engine.state, StatusInputs(), owner.now), "unknown"),
+    ):
+        view.report = replace(view.report, alarm_flags=flags)
+        assert build_status(peer.engine, StatusInputs(), peer.now).groups[0].resources[-1].state == expected
+
+
 def test_link_alarm_precedes_node_loss_only_if_all_links_lost_carrier() -> None:
     """Otherwise the peer probably lost power. The first alarm is also the first line of the notification."""
     node = owner_node()
