@@ -158,11 +158,7 @@ class PeerSession(ClientSession):
                     )
                     self._verify(client, route)
                 except ControlError as error:
-                    # A tunnel socket belongs to the local daemon, so its absence says nothing about the peer's.
-                    is_missing = self._node and error.code == "no-daemon"
-                    errors.append(
-                        ControlError("tunnel-no-socket", node=self._node, path=route) if is_missing else error
-                    )
+                    errors.append(error)
                     if error.code in MANUAL_RETRY_CODES:
                         self._rejected_routes.add(route)
                     if error.code.startswith("host-key-"):

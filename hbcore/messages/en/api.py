@@ -66,7 +66,6 @@ MESSAGES: dict[str, str] = {
     "tunnel-unreachable": (
         "hbcored on {node} is unreachable ({reason}). Run `hbctl system firewall` to see the required rules."
     ),
-    "tunnel-no-socket": "No connection to {node}: its tunnel socket {path} does not respond. Add {node} as a target.",
     "tunnel-lost": "The management tunnel to {node} is down.",
     "tunnel-listen-failed": "The management tunnel cannot listen on TCP port {port} on {device} ({error}), so other "
     "nodes cannot fetch this node's events.",
