@@ -14,6 +14,7 @@ prints. The other subpackages do the work:
 - `explain` describes how a configuration handles each kind of failure.
 - `keepalived` translates keepalived.conf into a configuration.
 - `export` translates a configuration for Pacemaker.
+- `migration` hands a running cluster to Pacemaker.
 - `report` builds a timeline of past faults.
 - `metrics` exports the status to Prometheus.
 

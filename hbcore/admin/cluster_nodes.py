@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 
 from msgspec import Struct
@@ -32,7 +32,11 @@ class ClusterNodes(Struct, frozen=True):
 
 
 def open_nodes(
-    stack: ExitStack, first: AdminChannel, open_host: ChannelFactory, hosts: Sequence[str] = ()
+    stack: ExitStack,
+    first: AdminChannel,
+    open_host: ChannelFactory,
+    hosts: Sequence[str] = (),
+    describe: Callable[[AdminChannel], NodeDescription] = lambda channel: channel.query(DescribeNode()),
 ) -> ClusterNodes:
     """Connect to the other nodes in the configuration of the node behind `first`.
 
@@ -43,11 +47,12 @@ def open_nodes(
         first: A channel to any node.
         open_host: Opens the other channels.
         hosts: The SSH targets of nodes that cannot be reached by their names.
+        describe: Asks a host for its place in the cluster.
 
     Raises:
         ControlError: The first node or one of `hosts` cannot be reached, or is not a node of the cluster.
     """
-    own = first.query(DescribeNode())
+    own = describe(first)
     if own.node not in own.nodes:
         raise ControlError("nodes-not-configured", node=own.node)
     names = sorted({*own.nodes, *(node.name for node in (own.status.nodes if own.status else ()))})
@@ -55,7 +60,7 @@ def open_nodes(
 
     def add_node(host: str, expected: Sequence[str]) -> None:
         channel = stack.enter_context(open_host(host))
-        description = channel.query(DescribeNode())
+        description = describe(channel)
         if description.node not in expected or description.cluster != own.cluster:
             raise ControlError("nodes-wrong-host", host=host, node=description.node, cluster=own.cluster)
         channels.setdefault(description.node, channel)

@@ -18,13 +18,15 @@ import msgspec
 from hbcore.api.client.pacemaker_launcher import is_pacemaker_host
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import AdminRequest, ChangeRequest, QueryRequest
+from hbcore.api.requests.migration import BeginMigration
 from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.api.schema import ApplyResult, ConfigFinding, DraftResult, Message
 from hbcore.api.server.connection import sanitize_reason
+from hbcore.host.storage import migration_files
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import ClusterConfig, Problem
-from hbcore.paths import get_config_dir
+from hbcore.paths import get_config_dir, get_state_dir
 
 T = TypeVar("T")
 ProgressCallback = Callable[[Message], object]
@@ -170,7 +172,15 @@ def _plan(request: ChangeRequest, context: AdminContext) -> ChangePlan:
     request = _load_handler(request)
     context = msgspec.structs.replace(context, command=request.format_command(), reason=sanitize_reason(context.reason))
     with _convert_os_errors():
+        _check_no_migration(request, context)
         return (plan_pacemaker_change if context.is_pacemaker else plan_change)(request, context)
+
+
+def _check_no_migration(request: ChangeRequest, context: AdminContext) -> None:
+    """Refuse a change to this host's cluster while it is between two cluster managers."""
+    is_own = request.COMMAND == BeginMigration.COMMAND or context.config_dir.resolve() != get_config_dir().resolve()
+    if not is_own and migration_files.read_step(get_state_dir()) not in ("", "verify", "finish", "cleanup"):
+        raise ControlError("migration-in-progress")
 
 
 @contextlib.contextmanager

@@ -108,7 +108,7 @@ def plan_resumption(context: AdminContext) -> ChangePlan:
     def apply(on_progress: ProgressCallback) -> ApplyResult:
         on_progress(make_message("start-all-starting", groups=_join_names(suspended)))
         _send(actions)
-        groups = _wait_until_started({group.name for group in suspended})
+        groups = wait_until_started({group.name for group in suspended})
         running = [group for group in groups if group.state == "started"]
         failed = [group for group in groups if group.state != "started"]
         return ApplyResult(
@@ -123,7 +123,7 @@ def plan_resumption(context: AdminContext) -> ChangePlan:
     return ChangePlan(DraftResult(command=context.command, steps=steps), apply)
 
 
-def _wait_until_started(names: Collection[str]) -> list[GroupStatus]:
+def wait_until_started(names: Collection[str]) -> list[GroupStatus]:
     """Return the status of the groups once all run, or nothing happens any more."""
     started_at = last_active = time.monotonic()
     while True:

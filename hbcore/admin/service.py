@@ -78,15 +78,15 @@ def run_command(*argv: str) -> str:
     return result.stdout
 
 
-def _read_unit_property(name: str) -> str:
-    return run_command("systemctl", "show", f"--property={name}", "--value", UNIT_NAME).strip()
+def read_unit_property(name: str, unit: str = UNIT_NAME) -> str:
+    return run_command("systemctl", "show", f"--property={name}", "--value", unit).strip()
 
 
 def check_unit() -> None:
     """Raise ControlError unless this process can enable and start hbcored's unit."""
     if not has_systemd():
         raise ControlError("start-no-systemd", node=get_local_node_name())
-    if _read_unit_property("LoadState") == "not-found":
+    if read_unit_property("LoadState") == "not-found":
         raise ControlError("start-no-unit", node=get_local_node_name())
     if os.geteuid() != 0:
         raise ControlError("not-permitted", coded("root-only"))
@@ -101,7 +101,7 @@ def start() -> None:
 def request_stop() -> int:
     """Ask hbcored to stop, and return its PID without waiting. Raises ControlError if that is not permitted."""
     pid = find_pid()
-    if pid and has_systemd() and _read_unit_property("MainPID") == str(pid):
+    if pid and has_systemd() and read_unit_property("MainPID") == str(pid):
         run_command("systemctl", "stop", "--no-block", UNIT_NAME)  # after a signal, systemd would restart it
         return pid
     try:

@@ -27,7 +27,7 @@ from hbcore.config.load import load_config
 from hbcore.host import clock, procfs
 from hbcore.host.process import async_writer, instance_lock
 from hbcore.host.sd_notify import SystemdNotifier
-from hbcore.host.storage import atomic_file, node_state
+from hbcore.host.storage import atomic_file, migration_files, node_state
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.ipc.protocol import PulseLogEvent, read_hello_memfd
 from hbcore.links.sockets import LinkError
@@ -65,6 +65,9 @@ def _run(options: argparse.Namespace) -> int:
         _chdir_to_root(options)
         if SUCCESSOR_FD_ENV in os.environ:
             return _run_successor(options)
+        if RESUME_ENV_VAR not in os.environ and migration_files.is_retired(options.state):
+            print(format_message("hbcored-retired", path=options.state / migration_files.RETIRED_FILE), file=sys.stderr)
+            return os.EX_CONFIG  # the unit does not restart after this status
         settings = _prepare_resume(options) if RESUME_ENV_VAR in os.environ else _prepare_cold_start(options)
         if settings is None:
             return 1

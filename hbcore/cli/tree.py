@@ -44,6 +44,7 @@ COMMANDS = {
     "cluster maintenance": "operate.actions:cluster_maintenance",
     "cluster rotate-key": "configure.key:rotate_key",
     "cluster force-quorum": "operate.actions:force_quorum",
+    "cluster migrate pacemaker": "operate.migrate:pacemaker",
     "node list": "operate.listing:list_nodes",
     "node show": "operate.listing:show_node",
     "node standby": "operate.actions:standby",

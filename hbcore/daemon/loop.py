@@ -41,6 +41,7 @@ from hbcore.daemon.monitors import installation
 from hbcore.daemon.monitors.interfaces import InterfaceMonitor
 from hbcore.daemon.monitors.link_diagnosis import LinkDiagnoser
 from hbcore.daemon.monitors.link_state import PeerLinkMonitor, find_unrelated_links
+from hbcore.daemon.monitors.migration import MigrationMonitor
 from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
 from hbcore.daemon.monitors.secrets import SecretMonitor
 from hbcore.daemon.reload_log import LoggedState, ReloadLogFilter
@@ -243,6 +244,7 @@ class DaemonLoop:
             local_digest=f"{config.local_digest():08x}",
             reported_mtime_ns=logged.versions_mtime_ns,
         )
+        self._migration = MigrationMonitor(state_dir)
         backend = DaemonBackend(
             self._engine,
             self._event_log,
@@ -255,6 +257,7 @@ class DaemonLoop:
             self._directors,
             self._history,
             self._drbd,
+            self._migration,
         )
         self._alerts = AlertDispatcher(
             config.alerts,
@@ -659,6 +662,7 @@ class DaemonLoop:
         self._inputs.checks = self._checks.list_statuses() if self._checks else []
         self._inputs.replicas = self._drbd.list_details() if self._drbd else {}
         self._inputs.unreachable, self._inputs.addresses = self._peers.unreachable, self._peers.addresses
+        self._inputs.is_migrating = bool(self._migration.step)
         self._inputs.scsi_key_error = self._scsi_key.error
         self._inputs.new_hostname = hostname if (hostname := os.uname().nodename) != self._hostname else ""
         self._engine.state.extend_steady_state(clock.now_ns())

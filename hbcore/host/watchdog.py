@@ -93,6 +93,16 @@ class Watchdog:
 
 def _is_nowayout(path: str) -> bool:
     """True if the watchdog cannot be disarmed, so that it would reset the machine after `hbctl cluster stop`."""
+    return _read_attribute(path, "nowayout") == "1"
+
+
+def is_running(path: str) -> bool:
+    """True if the kernel reports that the watchdog is armed."""
+    return os.path.exists(path) and _read_attribute(path, "state") == "active"
+
+
+def _read_attribute(path: str, name: str) -> str:
+    """Return a sysfs attribute of the device, or "" if the kernel does not provide it (sysfs-class-watchdog)."""
     device = os.stat(path).st_rdev
     sysfs_name = (
         "class/watchdog/watchdog0"
@@ -100,5 +110,5 @@ def _is_nowayout(path: str) -> bool:
         else f"dev/char/{os.major(device)}:{os.minor(device)}"
     )
     with contextlib.suppress(OSError):
-        return Path("/sys", sysfs_name, "nowayout").read_text().strip() == "1"
-    return False
+        return Path("/sys", sysfs_name, name).read_text().strip()
+    return ""

@@ -28,6 +28,7 @@ from hbcore.messages.coded_text import coded
 from hbcore.messages.time_format import format_duration
 from hbcore.pacemaker import tools
 from hbcore.pacemaker.cib import meta, roles
+from hbcore.pacemaker.cib.attributes import MIGRATION_PASSIVE, MIGRATION_PROPERTY
 from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, is_promoted_role
 from hbcore.pacemaker.group_status import STONITH_PREFIX, get_resource_id
 from hbcore.pacemaker.history import OperationRecord
@@ -224,6 +225,8 @@ async def _build_plan(action: Action, now: Observation) -> CrmCommandPlan:
     )
     if command is None or action.scope != "all":
         return CrmCommandPlan(replace(plan, refusal=make_message("pcmk-unsupported-command")), CrmCommand())
+    if now.snapshot.get_property(MIGRATION_PROPERTY) == MIGRATION_PASSIVE:
+        return CrmCommandPlan(replace(plan, refusal=make_message("migration-in-progress")), command)
     if (refusal := _check_names(action, status) or _check_preconditions(action, now)) is not None:
         return CrmCommandPlan(replace(plan, refusal=refusal), command)
     group = now.find_group(action.group)

@@ -30,7 +30,7 @@ from hbcore.api.schema import (
 from hbcore.messages.coded_text import coded
 from hbcore.pacemaker import history
 from hbcore.pacemaker.cib import constraints
-from hbcore.pacemaker.cib.attributes import MANAGED_PROPERTIES
+from hbcore.pacemaker.cib.attributes import MANAGED_PROPERTIES, MIGRATION_PASSIVE, MIGRATION_PROPERTY
 from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, MOVE_ID_PREFIX
 from hbcore.pacemaker.group_status import (
     MAX_DETAIL_CHARS,
@@ -112,6 +112,7 @@ def build_status(snapshot: PacemakerSnapshot, operations: Sequence[OperationReco
         at=at,
         version=f"Pacemaker {dc.get('version', '').partition('-')[0]}".strip(),
         alarms=[
+            *_build_migration_alarm(snapshot, at),
             *_build_alarms(context.causes, operations, at),
             *_build_node_alarms(nodes, links, fencings, at, token_s),
             *(alarm for _, alarms in reports for alarm in alarms),
@@ -224,6 +225,12 @@ def _build_overrides(causes: StopCauses) -> Iterator[LocationOverride]:
                 expires=location.until or None,
                 reason=None,
             )
+
+
+def _build_migration_alarm(snapshot: PacemakerSnapshot, at: float) -> Iterator[Alarm]:
+    if stage := snapshot.get_property(MIGRATION_PROPERTY):
+        text = coded("alarm-migration" if stage == MIGRATION_PASSIVE else "alarm-migration-committed")
+        yield Alarm(code="alarm-migration", text=text, since=at)
 
 
 def _build_node_alarms(

@@ -24,7 +24,7 @@ from hbcore.cli.output import EXIT_OK
 @option("--enable", is_flag=True, help="help-start-enable")
 @confirmation_options
 def start(invocation: Invocation, all_nodes: bool, enable: bool) -> int:
-    invocation, request = _bypass_socket(invocation), StartDaemon(enable=enable)
+    invocation, request = bypass_socket(invocation), StartDaemon(enable=enable)
     unasked = dataclasses.replace(invocation, yes=True)  # a start interrupts nothing, unless it gets a node fenced
     if not all_nodes:
         return run_change(unasked, request)
@@ -45,7 +45,7 @@ def start(invocation: Invocation, all_nodes: bool, enable: bool) -> int:
 )
 @confirmation_options
 def stop(invocation: Invocation, all_nodes: bool, force: bool, timeout: float) -> int:
-    invocation = dataclasses.replace(_bypass_socket(invocation), yes=invocation.yes or force)
+    invocation = dataclasses.replace(bypass_socket(invocation), yes=invocation.yes or force)
     request = StopDaemon(force=force, timeout=timeout)
     if not all_nodes:
         return run_change(invocation, request)
@@ -53,7 +53,7 @@ def stop(invocation: Invocation, all_nodes: bool, force: bool, timeout: float) -
         return review_plan(invocation, whole_cluster.plan_stop(nodes, request))
 
 
-def _bypass_socket(invocation: Invocation) -> Invocation:
+def bypass_socket(invocation: Invocation) -> Invocation:
     """Address this host directly if --socket names its daemon, because a stopped daemon cannot answer.
 
     Raises:

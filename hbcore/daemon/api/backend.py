@@ -26,6 +26,7 @@ from hbcore.daemon.api.config_worker import CONFIG_APPLIED_CODE, CONFIG_PARTLY_A
 from hbcore.daemon.api.peer_clients import PeerClients
 from hbcore.daemon.api.status import group_message_args
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
+from hbcore.daemon.monitors.migration import MigrationMonitor
 from hbcore.engine.engine import Engine
 from hbcore.engine.operator import config_forecast, planner
 from hbcore.engine.operator.repetition import Repetition, find_repetition
@@ -76,8 +77,10 @@ class DaemonBackend:
         directors: DirectorSupervisor,
         history: HistoryStore,
         drbd: DrbdDriver | None = None,
+        migration: MigrationMonitor | None = None,
     ) -> None:
         self._drbd = drbd
+        self._migration = migration
         self._directors = directors
         self._history = history
         self._engine = engine
@@ -153,7 +156,15 @@ class DaemonBackend:
         return to_api_agent(name, await self._catalog.describe(name))
 
     async def plan_action(self, action: Action) -> schema.ActionPlan:
-        return self._make_plan(action, await self._fetch_peer_failures(action))[1]
+        return (await self._plan(action))[1]
+
+    async def _plan(self, action: Action) -> tuple[CommandPlan | Repetition | None, schema.ActionPlan]:
+        """Like `_make_plan`, but first fetch what the plan depends on outside the engine."""
+        if self._migration is not None:
+            await self._migration.refresh(action.verb)
+            if action.verb != ACKNOWLEDGE and not self._migration.allows(action.verb):
+                return None, replace(self._make_empty_plan(action), refusal=make_message("migration-in-progress"))
+        return self._make_plan(action, await self._fetch_peer_failures(action))
 
     async def _fetch_peer_failures(self, action: Action) -> dict[str, bool]:
         """For a cleanup, return whether each peer that answers has a failure of the group; otherwise nothing."""
@@ -199,7 +210,7 @@ class DaemonBackend:
                 LogEvent(ALARM_ACK_CODE, args, about=action.alarm, actor=_to_engine_actor(action, actor))
             )
             return ActionResponse(accepted=True, plan=self._make_empty_plan(action, level=1))
-        plan, api_plan = self._make_plan(action, await self._fetch_peer_failures(action))
+        plan, api_plan = await self._plan(action)
         if plan is None:
             refusal = api_plan.refusal or make_message("preview-only")
             return ActionResponse(accepted=False, plan=msgspec.structs.replace(api_plan, refusal=refusal))

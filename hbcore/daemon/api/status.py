@@ -91,6 +91,7 @@ class StatusInputs(Struct):
     fence_results: Mapping[FenceDevice, FenceResult] = field(default_factory=dict)  # Fencer.results
     differing_secrets: Mapping[str, list[str]] = field(default_factory=dict)  # SecretMonitor.differing
     install_error: str = ""  # why a new daemon could not start, from installation.check_imports
+    is_migrating: bool = False  # a migration to Pacemaker, or its rollback, is incomplete
     missing_devices: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # InterfaceMonitor.missing_devices
     duplicate_macs: tuple[bytes, ...] = ()  # MAC addresses of another host that uses this node's name
     peer_duplicate_macs: tuple[bytes, ...] = ()  # the same for a peer's name
@@ -800,6 +801,8 @@ def _collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> li
         alarm(
             "alarm-restart-would-fail", state.node_name, "critical", node=state.node_name, reason=inputs.install_error
         )
+    if inputs.is_migrating:
+        alarm("alarm-migration", "", "warning")
     if inputs.new_hostname:
         alarm("alarm-hostname-changed", state.node_name, "warning", node=state.node_name, hostname=inputs.new_hostname)
     if inputs.scsi_key_error:
@@ -853,7 +856,7 @@ def _collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> li
         alarms,
         key=lambda a: (
             a.severity != "critical",
-            a.code != "alarm-no-heartbeat",
+            a.code not in ("alarm-no-heartbeat", "alarm-migration"),  # they explain the others
             -inputs.alarm_since[a.code, a.subject],
         ),
     )

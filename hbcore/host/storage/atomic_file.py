@@ -178,7 +178,7 @@ def _quarantine(path: Path, unix_s: int) -> Path:
     for old in others[: 1 - MAX_DAMAGED_FILES]:
         with contextlib.suppress(OSError):
             old.unlink()
-    _sync_directory(path.parent)
+    sync_directory(path.parent)
     return target
 
 
@@ -219,7 +219,14 @@ def write_bytes(path: Path, data: bytes, mode: int = 0o600) -> None:
         finally:
             os.close(fd)
         os.rename(spare, path)
-        _sync_directory(path.parent)
+        sync_directory(path.parent)
+
+
+def remove(path: Path) -> None:
+    """Delete a file if it exists, and wait until that is on disk. Raises OSError on failure."""
+    with contextlib.suppress(FileNotFoundError):
+        path.unlink(missing_ok=True)
+        sync_directory(path.parent)
 
 
 def replace_unsynced(path: Path, data: bytes, mode: int = 0o600) -> None:
@@ -323,7 +330,8 @@ def _write_all(fd: int, data: bytes) -> None:
         view = view[os.write(fd, view) :]
 
 
-def _sync_directory(directory: Path) -> None:
+def sync_directory(directory: Path) -> None:
+    """Wait until the creation, renaming and deletion of the files in a directory are on disk."""
     dir_fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         os.fsync(dir_fd)

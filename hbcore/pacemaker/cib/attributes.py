@@ -17,6 +17,8 @@ META = "meta_attributes"
 PROPERTY_SET_ID = "cib-bootstrap-options"  # takes precedence over all other sets of cluster properties
 # The cluster properties that Pacemaker writes by itself.
 MANAGED_PROPERTIES = ("dc-version", "cluster-infrastructure", "cluster-name", "last-lrm-refresh", "have-watchdog")
+# `hbctl cluster migrate pacemaker` keeps this cluster property until it is complete, and this value until it commits.
+MIGRATION_PROPERTY, MIGRATION_PASSIVE = "hbtui-migration", "passive"
 TRUE_VALUES = ("true", "on", "yes", "y", "1")  # crm_str_to_boolean()
 _INVALID_ID_CHARS = re.compile(r"[^A-Za-z0-9_.-]")
 _SECTIONS = {"": "crm_config", "resource": "rsc_defaults", "operation": "op_defaults"}
