@@ -9,8 +9,7 @@ from __future__ import annotations
 import asyncio
 import copy
 import time
-from collections.abc import Collection, Mapping
-from pathlib import Path
+from collections.abc import Collection, Mapping, Sequence
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
@@ -161,7 +160,10 @@ def check_forecast(exported: Element, plan: MigrationPlan, locations: Mapping[st
         path.write_text(render(exported, list_committed_properties(exported, plan)), "utf-8")
         _run("crm_verify", "--xml-file", str(path))
         probes = [f"--op-inject={resource_id}_monitor_0@{node}=0" for resource_id, node in locations.items()]
-        _check_actions(path, plan, (), "--quorum=true", *(f"--node-up={node}" for node in plan.nodes), *probes)
+        nodes = [f"--node-up={node}" for node in plan.nodes]
+        actions = _list_actions("--xml-file", str(path), "--quorum=true", *nodes, *probes)
+    # An injected probe has no digest of the parameters, so the scheduler takes them for changed.
+    _check_actions([item for item in actions if item.get("action") != "restart"], plan, ())
 
 
 def check_commit(current: Element, properties: Mapping[str, str], plan: MigrationPlan, absent: Collection[str]) -> None:
@@ -169,7 +171,7 @@ def check_commit(current: Element, properties: Mapping[str, str], plan: Migratio
     with tools.private_temp_dir() as directory:
         path = directory / "cib.xml"
         path.write_text(render(current, properties), "utf-8")
-        _check_actions(path, plan, absent)
+        _check_actions(_list_actions("--xml-file", str(path)), plan, absent)
 
 
 def is_idle() -> bool:
@@ -177,9 +179,9 @@ def is_idle() -> bool:
     return not _list_actions("--live-check")
 
 
-def _check_actions(path: Path, plan: MigrationPlan, absent: Collection[str], *changes: str) -> None:
+def _check_actions(actions: Sequence[Element], plan: MigrationPlan, absent: Collection[str]) -> None:
     members = {resource.id for resource in plan.resources}
-    for item in _list_actions("--xml-file", str(path), *changes):
+    for item in actions:
         action, node = item.get("action", ""), item.get("source", item.get("node", ""))
         if node not in absent and item.tag == "node_action":
             raise ControlError("migration-would-fence", node=node, reason=item.get("reason", ""))
