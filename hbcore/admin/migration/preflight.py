@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import grp
 import hashlib
 import os
+import pwd
 import re
 import shutil
 from collections.abc import Mapping, Sequence
@@ -28,6 +30,7 @@ from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.migration import HandoverExport, MigratedResource, MigrationPlan
 from hbcore.api.schema import ClusterStatus, ConfigFinding
+from hbcore.api.server.auth import OPERATOR_GROUP, lookup_gid
 from hbcore.host.firewall.guard_ruleset import TABLE
 from hbcore.host.net.interface_table import InterfaceTable
 from hbcore.host.netlink.client import NetlinkClient
@@ -83,7 +86,7 @@ def export_handover(addresses: Sequence[str]) -> HandoverExport:
     config = source.config
     _check_cluster(config, status)
     if status.node in config.witnesses:
-        return HandoverExport(findings=[])
+        return HandoverExport(findings=_check_operators())
     handover = Handover(
         frozenset(item.subject for item in status.state_overrides if item.kind == "standby"),
         frozenset(item.subject for item in status.state_overrides if item.kind == "stopped"),
@@ -91,6 +94,7 @@ def export_handover(addresses: Sequence[str]) -> HandoverExport:
     )
     export = export_pacemaker(source, parse_addresses(addresses), handover)
     findings = [_to_finding(problem) for problem in export.problems if problem.code != "export-alerts"]
+    findings += _check_operators()
     if export.is_refused:
         return HandoverExport(findings=findings)
     plan = MigrationPlan(
@@ -125,6 +129,17 @@ def _check_cluster(config: ClusterConfig, status: ClusterStatus) -> None:
     for pin in status.location_overrides:
         if pin.expires:
             raise ControlError("migration-pin-expires", group=status.display_names.get(pin.group, pin.group))
+
+
+def _check_operators() -> list[ConfigFinding]:
+    """Warn about hbcored's operators, because Pacemaker lets their group run any program as root."""
+    if (gid := lookup_gid(OPERATOR_GROUP)) is None:
+        return []
+    users = {*grp.getgrgid(gid).gr_mem, *(user.pw_name for user in pwd.getpwall() if user.pw_gid == gid)}
+    names = ", ".join(sorted(users - {storage.CIB_USER, "root"}))
+    text = coded("migration-operators", users=names)
+    warning = ConfigFinding(severity="warning", code="migration-operators", text=text, location="/etc/group")
+    return [warning] if names else []
 
 
 def _to_finding(problem: Problem) -> ConfigFinding:

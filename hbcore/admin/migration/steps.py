@@ -47,6 +47,7 @@ T = TypeVar("T")
 REASON = f"hbctl {BeginMigration.COMMAND}"  # tells the migration's maintenance from an operator's
 SERVICE_UNIT = "hbtui-pacemaker.service"
 WANTS_DIR = Path(components.UNIT_DIR, "multi-user.target.wants")
+RETIRED_DROP_IN = Path(components.UNIT_DIR, f"{service.UNIT_NAME}.d", "retired.conf")
 RETIRED_HA_CF = "ha.cf.migrated"
 POLL_INTERVAL_S = 0.5
 TIMEOUT_S = 120.0  # for the nodes to agree, or for the probes
@@ -404,7 +405,10 @@ def _finish(context: StepContext) -> None:
     atomic_file.sync_directory(get_config_dir())
     if service.read_unit_property("LoadState", SERVICE_UNIT) == "not-found":
         files.install(components.list_service_files(pacemaker=True), Path("/"))
-        _systemctl("daemon-reload")
+    # The units conflict, so even a start that hbcored refuses would stop the alerts.
+    RETIRED_DROP_IN.parent.mkdir(exist_ok=True)
+    atomic_file.write_bytes(RETIRED_DROP_IN, b"# Handed to Pacemaker.\n[Unit]\nRefuseManualStart=yes\n", 0o644)
+    _systemctl("daemon-reload")
     _systemctl("enable", SERVICE_UNIT)
     _systemctl("start", SERVICE_UNIT)
 
