@@ -17,6 +17,7 @@ from hbcore.api.requests.migration import (
     BeginMigration,
     MigrationPlan,
     MigrationRecord,
+    MigrationStep,
     NodeMigrationState,
 )
 from hbcore.api.requests.registry import decode_request
@@ -47,7 +48,7 @@ FORWARD = sequence.schedule_forward(NEW, ())
 INTERRUPTIONS = list(iter_states(NEW, FORWARD))
 
 
-def has_begun(states: NodeStates, step: str) -> bool:
+def has_begun(states: NodeStates, step: MigrationStep) -> bool:
     return INTERRUPTIONS.index(states) >= 2 * [name for name, _ in FORWARD].index(step)
 
 
