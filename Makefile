@@ -92,9 +92,9 @@ kernel61: ## test the guard on Debian 12's kernel in an emulated machine; writes
 	@scripts/setup test-all
 	@$(BIN)/python -m tests.tools.kernel61
 
-debian13: ## run the Pacemaker tests against Debian 13's Pacemaker; writes build/measurements/debian13.txt (root; 6 min)
+debian13: ## run the Pacemaker tests against Debian 13's Pacemaker; writes build/measurements/debian13.txt (root; 20 min)
 	@scripts/setup clean-systems
-	@$(BIN)/python -m tests.tools.debian13
+	@$(BIN)/python -m tests.tools.debian13 $(ARGS)
 
 deb rpm: ## build the Debian/Ubuntu or Red Hat package in dist/
 	@scripts/setup venv

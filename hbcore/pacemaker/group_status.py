@@ -217,7 +217,7 @@ def _add_instances(group: GroupStatus, item: Element, context: ResourceContext) 
     placements: list[CloneInstance] = []
     resources: list[ResourceStatus] = []
     instances = [child for child in item if child.tag in ("resource", "group", "replica")]
-    for instance in instances:
+    for instance in sorted(instances, key=_get_host):
         if host := _get_host(instance):
             members = _build_members(instance, [group.name], context, host)
             placement = _build_placement(instance, host, members, context, is_promotable=promoted_max is not None)

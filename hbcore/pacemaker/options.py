@@ -90,7 +90,7 @@ def _parse_parameters(parameters: Iterable[Element]) -> dict[str, OptionInfo]:
         name, content = parameter.get("name", ""), parameter.find("content")
         if content is not None and name not in MANAGED_PROPERTIES:
             choices = tuple(option.get("value", "") for option in content.iterfind("option"))
-            summary = " ".join(parameter.findtext("shortdesc", "").split())
+            summary = " ".join(parameter.findtext("shortdesc", "").replace("*** Advanced Use Only ***", "").split())
             options.setdefault(name, OptionInfo(content.get("type", ""), content.get("default", ""), choices, summary))
     return options
 

@@ -45,6 +45,7 @@ from hbcore.pacemaker.stop_reasons import (
 MAX_PATCH_ATTEMPTS = 8  # each takes about 0.3 s, in which another program may change the configuration
 POLL_INTERVAL_S = 0.4  # while an operation is in progress
 OPERATION_OVERHEAD_MS = 50.0  # Pacemaker's own delay between two operations
+DEFAULT_STOP_REASON = "node availability"  # what the scheduler also says of a stop that an operator has asked for
 VERBS = (
     "standby",
     "online",
@@ -620,7 +621,8 @@ async def _plan_fence(action: Action, plan: ActionPlan, now: Observation) -> Act
     _, actions = await _simulate_node_failure(node.name, has_quorum=quorum.is_kept)
     effects = actions_to_effects(actions or (), map_resources_to_groups(status), now.operations)
     warning = make_message("pcmk-power-off-warning", node=node.name, devices=", ".join(devices))
-    moves = [item for item in effects if item.subject != node.name]
+    # Failure detection and fencing take longer than the stops and starts from which an outage is estimated.
+    moves = [replace(item, outage_ms=None) for item in effects if item.subject != node.name]
     return replace(
         plan, effects=[*plan.effects, *moves], warnings=[warning, *([] if quorum.is_kept else [quorum.message])]
     )
@@ -676,7 +678,8 @@ def actions_to_effects(
             reason = make_message("pcmk-reasons", reasons=items[0].get("reason", ""))
             yield PlannedEffect(kind="mode", subject=source, to=verb.lower(), message=reason)
             continue
-        reasons = "; ".join(dict.fromkeys(item.get("reason", "") for item in items if item.get("reason")))
+        causes = (item.get("reason", "") for item in items)
+        reasons = "; ".join(dict.fromkeys(cause for cause in causes if cause not in ("", DEFAULT_STOP_REASON)))
         explanation = make_message("pcmk-reasons", reasons=f"{verb}: {reasons}") if reasons else None
         if any(item.get("blocked") == "true" for item in items):
             yield PlannedEffect(kind="blocked", subject=subject, node=source or destination, message=explanation)

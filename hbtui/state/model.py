@@ -413,7 +413,7 @@ class AppModel(Struct):
             except ControlError as error:  # the node may have made the change, so this is logged too
                 result = ApplyResult(refusal=error.message)
             refusal = result.refusal.text if result.refusal else ""
-            changed = result.changed and request.IS_UNDOABLE
+            changed = result.changed and request.IS_UNDOABLE and not self.is_pacemaker
             self.log.record_config_change(time.time(), target, draft.command, refusal, reason, changed=changed)
             self.log.entries[-1].config_digest = "" if refusal else result.config_digest
             return result

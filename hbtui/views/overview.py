@@ -301,11 +301,13 @@ class GroupTable:
         else:
             location = cell(self._short_names.get(nodes[0], nodes[0])) if nodes else NO_VALUE
         note = sync or _build_failures_cell(sum(resource.failcount for resource in group.resources))
-        if not note and override:
-            note = cell(_("pinned") if override == "pin" else _("banned"), "calm")
-        elif not note and group.primaries:
+        mark = _("pinned") if override == "pin" else _("banned") if override else ""
+        if not note and group.primaries:
             primaries = ",".join(self._short_names.get(name, name) for name in group.primaries)
-            note = cell(format_message("pcmk-promoted-on", nodes=primaries), "muted")
+            note = cell(format_message("pcmk-primary-short", nodes=primaries), "muted")
+            note = (*note, *(cell(f", {mark}", "calm") if mark else ()))
+        elif not note and mark:
+            note = cell(mark, "calm")
         elif not note and is_displaced(group):
             note = cell(f"{view.glyphs.moved} {self._short_names.get(group.prefer[0], group.prefer[0])}", "calm")
         arrow = view.glyphs.expanded if expanded else view.glyphs.collapsed
@@ -326,7 +328,8 @@ class GroupTable:
         self, view: ViewContext, group: GroupStatus, resource: ResourceStatus, check: str, uptime: str, *, last: bool
     ) -> Row:
         branch = view.glyphs.last_branch if last else view.glyphs.branch
-        node = resource.node if resource.node and resource.node != group.node else ""
+        node = resource.node if resource.node and (group.instances or resource.node != group.node) else ""
+        role = cell(_("primary"), "muted") if resource.node in group.primaries else EMPTY_CELL
         cells = (
             ((f"  {branch} ", "muted"), (get_resource_label(resource), "text")),
             _state_cell(GROUP_STYLES, resource.state),
@@ -334,7 +337,7 @@ class GroupTable:
             cell(get_address(resource), "muted"),
             _state_cell(CHECK_STYLES, check) if check else EMPTY_CELL,
             cell(uptime, "muted"),
-            _build_failures_cell(resource.failcount),
+            _build_failures_cell(resource.failcount) or role,
         )
         return Row(f"resource:{group.name}/{resource.name}", tuple(cells[index] for index in self._kept))
 

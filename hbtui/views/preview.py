@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 
-from hbcore.api.schema import Action, ActionPlan, DraftResult, PlannedEffect
+from hbcore.api.schema import Action, ActionPlan, ClusterStatus, DraftResult, GroupStatus, PlannedEffect
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
@@ -16,7 +16,15 @@ from hbtui.views.wrap import wrap_runs
 
 LABEL_WIDTH = 11
 MAX_COMMAND_LINES = 3
+MAX_CHANGED_LINES = 4
 _DIFF_TONES = {"+": "ok", "-": "bad"}
+
+
+def has_preferred_node(status: ClusterStatus | None, name: str | None) -> bool:
+    """False for a Pacemaker group that has no node to fail back to."""
+    return not any(
+        group.name == name and group.kind and not group.prefer for group in (status.groups if status else ())
+    )
 
 
 def format_title(action: Action, model: impact.NameSource) -> str:
@@ -24,6 +32,8 @@ def format_title(action: Action, model: impact.NameSource) -> str:
     node = model.short_name(action.node or "")
     group = model.display_names.get(action.group or "", action.group or "")
     verb = "fence-off" if action.confirm_off else action.verb
+    if verb == "group-clear" and not has_preferred_node(model.status, action.group):
+        verb = "group-clear-only"
     if action.resource and action.resource != group:
         group = f"{group}/{action.resource}"
     subject = group or node or format_message("tui-whole-cluster")
@@ -39,9 +49,22 @@ def _render_row(label: str, text: str, tone: str, width: int) -> list[Cell]:
     return wrap_runs(((pad(label, LABEL_WIDTH), "muted"), (text, tone)), width)
 
 
-def render_downtime(preview: ActionPlan | DraftResult, width: int) -> list[Cell]:
+def _omit_instance_stops(effects: Sequence[PlannedEffect], groups: Sequence[GroupStatus]) -> list[PlannedEffect]:
+    """Return the effects without the stops of clone instances that leave others running. A demotion is kept."""
+    stops = [e for e in effects if e.kind == "stop" and (e.message is None or e.message.code != "pcmk-effect-demote")]
+    surviving = {
+        group.name
+        for group in groups
+        if group.instances and set(group.nodes) - {effect.node for effect in stops if effect.subject == group.name}
+    }
+    return [effect for effect in effects if effect.subject not in surviving or effect not in stops]
+
+
+def render_downtime(preview: ActionPlan | DraftResult, model: impact.NameSource, width: int) -> list[Cell]:
     """Return the expected downtime. A change without a forecast has no such line, since it cannot promise none."""
-    kinds = {effect.kind for effect in preview.effects}
+    kinds = {
+        effect.kind for effect in _omit_instance_stops(preview.effects, model.status.groups if model.status else ())
+    }
     outages = [effect.outage_ms for effect in preview.effects if effect.kind == "move"]
     if "stop" in kinds or (isinstance(preview, DraftResult) and preview.stops):
         is_final = isinstance(preview, ActionPlan) and "start" not in kinds
@@ -135,6 +158,25 @@ def render_changed_files(draft: DraftResult, width: int) -> list[Cell]:
         for name, diff in draft.files.items()
     ]
     return _render_row(_("Files"), ", ".join(summaries), "text", width) if summaries else []
+
+
+def render_changed_lines(draft: DraftResult, width: int) -> list[Cell]:
+    """Return the first changed lines of each part of a CIB. Unlike a file, it has no name that the user would know."""
+    rows = [
+        (f"{name}: ", f"{line[0]} {line[1:].strip()}")
+        for name, diff in draft.files.items()
+        for line in diff
+        if line[:1] in _DIFF_TONES
+    ]
+    lines = [
+        line
+        for name, text in rows
+        for line in wrap_runs(((name, "muted"), (text, _DIFF_TONES[text[0]])), width - LABEL_WIDTH)
+    ]
+    if len(lines) > MAX_CHANGED_LINES:
+        more = format_message("tui-plan-more", lines=len(lines) - MAX_CHANGED_LINES + 1)
+        lines = [*lines[: MAX_CHANGED_LINES - 1], ((more, "muted"),)]
+    return [((pad("" if index else _("Changes"), LABEL_WIDTH), "muted"), *line) for index, line in enumerate(lines)]
 
 
 def render_diff(files: Mapping[str, Sequence[str]]) -> list[Cell]:

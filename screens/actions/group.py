@@ -10,6 +10,8 @@ from functools import partial
 
 from hbcore.api.schema import HOOKS_RESOURCE, Action, GroupStatus
 from hbcore.messages import format_message
+from hbcore.messages.i18n import _
+from hbtui.views.preview import has_preferred_node
 from screens.actions.node import confirm_on_node
 from screens.base import BaseApp, UiAction
 from screens.pages.output import OutputPage
@@ -29,7 +31,8 @@ def confirm_placement(verb: str, app: BaseApp) -> None:
     """Preview a move, ban or promotion for the most likely node. The dialog offers the others."""
     group = app.model.selected_group()
     if group is not None and (nodes := app.model.list_destinations(verb, group.name)):
-        app.confirm(Action(verb=verb, group=group.name, node=nodes[0]))
+        instance_node = (app.model.selected_resource() or "").partition("@")[2]
+        app.confirm(Action(verb=verb, group=group.name, node=instance_node if instance_node in nodes else nodes[0]))
 
 
 def open_output(app: BaseApp) -> None:
@@ -93,6 +96,11 @@ def find_failback_blocker(app: BaseApp) -> str | None:
     return require(can_fail_back, "tui-blocked-not-displaced")(app)
 
 
+def get_failback_label(app: BaseApp) -> str:
+    group = app.model.selected_group()
+    return _("Failback") if has_preferred_node(app.model.status, group.name if group else None) else _("Clear")
+
+
 def find_standby_blocker(app: BaseApp) -> str | None:
     group = app.model.selected_group()
     if group is None or app.model.selected_node() is not None:
@@ -123,7 +131,8 @@ ACTIONS = (
              blocker=require(lambda group: group.target_state == "started", "tui-blocked-stopped")),
     UiAction("group.failback", "H", "Failback", partial(confirm_on_group, "group-clear"),
              "Unpin the group and return it to its preferred node", "groups", GROUP,
-             mutates=True, requires="group-clear", footer=1, blocker=find_failback_blocker),
+             mutates=True, requires="group-clear", footer=1, blocker=find_failback_blocker,
+             live_label=get_failback_label),
     UiAction("group.cleanup", "c", "Cleanup", partial(confirm_on_group, "cleanup"),
              "Clear the failures of the group or resource", "groups", GROUP,
              mutates=True, requires="cleanup", footer=1, suggested=when(needs_cleanup)),

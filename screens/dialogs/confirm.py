@@ -344,14 +344,16 @@ class ConfirmDialog(ModalScreen[bool]):
         settings = (
             preview_view.render_settings(preview, model.glyphs.arrow, width) if isinstance(preview, DraftResult) else []
         )
-        room = self.app.size.height - RESERVED_LINES - len(warning_lines) - len(settings) + 2
+        render_changes = preview_view.render_changed_lines if model.is_pacemaker else preview_view.render_changed_files
+        changes = render_changes(preview, width) if isinstance(preview, DraftResult) else []
+        room = self.app.size.height - RESERVED_LINES - len(warning_lines) - len(settings) - len(changes[1:]) + 2
         max_steps = None if self.shows_details else max(4, room)
         lines = [
-            *preview_view.render_downtime(preview, width),
+            *preview_view.render_downtime(preview, model, width),
             *settings,
             *preview_view.render_steps(preview, model, width, max_steps, self.get_progress_mark),
             *warning_lines,
-            *(preview_view.render_changed_files(preview, width) if isinstance(preview, DraftResult) else ()),
+            *changes,
         ]
         if self.shows_details:
             diff = preview_view.render_diff(preview.files) if isinstance(preview, DraftResult) else []

@@ -1,7 +1,7 @@
 """Run the Pacemaker tests against Debian 13's Pacemaker: `make debian13`.
 
 A Debian 13 tree is bootstrapped once in build/debian13 and becomes the root of a private mount namespace. The summary
-goes to build/measurements/debian13.txt.
+goes to build/measurements/debian13.txt. The tests run on the last commit. Arguments for pytest replace `TESTS`.
 """
 
 from __future__ import annotations
@@ -35,8 +35,12 @@ PACKAGES = (
     "resource-agents",
     "tmux",
 )
-TESTS = ("tests/cluster/pacemaker/test_backend.py", "tests/cluster/pacemaker/test_groups.py")
-TERMINAL_TEST = "tests/cluster/terminal/test_pacemaker.py"  # builds the tutorial's site through the TUI
+TESTS = (
+    "tests/cluster/terminal/test_pacemaker_tasks.py",
+    "tests/cluster/terminal/test_pacemaker.py",
+    "tests/cluster/pacemaker/test_backend.py",
+    "tests/cluster/pacemaker/test_groups.py",
+)
 ENTER_SCRIPT = """
 mount --make-rprivate /
 mount --bind "$0" "$0"
@@ -59,39 +63,38 @@ TEST_SCRIPT = """
 HBTUI_PYTHON=/usr/bin/python3 scripts/setup venv
 .venv/bin/pip install -q -r requirements-dev.lock
 crm_mon --version | head -1
-.venv/bin/python -m pytest -q -m "not slow" "$@" || failed=1
-.venv/bin/python -m pytest -q "$0" || failed=1
-exit "${failed:-0}"
+exec .venv/bin/python -m pytest -v "$@"
 """
 
 
+def bootstrap() -> None:
+    """Create the tree under another name first, so that an interrupted run is not taken for a complete one."""
+    staging = CHROOT.with_suffix(".new")
+    subprocess.run(["rm", "-rf", "--one-file-system", str(staging)], check=True)
+    CHROOT.parent.mkdir(exist_ok=True)
+    packages = f"--include={','.join(PACKAGES)}"
+    subprocess.run(["mmdebstrap", "--variant=minbase", packages, "trixie", str(staging), MIRROR], check=True)
+    staging.rename(CHROOT)
+
+
 def main() -> int:
-    if not (CHROOT / "usr/sbin/pacemakerd").exists():
-        CHROOT.parent.mkdir(exist_ok=True)
-        packages = f"--include={','.join(PACKAGES)}"
-        subprocess.run(["mmdebstrap", "--variant=minbase", packages, "trixie", str(CHROOT), MIRROR], check=True)
-    subprocess.run(["rm", "-rf", str(CHROOT / "hbtui")], check=True)
-    subprocess.run(["git", "clone", "-q", str(ROOT), str(CHROOT / "hbtui")], check=True)
-    argv = [
-        "unshare",
-        "--mount",
-        "sh",
-        "-ec",
-        ENTER_SCRIPT,
-        str(CHROOT),
-        "sh",
-        "-ec",
-        TEST_SCRIPT,
-        TERMINAL_TEST,
-        *TESTS,
-    ]
-    result = subprocess.run(argv, stdout=subprocess.PIPE, text=True, check=False)
-    summary_lines = re.findall(r"^(?:Pacemaker \S+|tests/.*|\d+ (?:passed|failed).*|FAILED.*)$", result.stdout, re.M)
-    text = "\n".join(summary_lines) + "\n"
+    if not CHROOT.exists():
+        bootstrap()
+    checkout = CHROOT / "hbtui"  # updated in place, which keeps its .venv
+    checkout.mkdir(exist_ok=True)
+    for words in (("init", "-q"), ("fetch", "-q", str(ROOT), "HEAD"), ("reset", "-q", "--hard", "FETCH_HEAD")):
+        subprocess.run(["git", *words], cwd=checkout, check=True)
+    enter = "unshare", "--mount", "sh", "-ec", ENTER_SCRIPT, str(CHROOT)
+    argv = [*enter, "sh", "-ec", TEST_SCRIPT, "sh", *(sys.argv[1:] or TESTS)]
+    lines = []
+    with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as process:
+        for line in process.stdout or ():
+            print(line, end="", flush=True)
+            lines.append(line)
+    summary = [line for line in lines if re.match(r"Pacemaker \S+$|tests/\S+::|=+ \d+ (?:passed|failed)", line)]
     RESULT_FILE.parent.mkdir(parents=True, exist_ok=True)
-    RESULT_FILE.write_text(text)
-    print(text if result.returncode == 0 else result.stdout)
-    return result.returncode
+    RESULT_FILE.write_text("".join(summary))
+    return process.returncode
 
 
 if __name__ == "__main__":

@@ -424,8 +424,6 @@ async def _simulate_restart(
     changed.extend([*after.findall("configuration"), *stopped.findall("status")])
     path.write_text(ElementTree.tostring(changed, encoding="unicode"))
     (_, starts), problems = await asyncio.gather(planner.run_scheduler("--xml-file", str(path)), _run_crm_verify(path))
-    for action in stops or ():
-        action.attrib.pop("reason", None)  # the scheduler blames the temporary stop on node availability
     return [*(stops or ()), *(starts or ())], problems
 
 

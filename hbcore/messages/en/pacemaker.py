@@ -161,9 +161,9 @@ MESSAGES: dict[str, str] = {
     "pcmk-parameter": "{name} is not a Pacemaker fence device parameter.",
     "pcmk-result": "{group}: {state}. {reason}",
     # Instances, roles and monitors
-    "pcmk-why-not-here": "Cannot run because {reasons}.",
-    "pcmk-why-not-here-failed": "Cannot run because {reasons}. Fix the cause, then retry: hbctl resource cleanup "
-    "{name}",
+    "pcmk-why-not-here": "An instance is stopped because {reasons}.",
+    "pcmk-why-not-here-failed": "An instance is stopped because {reasons}. Fix the cause, then retry: hbctl resource "
+    "cleanup {name}",
     "pcmk-why-needs-primary": "Depends on the primary of {other}, which has none (constraint {id}).",
     "pcmk-why-colocated": "Constraint {id} ties it to {other} on {nodes}.",
     "pcmk-why-unpromotable": "No instance can be promoted: {reasons}.",
@@ -187,6 +187,7 @@ MESSAGES: dict[str, str] = {
     "pcmk-instances": "{running} of {wanted} instances",
     "pcmk-instances-short": "{running} of {wanted}",
     "pcmk-promoted-on": "promoted on {nodes}",
+    "pcmk-primary-short": "primary {nodes}",
     "pcmk-no-primary": "no primary",
     "pcmk-node-attributes": "node attributes",
     # Plans

@@ -142,6 +142,7 @@ MESSAGES: dict[str, str] = {
     "tui-title-group-move": "Move {group} to {node}",
     "tui-title-group-unpin": "Unpin {group}",
     "tui-title-group-clear": "Fail back {group}",
+    "tui-title-group-clear-only": "Clear the pins, bans and failures of {group}",
     "tui-title-group-promote": "Promote {group} on {node}",
     "tui-title-group-ban": "Ban {group} from {node}",
     "tui-title-group-restart": "Restart {group}",

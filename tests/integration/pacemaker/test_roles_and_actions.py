@@ -18,7 +18,7 @@ from hbtui.views import detail
 from hbtui.views.glyphs import UNICODE
 from hbtui.views.overview import GroupTable
 from hbtui.views.rows import ViewContext
-from tests.support.pacemaker.stepped_cluster import QUORUMTOOL_OUTPUT, SteppedCluster
+from tests.support.pacemaker.file_cluster import QUORUMTOOL_OUTPUT, SteppedCluster
 
 pytestmark = [pytest.mark.needs("crm_mon", "crm_simulate"), pytest.mark.slow]
 

@@ -19,7 +19,7 @@ import pytest
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.schema import ClusterStatus
 from hbcore.pacemaker.snapshot import CRM_MON_ARGV
-from tests.support.pacemaker.stepped_cluster import parse_xml, run_tool, status_from_file
+from tests.support.pacemaker.file_cluster import parse_xml, run_tool, status_from_file
 
 pytestmark = [pytest.mark.needs("crm_mon"), pytest.mark.slow, pytest.mark.timeout(1800)]
 SOURCE = "http://deb.debian.org/debian/pool/main/p/pacemaker/pacemaker_2.1.5.orig.tar.gz"

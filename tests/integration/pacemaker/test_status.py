@@ -13,7 +13,7 @@ import pytest
 
 from hbcore.api.schema import ClusterStatus, GroupStatus
 from hbcore.pacemaker.cib import groups
-from tests.support.pacemaker.stepped_cluster import parse_xml, status_from_file
+from tests.support.pacemaker.file_cluster import parse_xml, status_from_file
 
 pytestmark = pytest.mark.needs("crm_mon")
 DUMMY = '<primitive id="{id}" class="ocf" provider="pacemaker" type="Dummy">{more}</primitive>'

@@ -5,11 +5,18 @@ from __future__ import annotations
 import json
 import os
 import re
+import shlex
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from typing import Any
+from xml.etree.ElementTree import Element
 
 import pytest
 
 from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import until
+from tests.support.pacemaker.file_cluster import locate_resource, parse_xml
 
 REQUIREMENTS = [
     pytest.mark.needs("pacemakerd", "crm_mon", "corosync"),
@@ -17,6 +24,7 @@ REQUIREMENTS = [
 ]
 NODES = ("node1", "node2", "node3")
 START_TIMEOUT_S = 60.0
+BOOT_COMMAND = (sys.executable, "-m", "hbcore.lab.pacemaker")
 
 
 def crm_mon(c: Cluster, node: str = "node1") -> str:
@@ -39,3 +47,89 @@ def status(c: Cluster, node: str = "node1") -> dict[str, Any]:
     assert result.code == 0, result
     parsed: dict[str, Any] = json.loads(result.out)
     return parsed
+
+
+# -- A cluster that tests share ----------------------------------------------------------------------------------------
+
+PRIMITIVE = """<primitive id="{0}" class="ocf" provider="pacemaker" type="{1}"><operations>
+  <op id="{0}-monitor" name="monitor" interval="10s"/>{2}</operations></primitive>"""
+_PROMOTED_MONITOR = '<op id="db-monitor-promoted" name="monitor" interval="11s" role="Promoted"/>'
+_SAMPLE_RESOURCES = f"""<resources>
+<group id="app">{PRIMITIVE.format("disk", "Dummy", "")}{PRIMITIVE.format("web", "Dummy", "")}</group>
+<clone id="data">{PRIMITIVE.format("db", "Stateful", _PROMOTED_MONITOR)}
+  <meta_attributes id="data-meta"><nvpair id="data-promotable" name="promotable" value="true"/></meta_attributes>
+</clone></resources>"""
+
+
+class SampleCluster:
+    """A cluster with a group, a promotable clone and a fence device, seen only through Pacemaker's own tools.
+
+    The group `app` consists of `disk` and `web`. The clone `data` has an instance of `db` on every node.
+
+    Attributes:
+        lab: The lab in which the nodes run.
+    """
+
+    def __init__(self, lab: Cluster, nodes: Sequence[str]) -> None:
+        self.lab, self._nodes = lab, set(nodes)
+        lab.start()
+        until(lambda: online_nodes(lab) == self._nodes, START_TIMEOUT_S, 0.5)
+        for node in nodes[1:]:
+            lab.kill(node, "hbcore")  # only node1's service is used, and each one polls the cluster after a change
+        self.run("cibadmin --delete --xpath //group[@id=\\'website\\']")
+        self.run(f"cibadmin --modify --allow-create --scope resources --xml-text '{_SAMPLE_RESOURCES}'")
+        self._configuration = self.run("cibadmin --query --scope configuration")
+
+    def reset(self) -> None:
+        """Restore the configuration, and wait until `app` and the primary run on node1."""
+        for item in self.read_mon("nodes/node[@online='false']"):
+            self.lab.power_on(item.attrib["name"])
+        replace = f"cibadmin --replace --scope configuration --xml-text {shlex.quote(self._configuration)}"
+        self.run(replace)
+        until(lambda: online_nodes(self.lab) == self._nodes, START_TIMEOUT_S, 0.5)
+        if self.read_mon("failures/failure"):
+            self.run("crm_resource --cleanup")
+        self.settle()
+        if (self.locate("web"), self.locate("db", "Promoted")) != (["node1"], ["node1"]):
+            self.add_constraint('<rsc_location id="app-home" rsc="app" node="node1" score="INFINITY"/>')
+            self.add_constraint('<rsc_location id="home" rsc="data" role="Promoted" node="node1" score="INFINITY"/>')
+            self.settle()
+            self.run(replace)
+        until(lambda: (self.locate("web"), self.locate("db", "Promoted")) == (["node1"], ["node1"]), START_TIMEOUT_S)
+
+    def run(self, command: str, node: str = "node1") -> str:
+        result = self.lab.run(node, *shlex.split(command), timeout=2 * START_TIMEOUT_S)
+        assert result.code == 0, result
+        return result.out
+
+    def add_constraint(self, xml: str) -> None:
+        self.run(f"cibadmin --create --scope constraints --xml-text '{xml}'")
+
+    def settle(self) -> None:
+        self.run("crm_resource --wait")
+
+    def read_mon(self, path: str) -> list[Element]:
+        """Return the elements of crm_mon's output at an XPath."""
+        return parse_xml(crm_mon(self.lab)).findall(path)
+
+    def read_cib(self, path: str) -> list[Element]:
+        """Return the elements of the CIB at an XPath that may begin anywhere."""
+        return parse_xml(self.run("cibadmin --query")).findall(f".//{path}")
+
+    def read_values(self, path: str) -> dict[str, str]:
+        """Return the name-value pairs below an XPath of the CIB."""
+        return {pair.attrib["name"]: pair.attrib["value"] for pair in self.read_cib(f"{path}//nvpair")}
+
+    def locate(self, resource: str, role: str = "") -> list[str]:
+        return locate_resource(parse_xml(crm_mon(self.lab)), resource, role)
+
+    def read_last_call(self, resource: str, node: str = "node1") -> tuple[str, int]:
+        """Return the resource's latest operation other than a recurring monitor, with its sequence number."""
+        (item,) = self.read_cib(f"node_state[@uname='{node}']//lrm_rsc_op[@id='{resource}_last_0']")
+        return item.attrib["operation"], int(item.attrib["call-id"])
+
+
+@contextmanager
+def run_sample_cluster(nodes: Sequence[str] = NODES) -> Iterator[SampleCluster]:
+    with Cluster(command=BOOT_COMMAND, nodes=nodes) as lab:
+        yield SampleCluster(lab, nodes)

@@ -12,7 +12,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import Self
@@ -61,6 +61,12 @@ def has_dialog(screen: str) -> bool:
 def get_selected_rows(screen: str) -> list[str]:
     """Return the lines that carry a table's cursor mark, without the pane to their right."""
     return [match[1] for match in re.finditer(r"(?:^|│) ?>([^│\n]*)", screen, re.MULTILINE)]
+
+
+def _read_field(screen: str) -> str:
+    """Return the label and value of the form field that has the focus, or "" unless exactly one has its mark."""
+    fields = re.findall(r"│ > (\S.*?)[ ▁-█]*│", screen)
+    return fields[0] if len(fields) == 1 else ""
 
 
 def _has_succeeded(screen: str) -> bool:
@@ -212,6 +218,31 @@ class Tmux:
         self.press_until(key, has_dialog)
         self.shows(f"─ {title}", "$ hbctl")
         return self.screen()
+
+    def fill(self, values: Mapping[str, str]) -> None:
+        """Set the fields of the open form, by label and from top to bottom. For a choice, give part of its text."""
+        for label, value in values.items():
+            self.until(lambda screen: bool(_read_field(screen)))
+            seen: list[str] = []
+            while not (field := _read_field(self.screen())).startswith((f"{label}  ", f"{label} *")):
+                # The focus may wrap around once, while the advanced fields are being mounted.
+                assert seen.count(field) < 2, f"no field {label}:\n{self.screen()}"
+                seen.append(field)
+                self._change_field("Enter" if field.startswith("▸") else "Down", lambda text: text.split("  ")[0])
+            seen.clear()
+            if not field.endswith("▾"):
+                self.press("End", "C-u", *value)
+                self.until(lambda screen: _read_field(screen).endswith(f" {value}"))  # noqa: B023
+            while value not in (field := _read_field(self.screen())).removeprefix(label):
+                assert field not in seen, f"no choice {value}:\n{self.screen()}"
+                seen.append(field)
+                self._change_field("Right", str)
+
+    def _change_field(self, key: str, get_part: Callable[[str], str]) -> None:
+        """Press a key, and wait until a part of the focused field's text differs."""
+        before = get_part(_read_field(self.screen()))
+        self.press(key)
+        self.until(lambda screen: get_part(_read_field(screen)) not in ("", before))
 
     def type_name(self, name: str) -> None:
         """Enter the name that a dialog requires as confirmation, and leave the field with Enter."""

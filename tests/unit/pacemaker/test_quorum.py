@@ -6,7 +6,7 @@ import pytest
 
 from hbcore.pacemaker.quorum import build_quorum, forecast_quorum
 from hbcore.pacemaker.snapshot import PacemakerSnapshot, parse_key_values
-from tests.support.pacemaker.stepped_cluster import QUORUMTOOL_OUTPUT, parse_xml
+from tests.support.pacemaker.file_cluster import QUORUMTOOL_OUTPUT, parse_xml
 
 TWO_NODE = {"Expected votes": "2", "Total votes": "2", "Quorum": "1"}
 TIE_BREAKER = {"Expected votes": "2", "Total votes": "2", "Flags": "Quorate AutoTieBreaker"}
