@@ -74,7 +74,7 @@ pictures: ## record the demo, and regenerate docs/pictures (root, on an idle mac
 	@scripts/setup pictures
 	@$(BIN)/python -m tests.tools.screenshots $(ARGS)
 
-soak: ## run the soak tests and regenerate docs/internals/measurements.md (hours; resumes; ARGS="--only KIND" or --fresh)
+soak: ## run the soak tests and the simulator's long run (hours; resumes; ARGS="--only KIND" or --fresh)
 	@scripts/setup test-system
 	@$(if $(ARGS),,$(PYTEST) -m "hypothesis or soak" --hypothesis-profile=random --soak)
 	@$(BIN)/python -m tests.tools.soak $(ARGS)
@@ -84,7 +84,7 @@ chaos: ## inject random faults into two real clusters and check a shared write l
 	@scripts/setup test
 	@$(BIN)/python -m tests.tools.chaos $(ARGS)
 
-bench: ## measure failover times against keepalived, idle cost and many addresses (root; 30 min; ARGS="--only target --keep now": 8 min)
+bench: ## compare with keepalived and Pacemaker, and regenerate docs/internals/measurements.md (root, on an idle machine; 12 min; resumes)
 	@scripts/setup bench
 	@$(BIN)/python -m tests.tools.bench $(ARGS)
 
@@ -114,7 +114,7 @@ lint: ## ruff, mypy --strict and the import contracts
 venv: ## install only the programs: .venv/bin/hbcored, hbctl and hbtui
 	@scripts/setup venv
 
-lock: ## update both lock files from pyproject.toml (ARGS=--upgrade: use the newest versions)
+lock: ## update the lock files from pyproject.toml (ARGS=--upgrade: use the newest versions)
 	@scripts/lock $(ARGS)
 
 clean: ## remove .venv, caches and build output

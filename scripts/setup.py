@@ -29,6 +29,7 @@ VENV = ROOT / ".venv"
 # Each level includes the earlier ones, except that "clean-systems" needs no servers and builds directly on "test".
 LEVELS = ("venv", "demo", "test", "pictures", "bench", "test-system", "clean-systems", "test-all")
 LOCK_FILES = dict.fromkeys(LEVELS[:2], "requirements.lock") | dict.fromkeys(LEVELS[2:], "requirements-dev.lock")
+BENCH_LOCK_FILE = "requirements-bench.lock"  # the plotting library, which later levels do not need
 SEARCH_PATH = os.pathsep.join([os.environ.get("PATH", os.defpath), "/usr/local/sbin", "/usr/sbin", "/sbin"])
 POLICY_PATH = Path("/usr/sbin/policy-rc.d")
 POLICY_BACKUP_PATH = POLICY_PATH.with_name("policy-rc.d.before-hbtui")
@@ -287,6 +288,8 @@ def main(arguments: list[str]) -> None:
         signal.signal(signum, exit_on_signal)
     ensure_apt_packages(arguments[0])
     ensure_python_packages(LOCK_FILES[arguments[0]])
+    if arguments[0] == "bench":
+        ensure_python_packages(BENCH_LOCK_FILE)
 
 
 if __name__ == "__main__":

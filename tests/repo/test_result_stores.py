@@ -1,6 +1,6 @@
-"""The result stores of soak tests, benchmarks and the model check.
+"""The results of soak tests, benchmarks and the model check.
 
-Regenerating a page must keep its other results, and outdated or partial results must not be published.
+Outdated or partial results must not count, and a generated page must follow from the figures.
 """
 
 from __future__ import annotations
@@ -11,43 +11,68 @@ import pytest
 
 from tests.sim.model import report as model
 from tests.sim.model.runs import source_digest as model_digest
-from tests.tools.bench import result_store as bench
-from tests.tools.soak import __main__ as soak
+from tests.tools.bench import page
+from tests.tools.bench.results import BenchResults, Measurement
+from tests.tools.bench.results import source_digest as bench_digest
+from tests.tools.bench.setups import HBTUI
 from tests.tools.soak import result_store
 from tests.tools.soak.result_store import source_digest as soak_digest
 
 
-def test_soak_summary_keeps_sections_without_new_results(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    tracked = result_store.PAGE.read_text()
+def test_soak_passes_only_with_enough_current_runs_within_the_limits(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(result_store, "RESULTS_FILE", tmp_path / "build/soak.jsonl")
-    monkeypatch.setattr(result_store, "PAGE", tmp_path / "measurements.md")
-    monkeypatch.setattr("sys.argv", ["soak", "--table"])
-    result_store.PAGE.write_text(tracked)
-    before = result_store.read_sections(result_store.PAGE)
-    assert soak.main() == 1, "there are no results for the current source"
-    assert result_store.PAGE.read_text() == tracked
-
-    result_store.append_record("kill", {"ok": True, "cleanup_ms": 1234})
-    result_store.append_record("move", {"ok": True, "code": "of an older source"})
-    assert soak.main() == 1
-    after = result_store.read_sections(result_store.PAGE)
-    assert "| 1234 |" in after["kill"] and after == {**before, "kill": after["kill"]}
-    assert set(after) == set(soak.SCENARIOS) and len(result_store.RESULTS_FILE.read_text().splitlines()) == 2
+    result_store.append_record("kill", {"ok": True, "cleanup_ms": 100, "code": "of an older source"})
+    assert not result_store.print_summary({"kill": 1})
+    result_store.append_record("kill", {"ok": True, "cleanup_ms": 100})
+    assert result_store.print_summary({"kill": 1})
+    result_store.append_record("kill", {"ok": True, "cleanup_ms": 9000})
+    assert not result_store.print_summary({"kill": 1})
 
 
-def test_benchmark_replaces_only_its_own_row(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    tracked = bench.PAGE.read_text()
-    monkeypatch.setattr(bench, "RESULTS_FILE", tmp_path / "build/bench.jsonl")
-    monkeypatch.setattr(bench, "PAGE", tmp_path / "bench.md")
-    bench.PAGE.write_text(tracked)
-    member = {"cpu": 3.5, "pulse": 2.0, "daemon": 1.5, "memory": 66.0}
-    costs = {"figures": {"owner": member, "standby": {**member, "cpu": 1.25}}}
-    for name, result in (("before", {"error": "refused"}), ("now", {"error": "too slow"}), ("now", costs)):
-        bench.save_record({**bench.collect_metadata(name), "kind": "idle", "what": "one group", **result})
-    page = bench.PAGE.read_text().splitlines()
-    before, now = (line for line in page if line.startswith("| one group"))
-    assert "| before | refused |" in before and "| now | 3.5 (2.0, 1.5) | 1.25 (2.0, 1.5) |" in now
-    assert [line for line in page if line not in (before, now)] == tracked.splitlines()
+def make_bench_results(samples_by_setup: dict[str, dict[str, list[float]]]) -> BenchResults:
+    measurements = [
+        Measurement(setup, "all", "2026-01-02T03:04:05Z", "abc1234", 0.2, 1.0, samples, [] if samples else ["it broke"])
+        for setup, samples in samples_by_setup.items()
+    ]
+    return BenchResults("source", "machine", "versions", measurements)
+
+
+def test_bench_losses_are_the_figures_in_which_another_product_is_better() -> None:
+    results = make_bench_results(
+        {
+            "hbtui": {
+                "address_failover": [0.5, 0.6, 9],
+                "memory": [60],
+                "stall_1s_moved": [0, 0, 1],
+                "stall_1s_fenced": [0],
+            },
+            "hbtui, tuned": {"address_failover": [0.1]},
+            "keepalived": {"address_failover": [0.58], "memory": [4], "cpu": [0]},
+            "keepalived, tuned": {"address_failover": [0.3], "memory": [3]},
+            "Pacemaker": {"address_failover": [7], "stall_1s_moved": [0, 0, 0], "stall_1s_fenced": [0]},
+        }
+    )
+    assert {metric.key: [setup.name for setup in better] for metric, better in page.find_losses(results, HBTUI)} == {
+        "address_failover": ["keepalived, tuned"],
+        "memory": ["keepalived, tuned", "keepalived"],
+        "stall_1s_moved": ["Pacemaker"],
+    }
+
+
+def test_bench_page_reports_a_failed_measurement() -> None:
+    assert "it broke" in page.render_page(make_bench_results({"hbtui": {"memory": [60]}, "Pacemaker": {}}))
+
+
+@pytest.mark.parametrize("readme", page.README_TABLES, ids=lambda path: path.name)
+def test_bench_rewrites_exactly_its_rows_of_the_readme(readme: Path) -> None:
+    words, rows = page.README_TABLES[readme]
+    results = make_bench_results({"hbtui": {metric.key: [4321] for metric in rows.values()}})
+    old = readme.read_text()
+    lines = zip(old.splitlines(), page.update_readme(old, results, words, rows).splitlines(), strict=True)
+    changed = [after.split(" | ") for before, after in lines if before != after]
+    assert len(changed) == len(rows) and all(len(cells) == 4 and "4321" in cells[1] for cells in changed)
 
 
 def test_partial_model_check_leaves_the_tracked_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -59,4 +84,4 @@ def test_partial_model_check_leaves_the_tracked_page(tmp_path: Path, monkeypatch
 
 def test_source_digests_find_all_their_files() -> None:
     """`digest_sources` raises if a pattern has no match; otherwise results would survive changes to a moved file."""
-    assert len({model_digest(), soak_digest("sim"), soak_digest("failover")}) == 3
+    assert len({model_digest(), soak_digest("sim"), soak_digest("failover"), bench_digest()}) == 4

@@ -12,7 +12,7 @@ import pytest
 
 from scripts import setup
 
-MARKER_BY_LEVEL = {"test-system": "system", "clean-systems": "slow", "test-all": "slow"}
+MARKER_BY_LEVEL = {"bench": "system", "test-system": "system", "clean-systems": "slow", "test-all": "slow"}
 # Every Debian system has these, so packages.apt does not list them.
 BASE_PROGRAMS = {
     "apt-get",

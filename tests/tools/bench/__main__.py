@@ -1,104 +1,137 @@
-"""Measure the performance targets, a node's idle cost and the failover time of many addresses: `make bench`.
+"""Compare hbtui with keepalived and Pacemaker: `make bench`. Run it as root on an idle machine.
 
-    python -m tests.tools.bench [--only WORD] [--seconds N] [--runs N] [--keep NAME] [--baseline PATH] [--json]
-
-A measurement that fails is recorded with its reason, and the remaining ones still run. The exit status is 1 if a target
-is missed or could not be measured.
+A complete run regenerates docs/internals/measurements.md, its plot and the figures in both READMEs. A measurement that
+fails is repeated once on a new cluster. If it fails again, the page says so, the others still run, and the exit status
+is 1. After that or an interruption, the same command measures only what is missing, if the code is unchanged.
 """
 
 from __future__ import annotations
 
 import argparse
-import json
 import os
+import queue
+import re
 import signal
+import subprocess
 import sys
-from collections.abc import Callable
-from contextlib import redirect_stdout
-from functools import partial
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, redirect_stdout
 
-from msgspec.structs import asdict
+from msgspec import json
 
 from tests.support.cluster.harness import LabError
-from tests.tools.bench import address_failover, health_checks, idle, result_store, status_command, targets
-from tests.tools.bench.pair import GroupLayout, MeasurementError, print_progress
+from tests.tools.bench import page, plot, scenarios
+from tests.tools.bench.pair import MeasurementError, print_progress, require_program
+from tests.tools.bench.results import RESULTS_FILE, BenchResults, Measurement, load_results, source_digest
+from tests.tools.bench.setups import SETUPS, Setup
+from tests.tools.digest import current_commit, describe_machine
 
-IDLE_LAYOUTS = (
-    GroupLayout(1, 1),
-    GroupLayout(10, 10),
-    GroupLayout(50, 50),
-    GroupLayout(1, 500),
-    GroupLayout(8, 500),
-    GroupLayout(50, 500),
-)
-FAILOVER_CASES = (
-    ("hbcored", GroupLayout(1, 500)),
-    ("hbcored", GroupLayout(8, 500)),  # the fewest groups in which hbcored accepts 500 addresses
-    ("hbcored", GroupLayout(50, 500)),
-    ("keepalived", GroupLayout(1, 500)),
-    ("keepalived", GroupLayout(50, 500)),
-)
-Measure = Callable[[], result_store.Record]
+PLAN = [
+    *((setup, scenario) for setup in SETUPS for scenario in scenarios.CLUSTER_SCENARIOS),
+    *((setup, scenarios.MANY_ADDRESS_SCENARIO) for setup in scenarios.MANY_ADDRESS_PROGRAMS),
+]
+ATTEMPTS = 2
+VERSION_COMMANDS = {"keepalived": "keepalived -v", "Pacemaker": "pacemakerd --version", "Corosync": "corosync -v"}
 
 
-def plan_measurements(seconds: float, runs: int, baseline_hbctl: str = "") -> dict[str, tuple[str, Measure]]:
-    """Return the kind and the function of each measurement, by name."""
+class ScenarioRunner(ExitStack):
+    """Runs scenarios, and keeps a setup's cluster for its next scenario. Closing the runner removes that cluster."""
 
-    def measure_idle(layout: GroupLayout) -> result_store.Record:
-        return {"seconds": seconds, **{role: asdict(usage) for role, usage in idle.measure(layout, seconds).items()}}
+    _cluster: scenarios.SetupCluster | None = None
 
-    idle_cases: dict[str, tuple[str, Measure]] = {
-        f"at rest: {layout}": ("idle", partial(measure_idle, layout)) for layout in IDLE_LAYOUTS
-    }
-    failover_cases = {
-        f"move, {program}: {layout}": ("move", partial(address_failover.measure, program, layout, runs))
-        for program, layout in FAILOVER_CASES
-    }
-    target_cases = status_command.plan_measurements(runs, baseline_hbctl) | health_checks.plan_measurements(runs)
-    target_cases |= targets.plan_measurements(seconds, runs)
-    return {name: ("target", measure) for name, measure in target_cases.items()} | idle_cases | failover_cases
+    def measure(self, setup: Setup, scenario: str) -> Measurement:
+        at, load, started = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()), os.getloadavg()[0], time.monotonic()
+        samples, errors = dict[str, list[float]](), list[str]()
+        while not samples and len(errors) < ATTEMPTS:
+            try:
+                for sample in self._run_scenario(setup, scenario):
+                    print_progress("  " + ", ".join(f"{key} {round(value, 3):g}" for key, value in sample.items()))
+                    for key, value in sample.items():
+                        samples.setdefault(key, []).append(round(value, 4))
+            except (MeasurementError, LabError, AssertionError, OSError, queue.Empty) as error:
+                samples = {}
+                errors.append(" ".join(str(error).split())[:200] or type(error).__name__)
+                print_progress(f"{self._cluster.logs() if self._cluster else ''}\n  failed: {errors[-1]}")
+                self._remove_cluster()
+        seconds = round(time.monotonic() - started, 1)
+        return Measurement(setup.name, scenario, at, current_commit(), round(load, 1), seconds, samples, errors)
+
+    def _run_scenario(self, setup: Setup, scenario: str) -> Iterator[scenarios.Sample]:
+        if scenario == scenarios.MANY_ADDRESS_SCENARIO:
+            self._remove_cluster()
+            return scenarios.measure_many_addresses(setup)
+        if self._cluster is None or self._cluster.setup != setup:
+            self._remove_cluster()
+            self._cluster = self.enter_context(scenarios.SetupCluster(setup))
+        self._cluster.settle()
+        return scenarios.CLUSTER_SCENARIOS[scenario](self._cluster)
+
+    def _remove_cluster(self) -> None:
+        self._cluster = None
+        self.close()
+
+
+def read_versions() -> str:
+    """Return the versions of the other cluster managers. Raises MeasurementError if one is not installed."""
+    versions = []
+    for name, command in VERSION_COMMANDS.items():
+        program, option = command.split()
+        result = subprocess.run([require_program(program), option], capture_output=True, text=True, check=False)
+        versions += [f"{name} {version}" for version in re.findall(r"\d+\.\d+\.\d+", result.stdout + result.stderr)[:1]]
+    return ", ".join(versions)
+
+
+def run_measurements(only: str, *, fresh: bool) -> BenchResults:
+    """Measure what the last run lacks, or everything if it was complete. With `only`, measure what has that name."""
+    results = load_results()
+    if (
+        fresh
+        or results is None
+        or (results.source, results.machine) != (source_digest(), describe_machine())
+        or (not only and all(results.has_succeeded(*step) for step in PLAN))
+    ):
+        results = BenchResults(source_digest(), describe_machine(), read_versions())
+    steps = [step for step in PLAN if (only in format_step(*step) if only else not results.has_succeeded(*step))]
+    if not steps:
+        raise MeasurementError(f"--only matches none of: {'; '.join(format_step(*step) for step in PLAN)}")
+    started = time.monotonic()
+    with ScenarioRunner() as runner, redirect_stdout(sys.stderr):  # a lab that fails prints its logs to stdout
+        for number, step in enumerate(steps, 1):
+            print_progress(f"[{number}/{len(steps)}, {time.monotonic() - started:.0f} s] {format_step(*step)}")
+            results.add(runner.measure(*step))
+            results.save()
+    return results
+
+
+def format_step(setup: Setup, scenario: str) -> str:
+    return f"{setup.name}: {scenario}"
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.tools.bench", description=__doc__)
-    parser.add_argument("--only", default="", metavar="WORD", help="filter by name, e.g. target, rest or move")
-    parser.add_argument("--seconds", type=float, default=20, help="duration of each idle measurement")
-    parser.add_argument("--runs", type=int, default=3, help="power losses per failover measurement")
-    parser.add_argument(
-        "--keep", metavar="NAME", help=f"append to {result_store.RESULTS_FILE.name} as NAME (before, now)"
-    )
-    parser.add_argument("--baseline", default="", metavar="PATH", help="an earlier hbctl to compare `status` with")
-    parser.add_argument("--json", action="store_true", help="print JSON lines instead of tables")
+    parser.add_argument("--only", default="", metavar="TEXT", help='repeat what matches, e.g. stalls or "hbtui: idle"')
+    parser.add_argument("--fresh", action="store_true", help="discard the results of an unfinished run")
+    parser.add_argument("--render", action="store_true", help="measure nothing; use the results of the last run")
+    parser.add_argument("--json", action="store_true", help="print the results with all samples, instead of the page")
     options = parser.parse_args()
-    if os.geteuid() != 0:
-        parser.error("root is required to enter the lab's network namespaces")
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # clean up the lab and busy loops, as on Ctrl-C
-    records = []
-    for scenario, (kind, measure) in plan_measurements(options.seconds, options.runs, options.baseline).items():
-        if options.only not in scenario:
-            continue
-        print_progress(scenario)
-        try:
-            with redirect_stdout(sys.stderr):  # a lab that fails prints its logs to stdout
-                outcome: result_store.Record = {"figures": measure()}
-        except (MeasurementError, LabError, AssertionError, OSError, TimeoutError) as error:
-            outcome = {"error": str(error)[:300] or type(error).__name__}
-            print_progress(f"  {outcome['error']}")
-        record = {**result_store.collect_metadata(options.keep or "now"), "kind": kind, "what": scenario, **outcome}
-        records.append(record)
-        if options.keep:
-            result_store.save_record(record)
-        if options.json:
-            print(json.dumps(record), flush=True)
-    if not options.json:
-        for kind in dict.fromkeys(record["kind"] for record in records):
-            print(
-                result_store.render_table(
-                    kind, (result_store.format_row(record) for record in records if record["kind"] == kind)
-                ),
-                end="\n\n",
-            )
-    return int(any(result_store.misses_target(record) for record in records))
+    if os.geteuid() != 0 and not options.render:
+        parser.error("root is required to run Pacemaker and to enter the lab's network namespaces")
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # clean up the lab, as on Ctrl-C
+    try:
+        results = load_results() if options.render else run_measurements(options.only, fresh=options.fresh)
+    except MeasurementError as error:
+        parser.error(str(error))
+    if results is None:
+        parser.error(f"{RESULTS_FILE} does not exist: run without --render")
+    print(json.encode(results).decode() if options.json else page.render_page(results))
+    if all(results.find(*step) for step in PLAN):
+        plot.draw(results, page.PLOT)
+        page.publish(results)
+        print_progress(f"Updated {page.PAGE}, its plot and the READMEs.")
+    else:
+        print_progress("The run is incomplete, so no file was updated. `make bench` measures the rest.")
+    return int(any(not measurement.samples for measurement in results.measurements))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Measure how fast many addresses start, and fail over after a power loss, on a busy machine.
+"""Measure how fast many addresses start, and fail over after a power loss.
 
 The procedure is the same for hbcored and keepalived. Times are those of replies on the network. Only the time of
 hbcored's decision to start comes from its event log, which is read after the start has been measured.
@@ -40,7 +40,7 @@ def measure_once(program: str, layout: GroupLayout) -> Metrics:
     Raises:
         MeasurementError: The addresses did not answer, or the cluster did not become idle, in time.
     """
-    with cpu_load(BUSY_LOOPS), bench_cluster(program, layout) as pair:
+    with bench_cluster(program, layout) as pair:
         # If two keepalived nodes boot together, the later one may leave some instances to the other.
         boot_together = program == "hbcored"
         booted_at = pair.cluster.start(*(() if boot_together else ("node1",)))["at"]
@@ -68,7 +68,7 @@ def measure_once(program: str, layout: GroupLayout) -> Metrics:
 
 
 def measure(program: str, layout: GroupLayout, runs: int) -> Metrics:
-    """Return the medians of `runs` runs, along with the individual results and failures.
+    """Return the medians of `runs` runs on a busy machine, along with the individual results and failures.
 
     Raises:
         MeasurementError: The program is not installed, or the first run failed.
@@ -80,7 +80,8 @@ def measure(program: str, layout: GroupLayout, runs: int) -> Metrics:
     for number in range(1, runs + 1):
         print_progress(f"  run {number} of {runs}")
         try:
-            results.append(measure_once(program, layout))
+            with cpu_load(BUSY_LOOPS):
+                results.append(measure_once(program, layout))
             print_progress(f"  {results[-1]}")
         except MeasurementError as error:
             if not results:

@@ -88,8 +88,9 @@ def main(mac: str, base_ip: str, *addresses: str) -> None:
         if now >= next_round:
             round_index += 1
             ip_sock.send(build_ping(target_mac, local_mac, local_ip, base_ip))
-            for request in list(missing.values())[round_index % ROUNDS_PER_SWEEP :: ROUNDS_PER_SWEEP]:
-                ip_sock.send(request)
+            for ip in addresses[round_index % ROUNDS_PER_SWEEP :: ROUNDS_PER_SWEEP]:
+                if ip in missing:
+                    ip_sock.send(missing[ip])
             next_round = max(next_round + ROUND_INTERVAL_S, now)
         select.select([ip_sock, arp_sock], [], [], max(0.0, min(next_round, next_report) - time.monotonic()))
         for frame in receive_frames(ip_sock):

@@ -1,4 +1,4 @@
-"""Measure failovers that health checks cause, and those that they must not delay: `make bench ARGS="--only checks"`.
+"""Measure failovers that health checks cause, and those that they must not delay: `check_targets --only checks`.
 
 hbcored and keepalived watch the same HAProxy with the same settings, and otherwise run at their defaults. keepalived's
 script has weight 0, which makes it give up the address sooner than any other weight does.
@@ -26,9 +26,8 @@ from tests.support.cluster.haproxy import (
 )
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import HBCORED, HOST, until
-from tests.tools.bench.pair import KEEPALIVED, MeasurementError, print_progress, require_program
-from tests.tools.bench.result_store import Record
-from tests.tools.bench.targets import PREFIX, SETTLE_S, spread_delays, summarize
+from tests.tools.bench.pair import KEEPALIVED, MeasurementError, Record, print_progress, require_program, spread_delays
+from tests.tools.bench.targets import PREFIX, SETTLE_S, summarize
 
 INTERVAL_S, FALL, RISE = 2, 2, 2  # the timeout equals the interval
 STEP_TIMEOUT_S = 12.0

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import time
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -49,12 +50,12 @@ class CpuTicks(Struct, frozen=True):
 
 
 def read_cpu_ticks(cluster: Cluster, node: str) -> dict[int, CpuTicks]:
-    """Return the CPU time of the node's processes by PID, except for the lab's echo server."""
+    """Return the CPU time of the node's processes by PID, except for the lab's echo server and the test database."""
     ticks = {}
     for pid in cluster.pids(node, "all"):
         with suppress(OSError):  # the process has exited
             cmdline = Path(f"/proc/{pid}/cmdline").read_bytes()
-            if not cmdline.endswith(f"\0{ECHO_PORT}\0".encode()):
+            if not cmdline.endswith((f"\0{ECHO_PORT}\0".encode(), b"/db\0write\0")):
                 stat = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
                 user, system, child_user, child_system = map(int, stat[11:15])
                 kind = next((kind for kind in PROCESSES if PROCESS_MATCHERS[kind](cmdline)), "")
@@ -83,6 +84,14 @@ def compute_usage(before: dict[int, CpuTicks], after: dict[int, CpuTicks], secon
     return NodeUsage(cpu=percent(total), pulse=percent(own["pulse"]), daemon=percent(own["daemon"]), memory=megabytes)
 
 
+def measure_nodes(cluster: Cluster, nodes: Sequence[str], seconds: float) -> list[NodeUsage]:
+    """Return the usage of each node over the next `seconds`."""
+    started, before = time.monotonic(), [read_cpu_ticks(cluster, node) for node in nodes]
+    time.sleep(seconds)
+    elapsed_s, after = time.monotonic() - started, [read_cpu_ticks(cluster, node) for node in nodes]
+    return [compute_usage(old, new, elapsed_s) for old, new in zip(before, after, strict=True)]
+
+
 def measure(layout: GroupLayout, seconds: float) -> dict[str, NodeUsage]:
     """Return the idle usage of the "owner" and the "standby" over `seconds`.
 
@@ -97,11 +106,4 @@ def measure(layout: GroupLayout, seconds: float) -> dict[str, NodeUsage]:
         pair.wait_idle()
         time.sleep(max(0.0, booted_at + WARMUP_S - time.monotonic()))
         print_progress(f"  cluster is idle; measuring for {seconds:g} s")
-        nodes = {"owner": "node1", "standby": "node2"}
-        started, before = time.monotonic(), {role: read_cpu_ticks(pair.cluster, node) for role, node in nodes.items()}
-        time.sleep(seconds)
-        elapsed_s, after = (
-            time.monotonic() - started,
-            {role: read_cpu_ticks(pair.cluster, node) for role, node in nodes.items()},
-        )
-        return {role: compute_usage(before[role], after[role], elapsed_s) for role in nodes}
+        return dict(zip(("owner", "standby"), measure_nodes(pair.cluster, ("node1", "node2"), seconds), strict=True))

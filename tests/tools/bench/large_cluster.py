@@ -135,9 +135,7 @@ def main() -> None:
         cluster.run("node1", "sh", "-c", f"{sys.executable} -m hbcore.cli.hbcored >/var/log/hbcored.err 2>&1 &")
         until(lambda: cluster.status("node1")["quorum"]["votes"] == nodes)
         time.sleep(idle.WARMUP_S)  # by then the tunnel rarely retries its connections to the emulated nodes
-        before, started = idle.read_cpu_ticks(cluster, "node1"), time.monotonic()
-        time.sleep(seconds)
-        usage = idle.compute_usage(before, idle.read_cpu_ticks(cluster, "node1"), time.monotonic() - started)
+        (usage,) = idle.measure_nodes(cluster, ["node1"], seconds)
         assert cluster.status("node1")["quorum"]["votes"] == nodes, "votes were lost during the measurement"
         print(json.dumps({"nodes": nodes, "groups": groups, **asdict(usage)}))
 

@@ -37,7 +37,8 @@ BOOT_SCRIPT = f'n=$(uname -n); n=${{n%%.*}}; n=${{n#node}}; ip addr add {NET}.$n
 KEEPALIVED = ("keepalived", "--dont-fork", "--log-console", "--use-file", "/etc/ha.d/keepalived.conf")
 HOST_TIMEOUT_S = 10.0
 ANSWER_TIMEOUT_S = 120.0  # for all addresses to answer
-IDLE_S, IDLE_TIMEOUT_S = 5.0, 60.0
+IDLE_S, IDLE_TIMEOUT_S = 3.0, 60.0
+Record = dict[str, Any]  # the figures of one measurement, by name
 
 
 class MeasurementError(Exception):
@@ -242,10 +243,19 @@ def find_probe_pids(lab_pid: int) -> list[int]:
     return [pids[module] for module in PROBE_MODULES]
 
 
-def require_program(program: str) -> None:
-    """Raise `MeasurementError` if the program is not installed."""
-    if shutil.which(program, path=f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/sbin") is None:
-        raise MeasurementError(f"{program} is not installed: run scripts/setup bench")
+def require_program(program: str) -> str:
+    """Return the program's path. Raises `MeasurementError` if it is not installed."""
+    path = shutil.which(program, path=f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/sbin")
+    if path is None:
+        raise MeasurementError(
+            f"{program} is not installed: see its level in packages.apt, and run scripts/setup LEVEL"
+        )
+    return path
+
+
+def spread_delays(runs: int, interval_s: float) -> list[float]:
+    """Return delays that spread faults evenly over a heartbeat interval, on which the outage depends."""
+    return [interval_s * (run + 0.5) / runs for run in range(runs)]
 
 
 def print_progress(text: str) -> None:

@@ -1,4 +1,4 @@
-"""Measure `hbctl status` against `pcs status` and an earlier hbctl: `make bench ARGS="--only status"`.
+"""Measure `hbctl status` against `pcs status` and an earlier hbctl: `check_targets --only status`.
 
 The commands take turns on one node, so that other load affects them equally. CPU time includes every process that a
 command starts, such as the Pacemaker backend. Run as a script, this module is the part that runs on the node.
@@ -23,8 +23,7 @@ from tests.support.cluster import pacemaker
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import until
 from tests.support.paths import ROOT
-from tests.tools.bench.pair import MeasurementError, require_program
-from tests.tools.bench.result_store import Record
+from tests.tools.bench.pair import MeasurementError, Record, require_program
 
 ROUNDS_PER_RUN = 7  # a command is much quicker than the failovers that --runs counts
 BASELINE_TOLERANCE = 1.02  # for noise

@@ -1,7 +1,7 @@
-"""Measure the project's performance targets: `make bench ARGS="--only target"`.
+"""Measure the project's performance targets: `check_targets --only target`.
 
 Every run builds a new cluster with default timing. Outages are measured by the lab's client, and database starts by the
-ledger that the test database writes. Each measurement returns the cells of one table row.
+ledger that the test database writes. Each measurement returns its result and whether it meets the target.
 """
 
 from __future__ import annotations
@@ -29,11 +29,13 @@ from tests.tools.bench.pair import (
     AddressProber,
     GroupLayout,
     MeasurementError,
+    Record,
     bench_cluster,
     print_progress,
     require_program,
+    spread_delays,
 )
-from tests.tools.bench.result_store import Record
+from tests.tools.bench.setups import DEFAULT_KEEPALIVED
 
 PREFIX = "target: "
 VIP_RUNS = 5
@@ -42,27 +44,10 @@ MAX_RATIO = 0.2
 FENCED_MARGIN_S, UNFENCED_LIMIT_S = 1.0, 20.0
 IDLE_CPU_PERCENT, IDLE_MEMORY_MB, IDLE_TOLERANCE = 2.0, 60.0, 1.1
 BUSY_LOOPS_PER_CORE, OVERLOAD_LIMIT_S = 10, 55.0
-ADVERT_INTERVAL_S = 1.0  # keepalived's default
-# The standby has the default priority, which determines its timeout (RFC 5798, section 6.1).
-# "@NAME" compares with the host name up to its first dot (keepalived(8), --config-id).
-KEEPALIVED_CONF = f"""vrrp_instance VIP {{
-  interface eth0
-  virtual_router_id 1
-  @node1 priority 150
-  virtual_ipaddress {{
-    {VIP}/24
-  }}
-}}
-"""
 
 
 def summarize(seconds: Sequence[float]) -> str:
     return f"{statistics.median(seconds):.2f} s, {max(seconds):.2f} s"
-
-
-def spread_delays(runs: int, interval_s: float) -> list[float]:
-    """Return delays that spread the power losses evenly over a heartbeat interval, on which the outage depends."""
-    return [interval_s * (run + 0.5) / runs for run in range(runs)]
 
 
 # -- Virtual IP failover -----------------------------------------------------------------------------------------------
@@ -85,10 +70,10 @@ def _measure_keepalived_outages() -> list[float]:
     require_program("keepalived")
     outages = []
     with TemporaryDirectory(prefix="hbtui-bench-") as directory:
-        Path(directory, "keepalived.conf").write_text(KEEPALIVED_CONF)
-        for phase_s in spread_delays(VIP_RUNS, ADVERT_INTERVAL_S):
+        Path(directory, "keepalived.conf").write_text(DEFAULT_KEEPALIVED.render_files()["keepalived.conf"])
+        for phase_s in spread_delays(VIP_RUNS, DEFAULT_KEEPALIVED.heartbeat_s):
             with Cluster(command=KEEPALIVED, config=Path(directory)) as cluster:
-                outages.append(_measure_outage(cluster, ADVERT_INTERVAL_S + phase_s))
+                outages.append(_measure_outage(cluster, DEFAULT_KEEPALIVED.heartbeat_s + phase_s))
     return outages
 
 

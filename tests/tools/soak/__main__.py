@@ -3,8 +3,8 @@
     python -m tests.tools.soak [--fresh] [--only KIND] [--count N] [--table]
 
 Each run, passed or failed, is appended to build/measurements/soak.jsonl before the next one starts. Recorded runs are
-not repeated while the source is unchanged, so the soak test can be interrupted at any time. The summary goes to
-docs/internals/measurements.md.
+not repeated while the source is unchanged, so the soak test can be interrupted at any time. A summary is printed at
+the end.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ def main() -> int:
     parser.add_argument("--fresh", action="store_true", help="discard earlier results")
     parser.add_argument("--only", choices=SCENARIOS, help="run only this scenario")
     parser.add_argument("--count", type=int, help="runs per scenario (default: the required number)")
-    parser.add_argument("--table", action="store_true", help="only regenerate the summary page")
+    parser.add_argument("--table", action="store_true", help="only print the summary")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # clean up load processes and clusters, as on Ctrl-C
     signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell starts background jobs with SIGINT ignored
@@ -55,10 +55,9 @@ def main() -> int:
             )
     batch = simulated.merge_batches(result_store.load_records("sim"))
     required_runs = {kind: required for kind, (required, _) in SCENARIOS.items()}
-    passed = result_store.update_summary(
+    passed = result_store.print_summary(
         required_runs, [*simulated.render_summary(batch)], sim_passed=simulated.meets_targets(batch)
     )
-    print(result_store.PAGE.read_text())
     return 0 if passed else 1
 
 

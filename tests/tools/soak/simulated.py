@@ -58,7 +58,7 @@ def meets_targets(batch: Batch) -> bool:
 
 
 def render_summary(batch: Batch) -> Iterator[str]:
-    """Yield the lines of the simulator's section in the summary page."""
+    """Yield the lines of the simulator's section in the summary."""
     if not batch.runs:
         return
     faults = sum(n for name, n in batch.counts.items() if name.startswith("fault "))

@@ -1,0 +1,269 @@
+"""Render the results of `make bench` as docs/internals/measurements.md and as rows of the READMEs' tables."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+
+from msgspec import Struct
+
+from tests.support.paths import ROOT
+from tests.tools.bench import scenarios
+from tests.tools.bench.results import BenchResults
+from tests.tools.bench.setups import HBTUI, SETUPS, Setup
+
+PAGE = ROOT / "docs/internals/measurements.md"
+PLOT = PAGE.with_suffix(".svg")
+MIN_ADVANTAGE = 0.1  # a smaller difference between medians does not count as a loss
+DECIMALS = {"s": 2, "ms": 0, "%": 2, "MB": 0}
+
+
+class Metric(Struct, frozen=True):
+    """A figure for which less is better. Without a `unit`, it counts the samples in which an event happened."""
+
+    key: str
+    title: str
+    unit: str = ""
+
+    def summarize(self, results: BenchResults, setup: Setup) -> float | None:
+        """Return the median, or the share of samples with the event. None if there are no samples."""
+        samples = results.samples(setup, self.key)
+        return sum(samples) / len(samples) if samples and not self.unit else results.median(setup, self.key)
+
+    def format(self, results: BenchResults, setup: Setup, *, with_range: bool = False) -> str:
+        """Format the summary, or return "" if there are no samples."""
+        samples, decimals = results.samples(setup, self.key), DECIMALS.get(self.unit, 0)
+        if not samples:
+            return ""
+        if not self.unit:
+            return f"{sum(samples):.0f} of {len(samples)}"
+        text = f"{results.median(setup, self.key):.{decimals}f} {self.unit}"
+        extremes = f" ({min(samples):.{decimals}f}–{max(samples):.{decimals}f})"
+        return text + extremes if with_range and len(samples) > 1 else text
+
+
+ADDRESS_FAILOVER = Metric("address_failover", "Virtual IP failover", "s")
+DATABASE_FAILOVER = Metric("database_failover", "Fenced database failover", "s")
+SWITCHOVER = Metric("switchover", "Planned switchover", "ms")
+MANY_ADDRESSES = Metric("many_addresses", "Failover of 500 virtual IPs", "s")
+CPU = Metric("cpu", "Idle CPU, active node", "%")
+MEMORY = Metric("memory", "Idle memory, active node", "MB")
+MAIN_METRICS = (ADDRESS_FAILOVER, DATABASE_FAILOVER, SWITCHOVER, MANY_ADDRESSES, CPU, MEMORY)
+IDLE_METRICS = (
+    CPU,
+    MEMORY,
+    Metric("standby_cpu", "CPU, standby", "%"),
+    Metric("standby_memory", "Memory, standby", "MB"),
+)
+STALL_EFFECTS = (
+    Metric("moved", "Address moved"),
+    Metric("two_owners", "Address on two nodes"),
+    Metric("restarted", "Database restarted"),
+    Metric("fenced", "Node fenced"),
+    Metric("outage", "Outage", "s"),
+)
+
+# For each README: the words that its cells are made of, and the generated rows by label.
+README_TABLES = {
+    ROOT / "README.md": (
+        {"absent": "not applicable", "unmeasured": "not measured", "tuned": "tuned: {}", "separator": "; "},
+        {
+            "Virtual IP failover": ADDRESS_FAILOVER,
+            "Failover of 500 virtual IPs": MANY_ADDRESSES,
+            "Database failover with fencing": DATABASE_FAILOVER,
+            "Outage in a planned switchover": SWITCHOVER,
+            "Idle CPU, share of one core": CPU,
+            "Idle memory": MEMORY,
+        },
+    ),
+    ROOT / "README.zh.md": (
+        {"absent": "不适用", "unmeasured": "未测量", "tuned": "调优后 {}", "separator": "；"},
+        {
+            "虚拟 IP 故障切换": ADDRESS_FAILOVER,
+            "500 个虚拟 IP 的故障切换": MANY_ADDRESSES,
+            "数据库故障切换（有隔离）": DATABASE_FAILOVER,
+            "计划内切换的中断时间": SWITCHOVER,
+            "空闲时的 CPU 占用（单核）": CPU,
+            "空闲时的内存占用": MEMORY,
+        },
+    ),
+}
+
+TEMPLATE = """# Measurements
+
+hbtui beside keepalived and Pacemaker, with the same two lab nodes, client and faults. `make bench` generates this page
+and its plot; do not edit them. Times are medians, with the range in parentheses. Less is better throughout.
+
+{conditions}
+
+![Failover times, switchover outage, idle cost and the effects of short stalls, as in the tables below]({plot})
+
+{setups}
+
+## Where hbtui loses
+
+These are all figures in which keepalived or Pacemaker is better: a median by more than {advantage:.0%}, or a count by
+any amount. Of the idle figures, those of the active node are compared.
+
+{losses}
+
+## Failover and switchover
+
+{failover}
+
+- **Failover** follows a power loss of the active node ({power_losses} samples, spread over a heartbeat interval).
+  The figure for the virtual IP is the longest gap seen by a client that sends a request every 2 ms.
+- **The database** has failed over when it writes on the other node. It needs no recovery, and the lab's fence device
+  takes about 0.1 s, so add your own times for both. Pacemaker waits for fencing before it moves the virtual IP, too.
+- **A switchover** moves the virtual IP by `hbctl group move`, `crm_resource --move` or a change of keepalived's
+  priority ({switchovers} samples). The figure is the client's outage, not the duration of the command.
+- **500 virtual IPs** are one group or VRRP instance. The figure is when the last of them answers a ping, which
+  each gets every 40 ms ({many_runs} samples).
+
+## Short stalls
+
+All processes of the active node are stopped and its traffic is dropped; then it resumes. Each effect counts until the
+cluster has recovered. An address is on two nodes if both answer the same ARP request, which is sent every 20 ms. The
+outage is the client's longest; it outlasts the stall if the client is left with the wrong MAC address.
+
+{stalls}
+
+The stalled node's kernel keeps time, so hbtui's lease expires on schedule. In a paused virtual machine it may not; see
+[protection gap H5](../guide/limits.md#protection-gaps).
+
+## Idle cost
+
+{idle}
+
+The figures cover all processes of the cluster manager, including its monitors, over {idle_s:g} s without traffic.
+CPU is a share of one core, in steps of {cpu_step:.2f} %. Memory is PSS, which divides shared pages among both nodes and
+the lab, so a node on its own machine uses more.
+
+## Method
+
+The nodes are network namespaces on one machine, joined by a bridge. Each setup has one virtual IP. hbtui and Pacemaker
+also run a test database with its own address, monitor it every 10 s, and have a fence device. The configurations are in
+`tests/tools/bench/setups.py`.
+
+The tuned setups are examples, not limits: keepalived accepts an `advert_int` down to 0.01 s. With so few samples,
+the figures show typical values, not the worst case.
+
+## Verification runs
+
+Correctness is tested by other long runs. Each keeps its last result:
+
+- [All tests](verification/test-all.md) (`make test-all`)
+- [Random faults against real daemons](verification/chaos.md) (`make chaos`)
+- [Simulated clusters under random faults](verification/simulator.md) (the last step of `make soak`)
+"""
+
+
+def stall_metric(stall_s: float, effect: Metric) -> Metric:
+    title = f"Stall of {stall_s:g} s: {effect.title.lower()}"
+    return Metric(scenarios.stall_key(stall_s, effect.key), title, effect.unit)
+
+
+def find_losses(results: BenchResults, ours: Setup) -> Iterator[tuple[Metric, list[Setup]]]:
+    """Yield each metric in which setups of other products are better than `ours`, with these setups, best first."""
+    stalls = (stall_metric(stall_s, effect) for stall_s in scenarios.STALLS_S for effect in STALL_EFFECTS)
+    for metric in (*MAIN_METRICS, *stalls):
+        values = {setup: value for setup in SETUPS if (value := metric.summarize(results, setup)) is not None}
+        if ours in values:
+            limit = values[ours] * (1 - MIN_ADVANTAGE if metric.unit else 1)
+            if better := [s for s in values if s.product != ours.product and values[s] < limit]:
+                yield metric, sorted(better, key=values.__getitem__)
+
+
+def render_table(titles: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    lines = [f"| {' | '.join(cell or '–' for cell in row)} |" for row in (titles, *rows)]
+    return "\n".join([lines[0], "|---" * len(titles) + "|", *lines[1:]])
+
+
+def _render_metrics(results: BenchResults, metrics: Sequence[Metric]) -> str:
+    rows = [[setup.name, *(metric.format(results, setup, with_range=True) for metric in metrics)] for setup in SETUPS]
+    return render_table(["Setup", *(metric.title for metric in metrics)], rows)
+
+
+def _render_stalls(results: BenchResults) -> str:
+    rows = [
+        [f"{stall_s:g} s", setup.name]
+        + [stall_metric(stall_s, effect).format(results, setup, with_range=True) for effect in STALL_EFFECTS]
+        for stall_s in scenarios.STALLS_S
+        for setup in SETUPS
+    ]
+    return render_table(["Stall", "Setup", *(effect.title for effect in STALL_EFFECTS)], rows)
+
+
+def _render_losses(results: BenchResults, ours: Setup) -> str:
+    rows = [
+        [
+            metric.title,
+            metric.format(results, ours),
+            "; ".join(f"{s.name}: {metric.format(results, s)}" for s in better),
+        ]
+        for metric, better in find_losses(results, ours)
+    ]
+    return render_table(["Figure", ours.name, "Better"], rows) if rows else f"No setup was better than {ours.name}."
+
+
+def _describe_conditions(results: BenchResults) -> Iterator[str]:
+    measurements = results.measurements
+    dates, commits = sorted({m.at[:10] for m in measurements}), dict.fromkeys(m.commit for m in measurements)
+    loads = [m.load for m in measurements]
+    yield f"- Date: {', '.join(dates)}; commit: {', '.join(commits)}; {results.versions}"
+    yield f"- Machine: {results.machine}"
+    yield f"- Load average, including the lab: {min(loads)} to {max(loads)}"
+    for m in measurements:
+        if m.errors:
+            outcome = "Repeated after a failure" if m.samples else "**Failed, so its figures are missing**"
+            yield f"- {outcome}: {m.scenario} of {m.setup}: `{m.errors[-1].replace('`', '')}`"
+
+
+def render_page(results: BenchResults) -> str:
+    return TEMPLATE.format(
+        conditions="\n".join(_describe_conditions(results)),
+        plot=PLOT.name,
+        setups=render_table(
+            ["Setup", "Timers"], ([s.name, s.timers if s.tuning else f"Defaults: {s.timers}"] for s in SETUPS)
+        ),
+        advantage=MIN_ADVANTAGE,
+        losses="\n\n".join(_render_losses(results, setup) for setup in SETUPS if setup.product == HBTUI.product),
+        failover=_render_metrics(results, (ADDRESS_FAILOVER, DATABASE_FAILOVER, SWITCHOVER, MANY_ADDRESSES)),
+        power_losses=scenarios.POWER_LOSSES,
+        switchovers=scenarios.SWITCHOVERS,
+        many_runs=scenarios.MANY_ADDRESS_RUNS,
+        stalls=_render_stalls(results),
+        idle=_render_metrics(results, IDLE_METRICS),
+        idle_s=scenarios.IDLE_S,
+        cpu_step=1 / scenarios.IDLE_S,  # /proc counts CPU time in ticks of 10 ms
+    )
+
+
+def update_readme(text: str, results: BenchResults, words: dict[str, str], rows: dict[str, Metric]) -> str:
+    """Return a README with new figures in `rows`. The other arguments are an entry of `README_TABLES`.
+
+    Raises:
+        ValueError: The README lacks one of the rows.
+    """
+    for label, metric in rows.items():
+        cells = [label]
+        for product in dict.fromkeys(setup.product for setup in SETUPS):
+            setups = [setup for setup in SETUPS if setup.product == product]
+            figures = [
+                words["tuned"].format(figure) if setup.tuning else figure
+                for setup in setups
+                if (figure := metric.format(results, setup))
+            ]
+            is_absent = metric is DATABASE_FAILOVER and not setups[0].has_database
+            cells.append(words["separator"].join(figures) or words["absent" if is_absent else "unmeasured"])
+        text, count = re.subn(rf"^\| {re.escape(label)} \|.*$", f"| {' | '.join(cells)} |", text, flags=re.MULTILINE)
+        if count != 1:
+            raise ValueError(f"the comparison table needs exactly one row labeled {label!r}")
+    return text
+
+
+def publish(results: BenchResults) -> None:
+    """Write the page and update the READMEs."""
+    PAGE.write_text(render_page(results))
+    for path, (words, rows) in README_TABLES.items():
+        path.write_text(update_readme(path.read_text(), results, words, rows))
