@@ -7,6 +7,7 @@ from itertools import pairwise
 from pathlib import Path
 
 from tests.support.cluster.containers import VIP
+from tests.support.cluster.database import MANUAL_FAILBACK
 from tests.support.cluster.migration import REQUIREMENTS, TIMEOUT_S, TUTORIAL_GROUP, run_cluster
 from tests.support.cluster.migration_checks import MIGRATE, assert_migrated, measure_outage_s, ping
 from tests.support.cluster.sql_writer import SqlWriter
@@ -21,7 +22,7 @@ DUPLICATE_ALERT_S = 30  # a second node sends an alert 20 s after the first shou
 
 def test_database_moves_to_pacemaker_without_a_restart_and_then_survives_a_power_loss(tmp_path: Path) -> None:
     # Without a failback, the returning node causes no second move.
-    with run_cluster(tmp_path, TUTORIAL_GROUP, "failback: manual\n") as c, SqlWriter(c.connect) as writer:
+    with run_cluster(tmp_path, TUTORIAL_GROUP, MANUAL_FAILBACK) as c, SqlWriter(c.connect) as writer:
         c.start_default_pacemaker()
         pids = c.node1.run(SERVICE_PIDS)
         with ping(c, VIP) as pings, StallMonitor() as stalls:
