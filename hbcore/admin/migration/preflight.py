@@ -84,8 +84,8 @@ def export_handover(addresses: Sequence[str]) -> HandoverExport:
     """
     source, status = load_source(get_config_dir()), local_daemon.get_status()
     config = source.config
-    _check_cluster(config, status)
     if status.node in config.witnesses:
+        _check_cluster(config, status)
         return HandoverExport(findings=_check_operators())
     handover = Handover(
         frozenset(item.subject for item in status.state_overrides if item.kind == "standby"),
@@ -97,6 +97,7 @@ def export_handover(addresses: Sequence[str]) -> HandoverExport:
     findings += _check_operators()
     if export.is_refused:
         return HandoverExport(findings=findings)
+    _check_cluster(config, status)  # only now, so that nobody repairs a cluster that cannot be migrated anyway
     plan = MigrationPlan(
         id=os.urandom(8).hex(),
         cluster=config.cluster,
