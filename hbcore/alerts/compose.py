@@ -101,8 +101,7 @@ def compose_alert(incident: Incident, status: ClusterStatus) -> AlertMessage:
         lines = [coded("alert-since", at=format_datetime(incident.since))]
     lines += _format_group_lines(incident, status)
     if not incident.resolved:
-        if advice and not _is_mentioned(advice, lines):
-            lines.append(advice if advice.endswith(".") else coded("full-stop", text=advice))
+        lines += [coded("full-stop", text=advice)] if advice and not _is_mentioned(advice, lines) else []
         others = [alarm for alarm in incident.alarms[1:] if alarm.code not in (TAKEN_OVER, *UNAVAILABLE_CODES)]
         related = [alarm.coded for alarm in others if not _is_mentioned(alarm.text, lines)]
         lines += [coded("alert-also", text=text) for text in related[:MAX_RELATED_ALARMS]]
@@ -135,4 +134,4 @@ def _format_group_line(group: GroupStatus) -> str:
         code = "alert-group-unknown"
     else:
         code = {"started": "alert-group-running", "starting": "alert-group-starting"}.get(group.state, "alert-down")
-    return coded(code, group=group.display_name, node=group.node or "-", reason=reason)
+    return coded(code, group=group.display_name, node=group.node or ", ".join(group.nodes) or "-", reason=reason)

@@ -36,6 +36,7 @@ MIN_SECRET_CHARS = 4  # shorter parts of a URL are not treated as secrets
 WEBHOOK_SCHEMES = {"http": "json", "https": "jsons"}  # for URLs that apprise does not recognize as a service
 # Extracts the cause from an exception that apprise logs: a system error, a timeout or an SMTP reply.
 ERROR_PATTERN = re.compile(r"\[Errno -?\d+\] ([^'\")]+)|(timed out|\(\d{3}, .*\))")
+DOUBLE_FULL_STOP = re.compile(r"(?<![.。])([.。])[.。]$")  # Pacemaker's reasons are complete sentences
 
 
 class InvalidAlertTargetError(Exception):
@@ -257,6 +258,7 @@ def merge_messages(messages: Sequence[AlertMessage], dropped: int, now: float) -
         )
         heading, *lines = map(localize, message.texts)
         lines = [line for line in lines if line != "。"]  # the advice is empty if the translation has only one sentence
+        lines = [DOUBLE_FULL_STOP.sub(r"\1", line) for line in lines]
         parts.append("\n".join([*([heading] if more else []), *late, *lines]))
     if dropped:
         parts.append(format_message("alert-dropped", count=dropped))

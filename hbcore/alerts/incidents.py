@@ -83,6 +83,7 @@ DELAY_BY_CODE_S = {
     "alarm-lost-node-quorum": 1.0,
     "alarm-node-not-seen": 60.0,
     "pcmk-no-primary": 20.0,  # longer than an ordinary switchover
+    "pcmk-instances": 300.0,  # an instance may be waiting to start, as for GROUP_PENDING
 }
 # These delays are longer than an ordinary move, a failover with fencing, and a slow service's start, respectively.
 UNAVAILABLE_DELAY_S = {GROUP_DOWN: 20.0, GROUP_OWNER_LOST: 60.0, GROUP_PENDING: 300.0}

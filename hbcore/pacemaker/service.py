@@ -38,7 +38,7 @@ from hbcore.paths import PACEMAKER_LOCK_FILE, get_config_dir, get_runtime_dir, g
 
 # Pacemaker itself grants the haclient group full access, unless its ACLs are enabled.
 GROUP_ROLES: Mapping[str, Role] = {OPERATOR_GROUP: "admin", VIEWER_GROUP: "viewer"}
-ALERTS_FILE = "pacemaker-alerts.json"  # in the runtime directory
+EVENTS_FILE, ALERTS_FILE = "pacemaker-events.json", "pacemaker-alerts.json"  # in the runtime directory
 TICK_S = 1.0
 FLUSH_TIMEOUT_S = 2.0
 RETRY_INTERVAL_S = 2.0  # while Pacemaker is not running
@@ -73,10 +73,12 @@ class PacemakerService:
 
     async def run(self, stopping: asyncio.Event) -> None:
         """Run until `stopping` is set. Errors propagate, so that systemd logs them and restarts the service."""
+        self._event_log.restore(get_runtime_dir() / EVENTS_FILE)
         self._event_log.merge(await self._history.load_recent_events())
         error = await run_until_first_done(
             stopping.wait(), self._serve_clients(), self._tick_loop(), self._alert_loop(), self._relay_loop()
         )
+        self._event_log.save(get_runtime_dir() / EVENTS_FILE)
         self._history.flush(FLUSH_TIMEOUT_S)
         if error is not None:
             raise error

@@ -75,7 +75,7 @@ async def test_clone_constraint_and_settings_are_edited(tmp_path: Path, monkeypa
         await tui.press("a", "right", "tab", *"site", "tab", "b")
         assert await review_and_run() == "config set site b --node node2"
 
-        await tui.press("right", "a")
+        await tui.press("right", "right", "a")
         await tui.shows("Other group", "Role")
         assert await review_and_run() == "constraint add web runs-with clone"
         await tui.press("a", "right", "tab", "right", "right", "tab", "left", "left", "tab", "right", "tab", "7")

@@ -212,7 +212,8 @@ def _format_current_state(status: ClusterStatus) -> list[str]:
         }.get(group.state)
         fallback_code = "report-stopped" if group.target_state == "stopped" else "report-down"
         name = f"{group.title} ({group.name})" if group.title else group.name
-        lines.append(format_message(code or fallback_code, group=name, node=group.node or "-"))
+        nodes = group.node or ", ".join(group.nodes) or "-"
+        lines.append(format_message(code or fallback_code, group=name, node=nodes))
     offline = [node.name for node in status.nodes if node.state == "offline"]
     lines += [format_message("report-offline", node=", ".join(offline))] if offline else []
     return lines

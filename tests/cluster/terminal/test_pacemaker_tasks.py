@@ -224,7 +224,7 @@ def test_10_constraints_have_roles_and_scores(c: SampleCluster, tmux: Tmux) -> N
     """`pcs constraint colocation`, `order` and `location`."""
     tmux.press("6")
     tmux.shows("Constraints")
-    tmux.press("Right")
+    tmux.press("Right", "Right")
     tmux.shows("GROUP OR NODE")
     for kind in ("colocation", "order"):
         open_form(tmux, "a")
