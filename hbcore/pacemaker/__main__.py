@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import socket
 import sys
 
@@ -21,6 +22,8 @@ from hbcore.pacemaker.backend import PacemakerBackend
 
 async def serve(sock: socket.socket) -> int:
     """Serve one client on `sock` and return the exit code, which is 1 if the cluster state could not be read."""
+    # The client shares stderr, and asyncio would warn there about the tools that still run when it disconnects.
+    logging.getLogger("asyncio").setLevel(logging.ERROR)
     server: ApiServer | None = None
     event_log = EventLog("", None, lambda event: server.publish_event(event) if server else None)
     try:

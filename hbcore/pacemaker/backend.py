@@ -116,7 +116,7 @@ class PacemakerBackend:
         self._epoch: str | None = None  # the CIB's configuration version
         self._snapshot_started_s = 0.0  # when the capture of the current snapshot began
         self._next_fence_poll_s = 0.0
-        self._unfenceable_nodes: list[str] = []
+        self._unlisted_nodes: list[str] = []  # `stonith_admin --list` found no fence device for them
         self._status: ClusterStatus
         self._apply_snapshot(state)
 
@@ -250,7 +250,19 @@ class PacemakerBackend:
         if not group:  # the change may stop groups on purpose, and only its effects tell what to wait for
             planned = postconditions.list_planned_groups(self._observation, effects)
             goal = replace(goal, action=replace(goal.action, group=None if effects else ""), running=planned)
-        return await self.wait_settled(self._register_goal(goal), timeout_s)
+        result = await self.wait_settled(self._register_goal(goal), timeout_s)
+        if not group or not result.done:
+            return result
+        failures, notice = list(result.messages), stop_reasons.find_cluster_blocker(self._snapshot)
+        status = self._observation.find_group(group)
+        if notice is not None:  # the group was configured as requested, and starts once the blocker is gone
+            failures = [] if all(item.code == "pcmk-result" for item in failures) else failures
+        else:
+            if not failures and (blocked := [effect.subject for effect in effects if effect.kind == "blocked"]):
+                failures = [make_message("pcmk-result-blocked", names=", ".join(blocked))]
+            if status is not None and self._observation.is_unmanaged(status):
+                notice = make_message("pcmk-change-deferred", group=group)
+        return replace(result, ok=not failures, messages=[*failures, *filter(None, [notice])])
 
     async def request_exclusion(self, params: schema.ExclusionParams) -> schema.ExclusionAnswer:
         return schema.ExclusionAnswer(result="refused")  # Pacemaker has its own handler, crm-fence-peer.sh
@@ -284,10 +296,6 @@ class PacemakerBackend:
             self._unfinished_moves.remove(command_id)
             notice = await pins.finish_move(action, self._observation)
             await self.refresh()
-        elif action.verb == GROUP_CHANGE_VERB and all(item.code == "pcmk-result" for item in failures) and failures:
-            notice = stop_reasons.find_cluster_blocker(self._snapshot)
-            if notice is not None:  # the group was configured as requested, and starts once the blocker is gone
-                failures = []
         messages = [*failures, *filter(None, [notice])]
         return SettleResult(done=True, ok=not failures, messages=messages, elapsed_ms=elapsed_s * 1000)
 
@@ -295,7 +303,8 @@ class PacemakerBackend:
         """Refresh the status and return whether the action is still in progress.
 
         It is in progress while its process runs, the scheduler has a runnable action for it, or an affected group is
-        starting or stopping. The scheduler does not list operations that have already begun.
+        starting, stopping or waiting for its agent to choose a primary. The scheduler does not list operations that
+        have already begun.
         """
         if submitted.process is not None and submitted.process.poll() is None:
             return True
@@ -307,7 +316,12 @@ class PacemakerBackend:
             for action in actions or ()
             if action.get("blocked") != "true"
         }
-        active |= {group.name for group in self._status.groups if group.state in ("starting", "stopping")}
+        active |= {
+            group.name
+            for group in self._status.groups
+            if group.state in ("starting", "stopping")
+            or postconditions.is_awaiting_promotion_score(group, self._status.at)
+        }
         return bool(active if goal.action.group is None else active & {goal.action.group, *goal.running})
 
     # -- Watching the cluster ------------------------------------------------------------------------------------------
@@ -391,11 +405,11 @@ class PacemakerBackend:
     async def _poll_links_and_fencing(self) -> None:
         if time.monotonic() > self._next_fence_poll_s and self._status.protection.level != "none":
             self._next_fence_poll_s = time.monotonic() + FENCE_POLL_INTERVAL_S
-            previous = self._unfenceable_nodes
-            self._unfenceable_nodes = [
+            previous = self._unlisted_nodes
+            self._unlisted_nodes = [
                 node.name for node in self._status.nodes if not await planner.list_fence_devices(node.name)
             ]
-            if self._unfenceable_nodes != previous:
+            if self._unlisted_nodes != previous:
                 await self.refresh()
         link_stats = await snapshot.fetch_link_stats()
         names = {node.get("id", ""): node.get("name", "") for node in self._snapshot.mon.iterfind("nodes/node")}
@@ -404,16 +418,6 @@ class PacemakerBackend:
             self._changed.set()  # the alarms depend on them
         self._status = replace(self._status, links=link_states)
         self._mark_fresh()
-
-    def _add_fencing_gaps(self, status: ClusterStatus) -> ClusterStatus:
-        """Add a warning to the protection status for nodes that no device can fence: their groups cannot fail over."""
-        protection = status.protection
-        gaps = (
-            [make_message("pcmk-gap-node", nodes=", ".join(self._unfenceable_nodes))]
-            if self._unfenceable_nodes and not protection.gaps
-            else []
-        )
-        return replace(status, protection=replace(protection, gaps=[*protection.gaps, *gaps]))
 
     def _mark_fresh(self) -> None:
         self._status = replace(self._status, at=time.time())
@@ -436,7 +440,7 @@ class PacemakerBackend:
         self._operations = history.parse_operations(state.cib)
         if state.cib.get("epoch") != self._epoch:
             self._epoch, self._next_fence_poll_s = state.cib.get("epoch"), 0.0
-        status = self._add_fencing_gaps(build_status(state, self._operations, time.time()))
+        status = build_status(state, self._operations, time.time(), self._unlisted_nodes)
         # Pacemaker does not record when most problems began, so an alarm keeps the time at which it was first seen.
         alarms = [replace(a, since=self._alarms_since.get((a.code, a.subject), a.since)) for a in status.alarms]
         self._alarms_since = {(alarm.code, alarm.subject): alarm.since for alarm in alarms}

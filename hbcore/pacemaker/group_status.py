@@ -27,7 +27,8 @@ from hbcore.api.schema import (
 from hbcore.config.parsers.haresources import is_secret
 from hbcore.messages.coded_text import coded
 from hbcore.pacemaker.cib import meta
-from hbcore.pacemaker.cib.constraints import MOVE_ID_PREFIX, LocationConstraint, is_promoted_role, parse_score
+from hbcore.pacemaker.cib.attributes import parse_score
+from hbcore.pacemaker.cib.constraints import MOVE_ID_PREFIX, LocationConstraint, is_promoted_role
 from hbcore.pacemaker.history import OperationRecord, parse_int
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
 from hbcore.pacemaker.stop_reasons import (
@@ -104,19 +105,28 @@ def build_group(item: Element, context: ResourceContext) -> tuple[GroupStatus, l
         group, alarms = _add_instances(group, item, context)
     else:
         group = _add_members(group, item, context)
-    if _is_unmanaged(item, context) and not any(resource.state == "blocked" for resource in group.resources):
+    if item.get("orphaned") == "true" and group.state == "started":
+        orphaned = make_message("pcmk-why-orphan", name=name)
+        group = replace(group, reasons=[orphaned], failover_blocker=orphaned)
+    elif _is_unmanaged(item, context) and not any(resource.state == "blocked" for resource in group.resources):
         blocker = make_message("failover-unmanaged", group=name) if group.state == "started" else None
         group = replace(group, reasons=[make_message("pcmk-group-unmanaged"), *group.reasons], failover_blocker=blocker)
-    unwatched = dict.fromkeys(get_resource_id(entry) for entry in group.resources if entry.monitor == "disabled")
-    if unwatched:
-        text = coded("pcmk-alarm-monitor-disabled", resources=", ".join(unwatched), group=name)
-        alarms.append(Alarm(code="pcmk-monitor-disabled", text=text, since=context.at, subject=name))
+    alarms += _check_monitors(group, context)
     return replace(group, since=max((entry.since or 0.0 for entry in group.resources), default=0.0) or None), alarms
 
 
 def get_resource_id(resource: ResourceStatus) -> str:
     """Return the ID of a resource in the CIB: `db` for the clone instance `db@node1`."""
     return resource.name.partition("@")[0]
+
+
+def _check_monitors(group: GroupStatus, context: ResourceContext) -> Iterator[Alarm]:
+    """Yield an alarm for the running resources whose monitor is disabled, and one for those that lack it."""
+    for gap in ("disabled", "missing"):
+        names = dict.fromkeys(get_resource_id(item) for item in group.resources if item.monitor == gap)
+        if unmonitored := [name for name in names if not meta.is_probe_only(context.definitions[name])]:
+            text = coded(f"pcmk-alarm-monitor-{gap}", resources=", ".join(unmonitored), group=group.name)
+            yield Alarm(code=f"pcmk-monitor-{gap}", text=text, since=context.at, subject=group.name)
 
 
 def _classify_group(item: Element) -> str:
@@ -477,8 +487,8 @@ def _parse_fail_counts(mon: Element) -> dict[str, dict[str, int]]:
     counts: dict[str, dict[str, int]] = {}
     for node in mon.iterfind("node_history/node"):
         for entry in node.iterfind("resource_history[@fail-count]"):
-            count = parse_int(entry.get("fail-count"))
+            count = parse_score(entry.get("fail-count", ""))
             counts.setdefault(strip_clone_suffix(entry.get("id", "")), {})[node.get("name", "")] = (
-                count if count < INFINITY else 1
+                int(count) if count < INFINITY else 1
             )
     return counts

@@ -23,17 +23,17 @@ from msgspec.structs import replace
 
 from hbcore.api.action_commands import add_commands, format_action
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.schema import Action, ActionPlan, ClusterStatus, GroupStatus, Message, PlannedEffect
+from hbcore.api.schema import Action, ActionPlan, ClusterStatus, GroupStatus, LocationOverride, Message, PlannedEffect
 from hbcore.messages.coded_text import coded
 from hbcore.messages.time_format import format_duration
 from hbcore.pacemaker import tools
-from hbcore.pacemaker.cib import meta, roles
+from hbcore.pacemaker.cib import constraints, meta, roles, rules
 from hbcore.pacemaker.cib.attributes import MIGRATION_PASSIVE, MIGRATION_PROPERTY
 from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, is_promoted_role
 from hbcore.pacemaker.group_status import STONITH_PREFIX, get_resource_id
 from hbcore.pacemaker.history import OperationRecord
 from hbcore.pacemaker.postconditions import has_failures, select_resources
-from hbcore.pacemaker.quorum import forecast_quorum
+from hbcore.pacemaker.quorum import forecast_quorum, is_isolated
 from hbcore.pacemaker.status import Observation
 from hbcore.pacemaker.stop_reasons import (
     collect_stop_causes,
@@ -46,6 +46,7 @@ MAX_PATCH_ATTEMPTS = 8  # each takes about 0.3 s, in which another program may c
 POLL_INTERVAL_S = 0.4  # while an operation is in progress
 OPERATION_OVERHEAD_MS = 50.0  # Pacemaker's own delay between two operations
 DEFAULT_STOP_REASON = "node availability"  # what the scheduler also says of a stop that an operator has asked for
+SAME_EXPIRY_S = 60.0  # a move with a duration that is repeated within this time changes nothing
 VERBS = (
     "standby",
     "online",
@@ -135,6 +136,10 @@ def build_command(action: Action, now: Observation) -> CrmCommand | None:
         code = "pcmk-set-meta-and-monitors" if enable_monitors else "pcmk-set-meta"
         return CrmCommand(edit=edit, description=coded(code, values=", ".join(map("=".join, values.items()))))
 
+    def unpin_members(cib: Element) -> None:  # crm_resource --clear leaves the constraints of a group's members
+        element = meta.index_resources(cib).get(group, Element("none"))
+        constraints.remove_overrides(cib, {item.get("id", "") for item in element.iter()})
+
     commands = {
         "standby": CrmCommand([*node_attribute, "standby", "--update", "on"]),
         "online": _end_node_mode(node, "standby", [*node_attribute, "standby", "--delete"], now),
@@ -147,8 +152,8 @@ def build_command(action: Action, now: Observation) -> CrmCommand | None:
         "group-move": CrmCommand([*resource, "--move", "--node", node, *lifetime, *force]),
         "group-promote": CrmCommand([*resource, "--move", "--promoted", "--node", node, *lifetime, *force]),
         "group-ban": CrmCommand([*resource, "--ban", "--node", node, *lifetime]),
-        "group-unpin": CrmCommand([*resource, "--clear"]),
-        "group-clear": CrmCommand([*resource, "--clear"], live_argv=cleanup),
+        "group-unpin": CrmCommand([*resource, "--clear"], unpin_members),
+        "group-clear": CrmCommand([*resource, "--clear"], unpin_members, cleanup),
         "group-stop": set_meta({"target-role": "Stopped"}),
         "group-start": set_meta({"target-role": "Started"}),
         "group-unmanage": set_meta({"is-managed": "false"}),
@@ -343,8 +348,18 @@ def _explain_no_arrival(action: Action, now: Observation) -> Message:
 def _needs_pin(action: Action, group: GroupStatus, status: ClusterStatus) -> bool:
     """True unless the group is already pinned as the action asks. A clone's instance that runs needs no pin."""
     pins = [item for item in status.location_overrides if (item.group, item.kind) == (action.group, "pin")]
-    is_pinned = any((item.node, item.expires is not None) == (action.node, action.duration_s > 0) for item in pins)
+    is_pinned = any(item.node == action.node and _has_expiry(item, action.duration_s, status.at) for item in pins)
     return not is_pinned and not (action.verb == "group-move" and group.instances)
+
+
+def _has_expiry(pin: LocationOverride, duration_s: int, at: float) -> bool:
+    """True if a pin expires about `duration_s` after the Unix time `at`, or never if that is 0."""
+    if pin.expires is None:
+        return not duration_s
+    try:
+        return duration_s > 0 and abs(rules.parse_date(pin.expires) - at - duration_s) < SAME_EXPIRY_S
+    except (ValueError, OverflowError):
+        return False
 
 
 def _mark_unchanged(plan: ActionPlan, explanation: Message) -> ActionPlan:
@@ -384,10 +399,12 @@ def _check_names(action: Action, status: ClusterStatus) -> Message | None:
 
 def _check_preconditions(action: Action, now: Observation) -> Message | None:
     """Return the reason to refuse the action that the status alone shows, or None."""
+    if action.verb != "fence" and is_isolated(now.snapshot):
+        return make_message("pcmk-refused-isolated", node=now.status.node)
     group = now.find_group(action.group)
     if group is None:
         return None
-    if _is_unmanaged(group) and action.verb in ("group-move", "group-promote", "group-restart"):
+    if now.is_unmanaged(group) and action.verb in ("group-move", "group-promote", "group-restart"):
         return make_message("pcmk-refused-unmanaged", group=group.name)
     if action.verb == "group-restart" and not any(item.node for item in select_resources(action, group)):
         return make_message("pcmk-not-running", name=action.resource or group.name)
@@ -408,7 +425,7 @@ def _check_preconditions(action: Action, now: Observation) -> Message | None:
 def _list_warnings(action: Action, now: Observation) -> Iterator[Message]:
     if (group := now.find_group(action.group)) is None:
         return
-    if _is_unmanaged(group) and action.verb in ("group-start", "group-stop", "group-ban"):
+    if now.is_unmanaged(group) and action.verb in ("group-start", "group-stop", "group-ban"):
         yield make_message("pcmk-refused-unmanaged", group=group.name)
     devices = {
         item.name
@@ -422,10 +439,6 @@ def _list_warnings(action: Action, now: Observation) -> Iterator[Message]:
         yield make_message("pcmk-constraint-expires", group=group.name, duration=format_duration(action.duration_s))
     elif action.verb in VERBS_REQUIRING_NODE:
         yield make_message("pcmk-constraint-stays", group=group.name)
-
-
-def _is_unmanaged(group: GroupStatus) -> bool:
-    return any(reason.code == "pcmk-group-unmanaged" for reason in group.reasons)
 
 
 def _is_at_destination(action: Action, group: GroupStatus) -> bool:

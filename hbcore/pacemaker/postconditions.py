@@ -16,11 +16,13 @@ from hbcore.api.schema import Action, GroupStatus, Message, PlannedEffect, Resou
 from hbcore.pacemaker import history
 from hbcore.pacemaker.group_status import get_resource_id
 from hbcore.pacemaker.status import Observation
-from hbcore.pacemaker.stop_reasons import strip_clone_suffix
+from hbcore.pacemaker.stop_reasons import find_score_blocker, strip_clone_suffix
 
 GROUP_CHANGE_VERB = "group-made"  # the verb recorded for adding or editing a group
 # These ask for no resource to run.
 _PASSIVE_VERBS = ("maintenance-on", "group-unmanage", "group-stop")
+# Database agents set their promotion scores in a recurring monitor, whose interval is commonly up to a minute.
+PROMOTION_SCORE_WAIT_S = 70.0
 
 
 class ActionGoal(Struct, frozen=True):
@@ -77,6 +79,15 @@ def find_unmet(goal: ActionGoal, now: Observation) -> list[Message]:
     return [*POSTCONDITIONS[goal.action.verb](goal, now), *_check_running(goal, now)]
 
 
+def is_awaiting_promotion_score(group: GroupStatus, at: float) -> bool:
+    """True if a clone has no primary only because its agent has not yet chosen one since its last operation."""
+    return (
+        any(reason.code == "pcmk-no-primary" for reason in group.reasons)
+        and all(find_score_blocker(item.node, item.promotion_score) for item in group.placements)
+        and at - (group.since or 0.0) < PROMOTION_SCORE_WAIT_S
+    )
+
+
 def _check_running(goal: ActionGoal, now: Observation) -> Iterator[Message]:
     unclean = {node.name for node in now.status.nodes if node.state in ("unclean", "fencing")}
     for group in now.status.groups:
@@ -111,9 +122,11 @@ def select_resources(action: Action, group: GroupStatus) -> list[ResourceStatus]
 def has_failures(action: Action, now: Observation) -> bool:
     """True if a resource that the action names has a fail count, or a failed operation, on any node."""
     group = now.find_group(action.group)
-    members = select_resources(action, group) if group is not None else []
-    names = set(map(get_resource_id, members))
-    return any(member.failcount for member in members) or any(
+    names = set(map(get_resource_id, select_resources(action, group) if group is not None else []))
+    # crm_mon omits the fail count of a resource that has only been probed on a node.
+    pairs = now.snapshot.cib.iterfind("status/node_state/transient_attributes//nvpair")
+    counted = {strip_clone_suffix(pair.get("name", "").partition("#")[0]) for pair in pairs if pair.get("value") != "0"}
+    return any(f"fail-count-{name}" in counted for name in names) or any(
         operation.outcome == "failed" and strip_clone_suffix(operation.resource) in names
         for operation in now.operations
     )
@@ -203,6 +216,8 @@ def _check_stopped(goal: ActionGoal, now: Observation) -> Iterator[Message]:
     group = _get_group(goal, now)
     if nodes := [resource.node for resource in group.resources if resource.node]:
         yield _describe_location(group.name, nodes)
+        if group.target_state == "stopped":
+            yield make_message("pcmk-result-stop-pending", group=group.name)
     elif group.target_state != "stopped":
         yield make_message("pcmk-result-enabled", group=group.name)
 

@@ -14,13 +14,17 @@ from hbcore.api.errors import make_message
 from hbcore.api.schema import Message, Quorum
 from hbcore.pacemaker.history import parse_int
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
+from hbcore.pacemaker.stop_reasons import find_cluster_blocker
+
+ISOLATION_CODES = ("pcmk-why-no-quorum", "pcmk-why-no-dc")
 
 
 class QuorumForecast(Struct, frozen=True):
-    """Whether the remaining nodes have quorum after others are lost, and the explanation for a plan."""
+    """Whether the remaining nodes have quorum after others are lost, the explanation, and their votes if known."""
 
     is_kept: bool
     message: Message
+    votes: int = 0
 
 
 def build_quorum(snapshot: PacemakerSnapshot) -> Quorum:
@@ -46,10 +50,21 @@ def forecast_quorum(snapshot: PacemakerSnapshot, lost: Collection[str]) -> Quoru
     lost_votes = sum(_get_votes(snapshot, members[name]) for name in members.keys() & set(lost))
     left = quorum.votes - lost_votes if remaining else 0
     if left >= quorum.needed and quorum.quorate:
-        return QuorumForecast(True, make_message("pcmk-quorum-kept", left=left, needed=quorum.needed))
+        return QuorumForecast(True, make_message("pcmk-quorum-kept", left=left, needed=quorum.needed), left)
     if quorum.quorate and 2 * left == quorum.expected and _find_tie_breaker(snapshot, members.values()) in remaining:
-        return QuorumForecast(True, make_message("pcmk-quorum-tie"))
-    return QuorumForecast(False, make_message("pcmk-quorum-lost", left=left, needed=quorum.needed, policy=quorum.mode))
+        return QuorumForecast(True, make_message("pcmk-quorum-tie"), left)
+    message = make_message("pcmk-quorum-lost", left=left, needed=quorum.needed, policy=quorum.mode)
+    return QuorumForecast(False, message, left)
+
+
+def is_isolated(snapshot: PacemakerSnapshot) -> bool:
+    """True if this node cannot speak for the cluster, because its partition has no quorum or no DC.
+
+    Pacemaker accepts changes even then. They do not affect the other partition until the two merge, and then the CIB
+    with more changes replaces the other one.
+    """
+    blocker = find_cluster_blocker(snapshot)
+    return blocker is not None and blocker.code in ISOLATION_CODES
 
 
 def _list_members(snapshot: PacemakerSnapshot) -> dict[str, int]:

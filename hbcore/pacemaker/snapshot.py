@@ -15,7 +15,9 @@ from msgspec import Struct
 
 from hbcore.api.errors import ControlError
 from hbcore.pacemaker import tools
+from hbcore.pacemaker.cib import attributes
 from hbcore.pacemaker.tools import ToolResult
+from hbcore.redact import KNOWN_SECRETS, find_secrets
 
 LOCAL_HOSTNAME_KEY = "this machine"  # added to Corosync's keys to identify this node, since only root can read those
 CRM_MON_ARGV = ("crm_mon", "--one-shot", "--output-as=xml")
@@ -36,8 +38,8 @@ class PacemakerSnapshot(Struct, frozen=True):
 
     def get_property(self, name: str) -> str:
         """Return the value of a cluster property, or "" if it is not set."""
-        pair = self.cib.find(f"configuration/crm_config/cluster_property_set/nvpair[@name='{name}']")
-        return pair.get("value", "") if pair is not None else ""
+        sections = self.cib.iterfind("configuration/crm_config")
+        return next((attributes.read_values(item, "cluster_property_set").get(name, "") for item in sections), "")
 
     def list_node_flags(self) -> dict[str, frozenset[str]]:
         """Return, by node, the conditions that crm_mon reports as true, such as "online" and "standby"."""
@@ -76,6 +78,8 @@ async def capture() -> PacemakerSnapshot:
     mon_xml, cib_xml = _parse_result(mon), _parse_result(cib)
     if mon_xml.find("nodes/node") is None:
         raise ControlError("pcmk-stopped", output="no nodes found")
+    pairs = cib_xml.iterfind("configuration//nvpair")  # an agent's exit reason may quote a password
+    KNOWN_SECRETS.add(*find_secrets(f"{pair.get('name')}={pair.get('value', '')}" for pair in pairs))
     hostname = {LOCAL_HOSTNAME_KEY: os.uname().nodename}
     return PacemakerSnapshot(
         mon_xml,

@@ -6,8 +6,9 @@ from crm_mon.
 
 from __future__ import annotations
 
+import time
 import zlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import chain, count
 from xml.etree.ElementTree import Element
 
@@ -28,9 +29,9 @@ from hbcore.api.schema import (
     Protection,
 )
 from hbcore.messages.coded_text import coded
-from hbcore.pacemaker import history
+from hbcore.pacemaker import history, redundancy
 from hbcore.pacemaker.cib import constraints
-from hbcore.pacemaker.cib.attributes import MANAGED_PROPERTIES, MIGRATION_PASSIVE, MIGRATION_PROPERTY
+from hbcore.pacemaker.cib.attributes import MIGRATION_PASSIVE, MIGRATION_PROPERTY, SettingScope
 from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, MOVE_ID_PREFIX
 from hbcore.pacemaker.group_status import (
     MAX_DETAIL_CHARS,
@@ -40,7 +41,7 @@ from hbcore.pacemaker.group_status import (
     collect_context,
 )
 from hbcore.pacemaker.history import FenceRecord, OperationRecord, parse_int
-from hbcore.pacemaker.quorum import build_quorum
+from hbcore.pacemaker.quorum import ISOLATION_CODES, build_quorum
 from hbcore.pacemaker.snapshot import LOCAL_HOSTNAME_KEY, PacemakerSnapshot
 from hbcore.pacemaker.stop_reasons import StopCauses
 from hbcore.redact import MASK, is_secret_name, mask_secrets
@@ -48,7 +49,7 @@ from hbcore.redact import MASK, is_secret_name, mask_secrets
 MAX_LINKS = 8  # corosync.conf(5), linknumber
 TOKEN_KEY = "runtime.config.totem.token"  # the time after which a silent node is lost
 DEFAULT_TOKEN_MS = "1000"  # corosync's own default (corosync.conf(5), token)
-MAX_NODE_ATTRIBUTES = 100
+MAX_ATTRIBUTES = 100  # of a node or the cluster
 
 
 class Observation(Struct, frozen=True):
@@ -58,17 +59,31 @@ class Observation(Struct, frozen=True):
     operations: Sequence[OperationRecord]
     status: ClusterStatus
 
+    @classmethod
+    def from_snapshot(cls, snapshot: PacemakerSnapshot) -> Observation:
+        operations = history.parse_operations(snapshot.cib)
+        return cls(snapshot, operations, build_status(snapshot, operations, time.time()))
+
     def find_group(self, name: str | None) -> GroupStatus | None:
         return next((group for group in self.status.groups if group.name == name), None)
 
+    def is_unmanaged(self, group: GroupStatus) -> bool:
+        """True if Pacemaker leaves a group alone, because it is unmanaged or all of its nodes are in maintenance."""
+        flags = self.snapshot.list_node_flags()
+        in_maintenance = {"maintenance" in flags.get(node, ()) for node in group.nodes} == {True}
+        return in_maintenance or any(reason.code == "pcmk-group-unmanaged" for reason in group.reasons)
 
-def build_status(snapshot: PacemakerSnapshot, operations: Sequence[OperationRecord], at: float) -> ClusterStatus:
+
+def build_status(
+    snapshot: PacemakerSnapshot, operations: Sequence[OperationRecord], at: float, unlisted: Collection[str] = ()
+) -> ClusterStatus:
     """Build the cluster status from a snapshot.
 
     Args:
         snapshot: The output of Pacemaker's and Corosync's tools.
         operations: `history.parse_operations` of the snapshot's CIB.
         at: When the snapshot was taken, in Unix seconds.
+        unlisted: The nodes for which `stonith_admin --list` has found no fence device, if it was asked.
     """
     mon, cib, corosync = snapshot.mon, snapshot.cib, snapshot.corosync
     context = collect_context(snapshot, operations, at)
@@ -79,7 +94,7 @@ def build_status(snapshot: PacemakerSnapshot, operations: Sequence[OperationReco
         hostname if hostname in names_by_id.values() else next(iter(names_by_id.values()), "?")
     )
     reports = [build_group(item, context) for item in mon.iterfind("resources/*")]
-    groups = [group for group, _ in reports]
+    groups = [redundancy.assess_failover(group, snapshot, context) for group, _ in reports]
     # crm_mon lists the newest record first; reversing lets it override the older ones.
     fencings = {
         record.node: record for record in reversed([*history.parse_fence_history(mon)]) if record.action != "on"
@@ -95,7 +110,9 @@ def build_status(snapshot: PacemakerSnapshot, operations: Sequence[OperationReco
     ]
     links = list(build_links(corosync, names_by_id))
     token_s = parse_int(corosync.get(TOKEN_KEY, DEFAULT_TOKEN_MS)) / 1000
-    gaps = _find_protection_gaps(snapshot, options, groups)
+    gaps, unfenceable = _find_protection_gaps(snapshot, options, groups), list[Message]()
+    if not gaps and (names := redundancy.list_unfenceable_nodes(snapshot, groups, context, local_node, unlisted)):
+        unfenceable = [make_message("pcmk-gap-node", nodes=", ".join(names))]
     fingerprint = repr([(n.name, n.state) for n in nodes] + [(g.name, g.state, g.node) for g in groups])
     return ClusterStatus(
         api=API_VERSION,
@@ -104,11 +121,11 @@ def build_status(snapshot: PacemakerSnapshot, operations: Sequence[OperationReco
         coordinator=dc.get("name"),
         generation=zlib.crc32(fingerprint.encode()),
         quorum=build_quorum(snapshot),
-        protection=Protection(level="none" if gaps else "full", gaps=gaps),
+        protection=Protection(level="none" if gaps else "full", gaps=gaps or unfenceable),
         nodes=nodes,
         links=links,
         groups=groups,
-        location_overrides=list(_build_overrides(context.causes)),
+        location_overrides=list(_build_overrides(context)),
         at=at,
         version=f"Pacemaker {dc.get('version', '').partition('-')[0]}".strip(),
         alarms=[
@@ -116,6 +133,7 @@ def build_status(snapshot: PacemakerSnapshot, operations: Sequence[OperationReco
             *_build_alarms(context.causes, operations, at),
             *_build_node_alarms(nodes, links, fencings, at, token_s),
             *(alarm for _, alarms in reports for alarm in alarms),
+            *(Alarm(code=gap.code, text=gap.coded, since=at) for gap in unfenceable),
         ],
         settings=list(_build_settings(cib, corosync)),
         pending=sum(record.outcome == "running" for record in operations),
@@ -132,7 +150,8 @@ def _build_node(
     context: ResourceContext,
     addresses: list[str],
 ) -> NodeStatus:
-    name, flags = item.get("name", ""), {key for key, value in item.items() if value == "true"}
+    name = item.get("name", "")
+    flags = context.node_flags[name]
     states: tuple[tuple[bool, NodeState, str], ...] = (
         (fence_states.get(name) == "pending", "fencing", "pcmk-node-fencing"),
         ("unclean" in flags, "unclean", "pcmk-node-unclean"),
@@ -168,8 +187,8 @@ def _build_node(
 
 
 def _mask_attributes(attributes: Mapping[str, str]) -> dict[str, str]:
-    """Return the node attributes to display: without the built-in ones and secrets, and limited in size."""
-    pairs = [(name, value) for name, value in attributes.items() if not name.startswith("#")][:MAX_NODE_ATTRIBUTES]
+    """Return the attributes to display: without the built-in ones and secrets, and limited in size."""
+    pairs = [(name, value) for name, value in attributes.items() if not name.startswith("#")][:MAX_ATTRIBUTES]
     return {
         name[:MAX_DETAIL_CHARS]: MASK if is_secret_name(name) else mask_secrets(value)[:MAX_DETAIL_CHARS]
         for name, value in pairs
@@ -212,12 +231,14 @@ def build_links(corosync: Mapping[str, str], names: Mapping[str, str]) -> Iterat
 # -- Overrides, alarms, protection and settings ------------------------------------------------------------------------
 
 
-def _build_overrides(causes: StopCauses) -> Iterator[LocationOverride]:
-    """Yield the constraints left by moves and bans. Pacemaker does not record their author or creation time."""
-    for location in chain.from_iterable(causes.locations.values()):
+def _build_overrides(context: ResourceContext) -> Iterator[LocationOverride]:
+    """Yield the constraints left by moves and bans, also of single members. Pacemaker records no author or time."""
+    for location in chain.from_iterable(context.causes.locations.values()):
         if location.id.startswith((MOVE_ID_PREFIX, BAN_ID_PREFIX)):
+            element = context.definitions.get(location.resource, Element("none"))
+            enclosing = (name for name, item in context.definitions.items() if element in item.iter())
             yield LocationOverride(
-                group=location.resource,
+                group=next(enclosing, location.resource),  # the outermost comes first
                 node=location.node,
                 kind="pin" if location.id.startswith(MOVE_ID_PREFIX) else "ban",
                 by="",
@@ -265,7 +286,7 @@ def _build_node_alarms(
 def _build_alarms(causes: StopCauses, operations: Sequence[OperationRecord], at: float) -> Iterator[Alarm]:
     blocker = causes.cluster_blocker
     if blocker is not None:
-        critical = blocker.code in ("pcmk-why-no-quorum", "pcmk-why-no-dc")
+        critical = blocker.code in ISOLATION_CODES
         yield Alarm(code=blocker.code, text=blocker.coded, since=at, severity="critical" if critical else "warning")
     failed: dict[tuple[str, str], list[OperationRecord]] = {}
     for op in operations:
@@ -283,9 +304,7 @@ def _find_protection_gaps(
     devices = [item for group in groups for item in group.resources if item.agent.startswith(STONITH_PREFIX)]
     if options.get("stonith-enabled") == "false":
         return [make_message("pcmk-gap-disabled")]
-    # With SBD, a lost node resets itself. Pacemaker relies on that only if it is told how long to wait.
-    has_timeout = any(digit in snapshot.get_property("stonith-watchdog-timeout") for digit in "123456789")
-    if has_timeout and constraints.is_true(snapshot.get_property("have-watchdog")):
+    if redundancy.has_watchdog_fencing(snapshot):
         return []
     if not devices:
         return [make_message("pcmk-gap-no-device")]
@@ -295,10 +314,8 @@ def _find_protection_gaps(
 def _build_settings(cib: Element, corosync: Mapping[str, str]) -> Iterator[EffectiveSetting]:
     token = corosync.get(TOKEN_KEY, DEFAULT_TOKEN_MS)
     yield EffectiveSetting(option="deadtime", value=f"{token} ms", source="file")
-    for pair in cib.iterfind("configuration/crm_config/cluster_property_set/nvpair"):
-        name = pair.get("name", "")
-        if name not in MANAGED_PROPERTIES:
-            yield EffectiveSetting(option=name, value=pair.get("value", ""), source="file")
+    for name, value in _mask_attributes(SettingScope().read(cib)).items():
+        yield EffectiveSetting(option=name, value=value, source="file")
     for ticket in cib.iterfind("status/tickets/ticket_state"):
         value = "granted" if constraints.is_ticket_granted(ticket) else "not granted"
         yield EffectiveSetting(option=f"ticket {ticket.get('id')}", value=value, source="file")

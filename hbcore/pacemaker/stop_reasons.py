@@ -17,6 +17,7 @@ from hbcore.api.schema import Message
 from hbcore.messages.coded_text import coded, join_reasons
 from hbcore.messages.time_format import format_iso_datetime
 from hbcore.pacemaker.cib import constraints, meta
+from hbcore.pacemaker.cib.attributes import parse_score
 from hbcore.pacemaker.cib.constraints import LocationConstraint, ResourceDependency, is_promoted_role, is_true
 from hbcore.pacemaker.history import OperationRecord
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
@@ -262,8 +263,8 @@ def _get_node_blocker_code(node: Element) -> str:
 def _parse_failure_thresholds(mon: Element) -> Iterator[tuple[tuple[str, str], bool]]:
     for node in mon.iterfind("node_history/node"):
         for entry in node.iterfind("resource_history"):
-            count = constraints.parse_score(entry.get("fail-count", "0"))
-            threshold = constraints.parse_score(entry.get("migration-threshold", "INFINITY"))
+            count = parse_score(entry.get("fail-count", "0"))
+            threshold = parse_score(entry.get("migration-threshold", "INFINITY"))
             yield (strip_clone_suffix(entry.get("id", "")), node.get("name", "")), count >= threshold > 0
 
 

@@ -18,6 +18,7 @@ from msgspec import Struct
 
 from hbcore.api.errors import ControlError
 from hbcore.host.process.run import run_process
+from hbcore.redact import redact_secrets
 
 TIMEOUT_S = 20.0  # the scheduler takes 0.8 s for 500 resources
 MAX_OUTPUT_BYTES = 64 << 20
@@ -36,11 +37,11 @@ class ToolResult(Struct, frozen=True):
 
     @property
     def error_text(self) -> str:
-        """The error message on one line. With `--output-as=xml` it is taken from the XML output."""
+        """The error message on one line, without secrets. With `--output-as=xml` it is taken from the XML output."""
         root = parse_xml(self.stdout)
         errors = [error.text or "" for error in root.iterfind("status/errors/error")][-1:] if root is not None else []
         lines = errors or (self.stderr or self.stdout).splitlines()
-        text = " ".join(line.strip() for line in lines if line.strip())
+        text = redact_secrets(" ".join(line.strip() for line in lines if line.strip()))
         return text.removeprefix("error: ").removeprefix("crm_mon: ")[:500] or f"exit code {self.exit_code}"
 
 

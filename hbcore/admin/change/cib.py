@@ -40,15 +40,17 @@ from hbcore.config.syntax.lines import ProblemReport
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import Address, Problem, Resource
-from hbcore.pacemaker import fence_agents, history, planner, snapshot, tools
+from hbcore.pacemaker import fence_agents, planner, snapshot, tools
 from hbcore.pacemaker.backend import PacemakerBackend
 from hbcore.pacemaker.cib import attributes, groups, primitives, roles
 from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
+from hbcore.pacemaker.group_status import get_resource_id
 from hbcore.pacemaker.planner import MAX_PATCH_ATTEMPTS, POLL_INTERVAL_S
+from hbcore.pacemaker.quorum import is_isolated
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
-from hbcore.pacemaker.status import build_status
+from hbcore.pacemaker.status import Observation
 from hbcore.pacemaker.stop_reasons import find_cluster_blocker, strip_clone_suffix
-from hbcore.redact import is_secret_name, mask_parameter, mask_secrets
+from hbcore.redact import is_secret_name, mask_parameter, mask_secrets, redact_secrets
 
 STOP_TIMEOUT_S = 300.0
 SETTLE_TIMEOUT_S = 300.0  # longer than the start timeout that most agents recommend
@@ -165,17 +167,21 @@ async def _commit_change(edit: CibEdit, digest: str) -> str:
 
 async def _build_change(edit: CibEdit) -> CibChange:
     """Apply an edit to a copy of the CIB, then validate and simulate the result. Raises ControlError."""
-    state = await snapshot.capture()
-    operations = history.parse_operations(state.cib)
-    status = build_status(state, operations, time.time())
+    now = Observation.from_snapshot(await snapshot.capture())
+    state, operations, status = now.snapshot, now.operations, now.status
     before, after = state.cib, copy.deepcopy(state.cib)
     draft = CibDraft(after, [node.name for node in status.nodes], [])
     group = edit(draft)
     if not (diffs := dict(_diff_cibs(before, after))):
         return CibChange(group, "", {}, "", (), draft.notes, {}, status.node)
-    to_stop = _find_resources_to_stop(
-        before, after, {item.name.partition("@")[0] for g in status.groups for item in g.resources if item.node}
-    )
+    if is_isolated(state):
+        # A cluster property, such as no-quorum-policy or maintenance-mode, may be needed to recover.
+        if diffs.keys() != {(title := attributes.SettingScope().title)}:
+            raise ControlError("pcmk-refused-isolated", node=status.node)
+        text = coded("pcmk-change-isolated", node=status.node)
+        draft.notes.append(ConfigFinding(severity="warning", code="pcmk-change-isolated", text=text, location=title))
+    running = {get_resource_id(item) for entry in status.groups for item in entry.resources if item.node}
+    to_stop = _find_resources_to_stop(before, after, running)
     with tools.private_temp_dir() as temp_dir:
         old_path, new_path = temp_dir / "before.xml", temp_dir / "after.xml"
         for path, cib in ((old_path, before), (new_path, after)):
@@ -361,7 +367,7 @@ async def _run_crm_verify(cib_path: Path) -> list[str]:
     """
     result = await tools.run("crm_verify", "--xml-file", str(cib_path), "--verbose")
     messages = [match[1] for line in result.stderr.splitlines() if (match := _VERIFY_MESSAGE_PATTERN.search(line))]
-    return [text for text in messages if "STONITH" not in text and "schema validation" not in text]
+    return [redact_secrets(text) for text in messages if "STONITH" not in text and "schema validation" not in text]
 
 
 # -- Stopping removed resources ----------------------------------------------------------------------------------------
@@ -460,14 +466,8 @@ def _compute_hold_expiry() -> str:
 async def _patch_cib(modify: Callable[[Element], None]) -> None:
     """Apply `modify` to the live CIB, retrying if it changes concurrently. Raises ControlError on failure."""
     for _ in range(MAX_PATCH_ATTEMPTS):
-        before = (await snapshot.capture()).cib
-        after = copy.deepcopy(before)
-        modify(after)
         with tools.private_temp_dir() as temp_dir:
-            old_path, new_path = temp_dir / "before.xml", temp_dir / "after.xml"
-            for path, cib in ((old_path, before), (new_path, after)):
-                path.write_text(ElementTree.tostring(cib, encoding="unicode"))
-            refusal = await planner.apply_patch(await planner.make_patch(old_path, new_path))
+            refusal = await planner.apply_patch(await planner.make_patch(*await planner.copy_cib(temp_dir, modify)))
         if refusal is None:
             return
         if refusal.code != "state-changed":
@@ -519,12 +519,9 @@ async def _filter_running(names: Sequence[str]) -> list[str]:
 
 async def _find_stop_blocker(names: Sequence[str]) -> str:
     """Return a message from the cluster status that explains why these resources do not stop, or "" if none does."""
-    state = await snapshot.capture()
-    status = build_status(state, history.parse_operations(state.cib), time.time())
+    status = Observation.from_snapshot(await snapshot.capture()).status
     affected_groups = [
-        group
-        for group in status.groups
-        if any(resource.name.partition("@")[0] in names for resource in group.resources)
+        group for group in status.groups if any(get_resource_id(resource) in names for resource in group.resources)
     ]
     failed = [
         resource for group in affected_groups for resource in group.resources if resource.state in ("blocked", "failed")

@@ -23,8 +23,8 @@ from hbcore.api.requests.constraint import (
 )
 from hbcore.pacemaker import snapshot
 from hbcore.pacemaker.cib import constraint_edit, groups, ids
+from hbcore.pacemaker.cib.attributes import parse_score
 from hbcore.pacemaker.cib.constraint_edit import Constraint
-from hbcore.pacemaker.cib.constraints import parse_score
 
 
 @answer_query.register

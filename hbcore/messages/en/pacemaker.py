@@ -167,7 +167,8 @@ MESSAGES: dict[str, str] = {
     "pcmk-why-needs-primary": "Depends on the primary of {other}, which has none (constraint {id}).",
     "pcmk-why-colocated": "Constraint {id} ties it to {other} on {nodes}.",
     "pcmk-why-unpromotable": "No instance can be promoted: {reasons}.",
-    "pcmk-why-stopped-indirectly": "{name} gets target-role=Stopped from the resource defaults or from a rule.",
+    "pcmk-why-stopped-indirectly": "{name} inherits target-role=Stopped from the resource defaults, a template, a "
+    "shared attribute set or a rule.",
     "pcmk-ineligible-promotion-banned": "{id} bans its promotion on {node}",
     "pcmk-ineligible-no-score": "its agent has set no promotion score on {node}",
     "pcmk-ineligible-negative-score": "its promotion score on {node} is negative",
@@ -229,6 +230,21 @@ MESSAGES: dict[str, str] = {
     "pcmk-pin-removed": "The pin of {group} to {node} was removed, so that it cannot take effect later.",
     "pcmk-pin-mandatory": "The pin of {group} keeps the score INFINITY, so Pacemaker returns it to {node} whenever "
     "it can. To end that: hbctl group unpin {group}",
+    # Redundancy, and changes that cannot take effect
+    "pcmk-failover-blocked": "Group {group} cannot fail over: {reasons}.",
+    "pcmk-alarm-monitor-missing": "No recurring monitor covers {resources} in its current role, so a failure would go "
+    "unnoticed. Add one with `hbctl resource set`: --monitor-interval, or --promoted-monitor-interval for a primary.",
+    "pcmk-refused-isolated": "The partition of {node} has no quorum or no designated controller (DC). A change made "
+    "there would not reach the other nodes, and could overwrite their configuration when they rejoin. Use a node that "
+    "has quorum.",
+    "pcmk-change-isolated": "The partition of {node} has no quorum or no designated controller (DC). When the other "
+    "nodes rejoin, this change may be lost, or may overwrite their configuration.",
+    "pcmk-change-deferred": "{group} is unmanaged or in maintenance, so Pacemaker does not act on the change until "
+    "that ends.",
+    "pcmk-result-blocked": "The change is stored, but Pacemaker cannot carry it out for {names}. Details: crm_simulate "
+    "--live-check --run",
+    "pcmk-result-stop-pending": "The request is stored, and Pacemaker stops {group} as soon as it can. To cancel it: "
+    "hbctl group start {group}",
     # Editing groups
     "pcmk-bad-resource": "`{value}` is not a valid resource. Use an IP address, a service or CLASS:NAME, where CLASS "
     "is one of: {known}.",

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from math import inf
 from typing import Literal
 from xml.etree.ElementTree import Element, SubElement
 
@@ -122,10 +123,22 @@ def _choose_set_id(parent: Element) -> str:
 
 
 def _list_sets(parent: Element, tag: str) -> list[Element]:
+    """Return an element's own unconditional sets in the order of their precedence."""
     sets = [item for item in parent.findall(tag) if item.get("id") and item.find("rule") is None]
-    return sorted(sets, key=lambda item: item.get("id") != PROPERTY_SET_ID)
+    return sorted(sets, key=lambda item: (item.get("id") != PROPERTY_SET_ID, -parse_score(item.get("score", ""))))
 
 
 def iter_pairs(parent: Element, tag: str = META) -> Iterator[tuple[Element, Element]]:
     """Yield each pair in an element's own unconditional sets with this tag, after the set that contains it."""
     return ((owner, pair) for owner in _list_sets(parent, tag) for pair in owner.findall("nvpair[@name]"))
+
+
+def parse_score(score: str) -> float:
+    """Parse a Pacemaker score. A magnitude of 1,000,000 or more is infinite, and invalid text is 0."""
+    if score.endswith("INFINITY"):
+        return -inf if score.startswith("-") else inf
+    try:
+        value = float(score or 0)
+    except ValueError:
+        return 0.0
+    return value if abs(value) < 1_000_000 else inf if value > 0 else -inf

@@ -17,7 +17,8 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.constraint import LOCATION_KINDS
 from hbcore.messages import format_message
 from hbcore.pacemaker.cib import roles
-from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, MOVE_ID_PREFIX, parse_score
+from hbcore.pacemaker.cib.attributes import parse_score
+from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, MOVE_ID_PREFIX
 from hbcore.pacemaker.cib.ids import REFERENCE_TAGS
 from hbcore.pacemaker.cib.roles import PROMOTED, STARTED, UNPROMOTED
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise, product
 from math import inf
 from xml.etree.ElementTree import Element
@@ -12,7 +12,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.pacemaker.cib import rules
-from hbcore.pacemaker.cib.attributes import TRUE_VALUES
+from hbcore.pacemaker.cib.attributes import TRUE_VALUES, parse_score
 
 RESOURCE_TAGS = ("primitive", "group", "clone", "master", "bundle")  # elements that a constraint can refer to
 MOVE_ID_PREFIX, BAN_ID_PREFIX = "cli-prefer-", "cli-ban-"  # constraints made by crm_resource --move and --ban
@@ -68,14 +68,28 @@ def parse_locations(cib: Element, nodes: Mapping[str, Mapping[str, str]], at: fl
         for element in cib.iterfind("configuration/resources//*[@id]")
         if element.tag in RESOURCE_TAGS
     ]
+    aliases = _map_aliases(cib)
     for element in cib.iterfind("configuration/constraints/rsc_location"):
         roles = dict.fromkeys(_match_names(element.get("rsc-pattern", ""), resources), element.get("role", ""))
-        for name, role in (roles | dict(_list_resource_roles(element, "role"))).items():
+        for alias, role in _list_resource_roles(element, "role"):
+            roles |= dict.fromkeys(aliases.get(alias, [alias]), role)
+        for name, role in roles.items():
             base = LocationConstraint(element.get("id", ""), name, "", 0.0, promoted=is_promoted_role(role))
             if node := element.get("node"):
                 yield replace(base, node=node, score=parse_score(element.get("score", "")))
             for rule in element.iterfind("rule"):
                 yield from _apply_rule(base, rule, nodes, at)
+
+
+def _map_aliases(cib: Element) -> dict[str, list[str]]:
+    """Return the resources that each tag and template stands for in a constraint."""
+    aliases = {
+        tag.get("id", ""): [item.get("id", "") for item in tag.iterfind("obj_ref")]
+        for tag in cib.iterfind("configuration/tags/tag")
+    }
+    for primitive in cib.iterfind("configuration/resources//primitive[@template]"):
+        aliases.setdefault(primitive.get("template", ""), []).append(primitive.get("id", ""))
+    return aliases
 
 
 def _apply_rule(
@@ -107,6 +121,14 @@ def _match_names(pattern: str, names: Iterable[str]) -> list[str]:
         return [name for name in names if bool(re.search(expression, name)) != is_inverted] if pattern else []
     except re.error:
         return []
+
+
+def remove_overrides(cib: Element, resources: Container[str]) -> None:
+    """Remove the location constraints that moves and bans have left for these resources."""
+    for section in cib.iterfind("configuration/constraints"):
+        for item in section.findall("rsc_location"):
+            if item.get("rsc", "") in resources and item.get("id", "").startswith((MOVE_ID_PREFIX, BAN_ID_PREFIX)):
+                section.remove(item)
 
 
 def parse_dependencies(cib: Element) -> Iterator[ResourceDependency]:
@@ -185,14 +207,3 @@ def is_promoted_role(role: str) -> bool:
 def is_true(value: str) -> bool:
     """True for Pacemaker's spellings of true; see crm_is_true()."""
     return value.lower() in TRUE_VALUES
-
-
-def parse_score(score: str) -> float:
-    """Parse a Pacemaker score. A magnitude of 1,000,000 or more is infinite, and invalid text is 0."""
-    if score.endswith("INFINITY"):
-        return -inf if score.startswith("-") else inf
-    try:
-        value = float(score or 0)
-    except ValueError:
-        return 0.0
-    return value if abs(value) < 1_000_000 else inf if value > 0 else -inf

@@ -2,19 +2,21 @@
 
 A meta attribute may be set on a resource, on its members, in several sets of one element, and in the resource defaults.
 `crm_resource` changes one of these places, or refuses. The functions here consider all of them, except sets with a
-rule, which only the scheduler can evaluate.
+rule, which only the scheduler can evaluate. Templates and the sets that resources share through `id-ref` are never
+changed, since that would affect other resources.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from xml.etree.ElementTree import Element
+from collections.abc import Iterator, Mapping
+from xml.etree.ElementTree import Element, SubElement
 
 from hbcore.pacemaker.cib import attributes, ids
 from hbcore.pacemaker.cib.constraints import RESOURCE_TAGS, is_promoted_role, is_true
 
 DEFAULTS = {"target-role": "Started", "is-managed": "true", "maintenance": "false"}
 _PROBE_INTERVALS = ("0", "0s", "0ms")
+_OVERRIDE_SCORE = "1000"  # of a set that must take precedence over shared ones, which normally have no score
 
 
 def index_resources(cib: Element) -> dict[str, Element]:
@@ -40,12 +42,33 @@ def override_attribute(cib: Element, resource: str, name: str, value: str) -> No
     for member in [item for item in element.iter() if item.tag in RESOURCE_TAGS]:
         _remove_conflicts(cib, member, name, value)
     parents = [item for item in resources.values() if item is not element and element in item.iter()]
-    sources = [element, *reversed(parents), *cib.iterfind("configuration/rsc_defaults")]
+    shared = _collect_shared_sets(cib, element, resources)
+    sources = [element, shared, *reversed(parents), *cib.iterfind("configuration/rsc_defaults")]
     effective = next((found for item in sources if (found := read_attribute(item, name)) is not None), DEFAULTS[name])
     if _is_equal(name, effective, value):
         return
     with ids.ensure_unique(cib):
-        attributes.write_value(element, name, value)
+        if len(shared):
+            set_id = f"{resource}-{name}"
+            # It goes last, because crm_diff would mistake it for a following reference, which has no ID.
+            override = SubElement(element, attributes.META, {"id": set_id, "score": _OVERRIDE_SCORE})
+            SubElement(override, "nvpair", {"id": f"{set_id}-value", "name": name, "value": value})
+        else:
+            attributes.write_value(element, name, value)
+
+
+def _collect_shared_sets(cib: Element, element: Element, resources: Mapping[str, Element]) -> Element:
+    """Return a detached element with the sets that a resource shares with others or inherits from its template."""
+    by_id, shared = {item.get("id"): item for item in cib.iter(attributes.META)}, Element("shared")
+    for item in element.findall(attributes.META):
+        if (reference := item.get("id-ref")) or _is_referenced(cib, item):
+            shared.append(by_id.get(reference, item) if reference else item)
+    shared.extend(resources.get(element.get("template", ""), Element("none")).findall(attributes.META))
+    return shared
+
+
+def _is_referenced(cib: Element, item: Element) -> bool:
+    return "id" in item.attrib and any(other.get("id-ref") == item.get("id") for other in cib.iter(item.tag))
 
 
 def enable_member(cib: Element, group: str, member: str) -> None:
@@ -70,6 +93,11 @@ def list_monitors(primitive: Element, *, promoted: bool) -> list[Element]:
     ]
 
 
+def is_probe_only(primitive: Element) -> bool:
+    """True if a resource's only monitor has the interval 0, which is how pcs says that it needs no recurring one."""
+    return primitive.find("operations/op[@name='monitor']") is not None and not list(_iter_monitors(primitive))
+
+
 def is_enabled(op: Element) -> bool:
     return is_true(op.get("enabled") or read_attribute(op, "enabled") or "true")
 
@@ -87,9 +115,9 @@ def enable_monitors(cib: Element, resource: str) -> None:
 
 def _remove_conflicts(cib: Element, element: Element, name: str, value: str) -> None:
     for attribute_set, pair in list(_iter_pairs(element, name)):
-        if not _is_equal(name, pair.get("value", ""), value):
+        if not _is_equal(name, pair.get("value", ""), value) and not _is_referenced(cib, attribute_set):
             attribute_set.remove(pair)
-            if not len(attribute_set) and cib.find(f".//*[@id-ref='{attribute_set.get('id')}']") is None:
+            if not len(attribute_set):
                 element.remove(attribute_set)
 
 

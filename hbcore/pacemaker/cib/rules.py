@@ -66,12 +66,12 @@ def _test_date(expression: Element, at: float) -> bool:
         return False
     start, end = expression.get("start"), expression.get("end")
     try:
-        has_begun = operation == "lt" or start is None or _parse_date(start) <= at
-        return has_begun and (operation == "gt" or end is None or at < _parse_date(end))
+        has_begun = operation == "lt" or start is None or parse_date(start) <= at
+        return has_begun and (operation == "gt" or end is None or at < parse_date(end))
     except (ValueError, OverflowError):
         return False
 
 
-def _parse_date(text: str) -> float:
+def parse_date(text: str) -> float:
     """Convert an ISO 8601 time to Unix seconds. Pacemaker puts a space before the offset."""
     return datetime.fromisoformat(re.sub(r" (?=[+Z-])", "", text.strip())).timestamp()

@@ -8,9 +8,8 @@ from pathlib import Path
 import pytest
 
 from hbcore.admin.dispatch import AdminContext, apply_change, preview_change
-from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.requests.resource import DisableResource, EnableResource
-from hbcore.api.schema import Action, ActionPlan, SettleResult
+from hbcore.api.schema import Action, ActionPlan
 from hbcore.cli.render import Colorizer
 from hbcore.cli.status_text import format_status
 from hbcore.pacemaker import planner
@@ -18,44 +17,21 @@ from hbtui.views import detail
 from hbtui.views.glyphs import UNICODE
 from hbtui.views.overview import GroupTable
 from hbtui.views.rows import ViewContext
-from tests.support.pacemaker.file_cluster import QUORUMTOOL_OUTPUT, SteppedCluster
+from tests.support.pacemaker.file_cluster import (
+    QUORUMTOOL_OUTPUT,
+    SteppedCluster,
+    get_refusal,
+    list_codes,
+    list_problems,
+)
+from tests.support.pacemaker.samples import APP, DB, DRBD_FENCE, PREFERS_A, WITH_PRIMARY, meta, primitive
 
 pytestmark = [pytest.mark.needs("crm_mon", "crm_simulate"), pytest.mark.slow]
-
-
-def primitive(name: str, agent: str = "Dummy", more: str = "") -> str:
-    monitor = f'<operations><op id="{name}-monitor" name="monitor" interval="10s"/></operations>'
-    return f'<primitive id="{name}" class="ocf" provider="pacemaker" type="{agent}">{monitor}{more}</primitive>'
-
-
-def meta(set_id: str, name: str, value: str) -> str:
-    return f'<meta_attributes id="{set_id}"><nvpair id="{set_id}-1" name="{name}" value="{value}"/></meta_attributes>'
-
-
-APP = f'<group id="app">{primitive("disk")}{primitive("web")}</group>'
-DB = f'<clone id="dbs">{meta("m", "promotable", "true")}{primitive("db", "Stateful")}</clone>'
-WITH_PRIMARY = '<rsc_colocation id="with" rsc="app" with-rsc="dbs" with-rsc-role="Promoted" score="INFINITY"/>'
-PREFERS_A = '<rsc_location id="home" rsc="app" node="a" score="50"/>'
-# As written by DRBD's crm-fence-peer.9.sh.
-DRBD_FENCE = """<rsc_location id="drbd-fence" rsc="dbs"><rule id="r" role="Master" score="-INFINITY">
-  <expression id="e" attribute="#uname" operation="ne" value="a"/></rule></rsc_location>"""
 
 
 @pytest.fixture
 def c(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> SteppedCluster:
     return SteppedCluster(tmp_path, monkeypatch)
-
-
-def list_problems(c: SteppedCluster) -> dict[str, str]:
-    return {problem.code: problem.state for problem in evaluate_health(c.read_status()).problems}
-
-
-def list_codes(result: SettleResult) -> list[str]:
-    return [message.code for message in result.messages]
-
-
-def get_refusal(plan: ActionPlan) -> str:
-    return plan.refusal.code if plan.refusal is not None else ""
 
 
 def list_effects(plan: ActionPlan) -> set[tuple[str, str, str | None, str | None]]:
@@ -68,9 +44,8 @@ def list_effects(plan: ActionPlan) -> set[tuple[str, str, str | None, str | None
 def test_clone_without_primary_is_critical_and_names_the_constraint(c: SteppedCluster) -> None:
     c.start(DB + APP, WITH_PRIMARY + DRBD_FENCE)
     clone = c.read_group("dbs")
-    assert list_problems(c) == {} and clone.primaries == ["a"]
+    assert list_problems(c) == {"pcmk-failover-blocked": "warning"} and clone.primaries == ["a"]
     assert {item.node: item.promotion_score for item in clone.placements} == {"a": 10, "b": 5, "c": 5}
-    assert [item.monitor for item in clone.resources if item.node == "a"] == ["missing"]
     c.run("crm_standby --node a --update on")
     c.transition()
     clone, app = c.read_status().groups

@@ -69,30 +69,30 @@ def explanations(group: GroupStatus) -> str:
 DB = DUMMY.format(id="db", more="")
 WEB = DUMMY.format(id="web", more="")
 REASONS = {
-    "a_person_stopped_it": ({"resources": DUMMY.format(id="db", more=meta("target-role", "Stopped"))},
+    "target_role_stopped": ({"resources": DUMMY.format(id="db", more=meta("target-role", "Stopped"))},
                             "db was stopped by an operator. Start it: hbctl group start db"),
-    "a_tool_wrote_it_in_small_letters": ({"resources": DUMMY.format(id="db", more=meta("target-role", "stopped"))},
+    "target_role_in_lower_case": ({"resources": DUMMY.format(id="db", more=meta("target-role", "stopped"))},
                                          "db was stopped by an operator"),
-    "a_rule_for_many_keeps_it_off": (
+    "banned_by_name_pattern": (
         {"resources": DB, "constraints": '<rsc_location id="x" rsc-pattern="^d" node="a" score="-INFINITY"/>'
          '<rsc_location id="y" rsc-pattern="b$" node="b" score="-INFINITY"/>'}, "x bans it from a; y bans it from b"),
-    "its_parameters_are_wrong": (
+    "invalid_parameters": (
         {"resources": DB, "history": HISTORY.format(id="db", task="start", code=6, why="no device eth9")
          .replace("last_0", "last_failure_0").replace("</lrm_resource>", STOPPED.format(id="db"))},
         "No node can start it because its parameters are invalid: no device eth9"),
-    "nobody_has_a_majority": ({"resources": DB, "quorum": 0}, "partition has no quorum"),
-    "all_is_to_be_stopped": ({"resources": DB, "options": '<nvpair id="s" name="stop-all-resources" value="true"/>'},
+    "no_quorum": ({"resources": DB, "quorum": 0}, "partition has no quorum"),
+    "stop_all_resources": ({"resources": DB, "options": '<nvpair id="s" name="stop-all-resources" value="true"/>'},
                              "stopped by the cluster option stop-all-resources"),
     "maintenance": ({"resources": DB, "options": '<nvpair id="s" name="maintenance-mode" value="true"/>'},
                     "in maintenance mode"),
-    "a_ticket_is_missing": ({"resources": DB, "constraints": '<rsc_ticket id="t" rsc="db" ticket="berlin"/>'},
+    "missing_ticket": ({"resources": DB, "constraints": '<rsc_ticket id="t" rsc="db" ticket="berlin"/>'},
                             "a ticket that is not granted to this cluster: berlin"),
-    "no_rule_allows_it": ({"resources": DB, "options": '<nvpair id="s" name="symmetric-cluster" value="false"/>'},
+    "opt_in_cluster": ({"resources": DB, "options": '<nvpair id="s" name="symmetric-cluster" value="false"/>'},
                           "no location constraint allows it on a; no location constraint allows it on b"),
-    "it_is_kept_off_every_node": (
+    "banned_from_every_node": (
         {"resources": DB, "constraints": '<rsc_location id="x" rsc="db" node="a" score="-INFINITY"/>'
          '<rsc_location id="y" rsc="db" node="b" score="-INFINITY"/>'}, "x bans it from a; y bans it from b"),
-    "it_needs_another": (
+    "stopped_dependency": (
         {"resources": DUMMY.format(id="db", more=meta("target-role", "Stopped")) + WEB,
          "constraints": '<rsc_order id="o" first="db" then="web"/>'}, "Depends on db, which is not running."),
 }  # fmt: skip

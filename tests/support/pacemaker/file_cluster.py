@@ -21,6 +21,7 @@ from xml.etree.ElementTree import Element
 import pytest
 
 from hbcore.admin import dispatch
+from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.schema import (
@@ -249,3 +250,16 @@ class SteppedCluster(CibFile):
             return result
 
         return asyncio.run(run())
+
+
+def list_problems(c: SteppedCluster) -> dict[str, str]:
+    """Return the state of each health problem, by its code."""
+    return {problem.code: problem.state for problem in evaluate_health(c.read_status()).problems}
+
+
+def list_codes(result: SettleResult) -> list[str]:
+    return [message.code for message in result.messages]
+
+
+def get_refusal(plan: ActionPlan) -> str:
+    return plan.refusal.code if plan.refusal is not None else ""

@@ -1,0 +1,119 @@
+"""Determine whether a failover would succeed: that takes another eligible node, quorum and a fence device."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Sequence
+from math import inf
+from xml.etree.ElementTree import Element
+
+from msgspec.structs import replace
+
+from hbcore.api.errors import make_message
+from hbcore.api.schema import GroupStatus, Message
+from hbcore.messages.coded_text import join_reasons
+from hbcore.pacemaker.cib import attributes
+from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, is_true
+from hbcore.pacemaker.group_status import STONITH_PREFIX, ResourceContext, get_resource_id
+from hbcore.pacemaker.quorum import build_quorum, forecast_quorum
+from hbcore.pacemaker.snapshot import PacemakerSnapshot
+from hbcore.pacemaker.stop_reasons import StopCauses, find_placement_blocker, find_score_blocker
+
+
+def assess_failover(group: GroupStatus, snapshot: PacemakerSnapshot, context: ResourceContext) -> GroupStatus:
+    """Return the group with `failover_blocker` set if no other node could take it, or its primary, over.
+
+    If the configuration confines it to one node, which is the administrator's choice, its failover is manual instead.
+    Colocations are ignored, because the related groups would move too.
+    """
+    if group.state != "started" or group.node is None or group.kind == "fencing" or group.failover_blocker:
+        return group
+    causes = context.causes
+    names = [group.name, *dict.fromkeys(get_resource_id(item) for item in group.resources if not item.disabled)]
+    if group.instances:
+        has_scores = any(item.promotion_score is not None for item in group.placements)
+        blockers = [
+            find_placement_blocker(causes, names, item.node, promoted=True)
+            or (find_score_blocker(item.node, item.promotion_score) if has_scores else "")
+            for item in group.placements
+            if item.role == "unpromoted"
+        ]
+        if not blockers or not group.primaries:
+            return group
+    else:
+        others = [node for node in context.clone_hosts if node != group.node and not _is_excluded(causes, names, node)]
+        if not others:
+            return replace(group, takeover="manual")
+        blockers = [find_placement_blocker(causes, names, node, promoted=False) for node in others]
+    if all(blockers):
+        blocker = make_message("pcmk-failover-blocked", group=group.name, reasons=join_reasons(blockers))
+        return replace(group, failover_blocker=blocker)
+    return replace(group, failover_blocker=_check_quorum(group.name, group.node, snapshot))
+
+
+def _is_excluded(causes: StopCauses, names: Sequence[str], node: str) -> bool:
+    """True if the configuration keeps a resource off a node for good, unlike a ban or a rule on node attributes."""
+    locations = [item for name in names for item in causes.locations.get(name, ()) if item.node == node]
+    return (not causes.symmetric and not locations) or any(
+        item.score == -inf and not (item.conditional or item.until or item.id.startswith(BAN_ID_PREFIX))
+        for item in locations
+    )
+
+
+def _check_quorum(group: str, node: str, snapshot: PacemakerSnapshot) -> Message | None:
+    quorum, forecast = build_quorum(snapshot), forecast_quorum(snapshot, [node])
+    if forecast.is_kept or not quorum.needed or not quorum.quorate or quorum.mode == "ignore":
+        return None
+    return make_message("failover-no-votes", group=group, node=node, votes=forecast.votes, needed=quorum.needed)
+
+
+# -- Fencing -----------------------------------------------------------------------------------------------------------
+
+
+def has_watchdog_fencing(snapshot: PacemakerSnapshot) -> bool:
+    """True if a lost node resets itself through SBD, and Pacemaker has been told how long to wait for that."""
+    has_timeout = any(digit in snapshot.get_property("stonith-watchdog-timeout") for digit in "123456789")
+    return has_timeout and is_true(snapshot.get_property("have-watchdog"))
+
+
+def list_unfenceable_nodes(
+    snapshot: PacemakerSnapshot,
+    groups: Sequence[GroupStatus],
+    context: ResourceContext,
+    local_node: str,
+    unlisted: Collection[str],
+) -> list[str]:
+    """Return the nodes that no enabled fence device covers. A guest node is fenced by stopping its container.
+
+    Args:
+        snapshot: The state of the cluster.
+        groups: The status of all groups.
+        context: The lookup tables.
+        local_node: The name of this node.
+        unlisted: The nodes for which `stonith_admin --list` has found no device. It knows only the devices that may
+            run on this node, so it counts only for those, and only if the CIB does not name their targets.
+    """
+    if has_watchdog_fencing(snapshot):
+        return []
+    nodes = [node.get("name", "") for node in snapshot.mon.iterfind("nodes/node") if not node.get("id_as_resource")]
+    for group in groups:
+        for item in group.resources:
+            if not item.agent.startswith(STONITH_PREFIX) or item.disabled or group.target_state == "stopped":
+                continue
+            name = get_resource_id(item)
+            if (targets := _read_targets(context.definitions.get(name))) is not None:
+                nodes = [node for node in nodes if node.lower() not in targets]
+            elif find_placement_blocker(context.causes, [name, group.name], local_node, promoted=False):
+                return []
+            else:
+                nodes = [node for node in nodes if node in unlisted]
+    return nodes
+
+
+def _read_targets(device: Element | None) -> set[str] | None:
+    """Return the nodes in a device's static list, in lower case, or None if it has none (pacemaker-fenced(7))."""
+    parameters = attributes.read_values(device, "instance_attributes") if device is not None else {}
+    if parameters.get("pcmk_host_check", "static-list") != "static-list":
+        return None
+    entries = " ".join(parameters.get(name, "") for name in ("pcmk_host_list", "pcmk_host_map"))
+    return {re.split("[:=]", entry)[0] for entry in re.findall(r"[^\s,;]+", entries.lower())} or None
