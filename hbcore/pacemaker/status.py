@@ -262,11 +262,14 @@ def _build_node_alarms(
     token_s: float,
 ) -> Iterator[Alarm]:
     """Yield the alarms of lost nodes and of redundant links. `fencings` has the latest record of each node."""
+    reachable = {link.peer for link in links if link.state == "up"}
     for node in nodes:
         record = fencings.get(node.name)
         since = at - token_s if node.contact == "lost" else at
         if node.state in ("unclean", "fencing"):
             code = "pcmk-alarm-not-fenced" if record and record.state == "failed" else f"pcmk-alarm-{node.state}"
+            if code == "pcmk-alarm-unclean" and (node.contact == "self" or node.name in reachable):
+                code = "pcmk-alarm-unclean-alive"  # as after a cold start; it must not be confirmed off
             text = coded(code, node=node.name)
             yield Alarm(code=f"pcmk-node-{node.state}", text=text, since=since, subject=node.name, severity="critical")
         elif node.contact == "lost":
@@ -274,7 +277,6 @@ def _build_node_alarms(
             text = coded("pcmk-alarm-fenced" if is_fenced else "pcmk-alarm-lost", node=node.name)
             since = min(since, record.at - token_s) if is_fenced and record and record.at else since
             yield Alarm(code="alarm-lost-node", text=text, since=since, subject=node.name, severity="critical")
-    reachable = {link.peer for link in links if link.state == "up"}
     for name in dict.fromkeys(link.name for link in links):
         if peers := [
             link.peer for link in links if link.name == name and link.state != "up" and link.peer in reachable

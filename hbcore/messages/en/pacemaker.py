@@ -68,6 +68,8 @@ MESSAGES: dict[str, str] = {
     # Alarms
     "pcmk-alarm-unclean": "{node} is unreachable. Its resources are blocked until it is fenced. If you are sure that "
     "it is powered off: hbctl fence confirm {node}",
+    "pcmk-alarm-unclean-alive": "{node} is running, but the state of its resources is unknown. Pacemaker is still "
+    "starting there, has failed, or could not stop a resource. Check on {node}: systemctl status pacemaker",
     "pcmk-alarm-not-fenced": "{node} is unreachable and could not be fenced. Its resources are blocked. Details: "
     "stonith_admin --history {node}. If you are sure that it is powered off: hbctl fence confirm {node}",
     "pcmk-alarm-fencing": "{node} is being fenced, after which its resources start elsewhere. If fencing does not "

@@ -12,6 +12,7 @@ from xml.etree import ElementTree
 import pytest
 
 from hbcore.api.schema import ClusterStatus, GroupStatus
+from hbcore.messages.coded_text import coded
 from hbcore.pacemaker.cib import groups
 from tests.support.pacemaker.file_cluster import parse_xml, status_from_file
 
@@ -167,3 +168,15 @@ def test_clone_lists_its_nodes_and_instances(tmp_path: Path) -> None:
     (clone,) = make_status(tmp_path, f'<clone id="all">{DB}</clone>', history=history).groups
     assert (clone.kind, clone.nodes, clone.instances) == ("clone", ["a"], 2)
     assert {resource.name: resource.state for resource in clone.resources} == {"db@a": "started", "db@b": "stopped"}
+
+
+@pytest.mark.parametrize(("connected", "code"), [("1", "pcmk-alarm-unclean-alive"), ("0", "pcmk-alarm-unclean")])
+def test_unclean_node_is_unreachable_only_if_corosync_has_lost_it(tmp_path: Path, connected: str, code: str) -> None:
+    cib = parse_xml(CIB.format(quorum=1, tickets="", constraints="", options="", history="", resources=DB))
+    cib.findall(".//nvpair[@id='fencing']")[0].set("value", "true")
+    cib.findall("status")[0].remove(cib.findall("status/node_state[@uname='b']")[0])
+    path = tmp_path / "cib.xml"
+    path.write_text(ElementTree.tostring(cib, encoding="unicode"))
+    status = status_from_file(path, corosync={"Node ID": "1", "stats.knet.node2.link0.connected": connected})
+    (alarm,) = (alarm for alarm in status.alarms if alarm.code == "pcmk-node-unclean")
+    assert (alarm.subject, alarm.text) == ("b", coded(code, node="b"))

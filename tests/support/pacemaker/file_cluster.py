@@ -13,7 +13,7 @@ import shlex
 import shutil
 import subprocess
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 from xml.etree.ElementTree import Element
@@ -70,10 +70,10 @@ def run_tool(path: Path, *argv: str) -> str:
     return subprocess.run(argv, env=environment, capture_output=True, text=True, check=True).stdout
 
 
-def status_from_file(path: Path, mon_output: str = "") -> ClusterStatus:
+def status_from_file(path: Path, mon_output: str = "", corosync: Mapping[str, str] | None = None) -> ClusterStatus:
     """Return the status of a cluster with this CIB. crm_mon is run unless its output is given."""
     mon, cib = parse_xml(mon_output or run_tool(path, *CRM_MON_ARGV)), parse_xml(path.read_text())
-    return build_status(PacemakerSnapshot(mon, cib, {}), history.parse_operations(cib), time.time())
+    return build_status(PacemakerSnapshot(mon, cib, dict(corosync or {})), history.parse_operations(cib), time.time())
 
 
 def locate_resource(mon: Element, resource: str, role: str = "") -> list[str]:
