@@ -1,4 +1,4 @@
-"""Everyday tasks of pcs, done by keys at 80x24 on one real Pacemaker cluster and judged by Pacemaker's tools.
+"""Fifteen everyday tasks of pcs, done by keys at 80x24 on one real Pacemaker cluster and judged by Pacemaker's tools.
 
 Each docstring names the pcs command. Every test begins with the group `app` and the primary of `data` on node1. The TUI
 reports success only once a change has taken effect, so results are checked without waiting.
@@ -74,6 +74,19 @@ def open_wizard(tmux: Tmux, row: str) -> None:
     tmux.select(row)
     tmux.press("e")
     tmux.shows("^R Review")
+
+
+def turn_page(tmux: Tmux) -> None:
+    marker = re.compile(r">\d|> Starts after")
+    before = marker.findall(tmux.screen())
+    tmux.press("PageDown")
+    tmux.until(lambda screen: marker.findall(screen) not in ([], before))
+
+
+def open_policy(tmux: Tmux, group: str) -> None:
+    open_wizard(tmux, group)
+    while "Starts after" not in tmux.screen():
+        turn_page(tmux)
 
 
 def expand(tmux: Tmux, group: str) -> None:
@@ -265,6 +278,55 @@ def test_12_node_is_fenced(c: SampleCluster, tmux: Tmux) -> None:
     assert c.read_mon("fence_history/fence_event[@target='node3'][@status='success']")
     assert c.read_mon("nodes/node[@name='node3'][@online='false'][@unclean='false']")
     assert c.locate("web") in (["node1"], ["node2"])
+
+
+def test_13_timeouts_and_meta_attributes_are_changed(c: SampleCluster, tmux: Tmux) -> None:
+    """`pcs resource update RESOURCE op` and `pcs resource meta`."""
+    calls = c.read_last_call("web"), c.read_last_call("db")
+    expand(tmux, "app")
+    open_wizard(tmux, "web")
+    submit(tmux, {"Monitor every": "5s", "Restarts": "2", "Start timeout": "2m", "Monitor timeout": "45s"})
+    assert c.read_cib("primitive[@id='web']//op[@name='start'][@timeout='120s']")
+    assert c.read_cib("primitive[@id='web']//op[@name='monitor'][@interval='5s'][@timeout='45s']")
+    assert c.read_mon("node_history//resource_history[@id='web'][@migration-threshold='3']")
+
+    open_policy(tmux, "app")
+    submit(tmux, {"resource-stickiness": "500"})
+    assert c.read_values("group[@id='app']/meta_attributes") == {"resource-stickiness": "500"}
+    open_wizard(tmux, "data")
+    turn_page(tmux)
+    submit(tmux, {"Monitor primary every": "3s", "Promote timeout": "90s"})
+    assert c.read_cib("primitive[@id='db']//op[@name='promote'][@timeout='90s']")
+    until(lambda: c.read_cib("node_state[@uname='node1']//lrm_rsc_op[@id='db_monitor_3000'][@rc-code='8']"))
+    assert (c.read_last_call("web"), c.read_last_call("db")) == calls
+
+
+def test_14_resources_are_cloned_made_promotable_and_uncloned(c: SampleCluster, tmux: Tmux) -> None:
+    """`pcs resource clone`, `promotable` and `unclone`."""
+    web = c.read_last_call("web")
+    open_policy(tmux, "app")
+    submit(tmux, {"Clone": "yes", "Instances": "2"}, "start app-clone")
+    assert len(c.locate("web")) == 2 and c.read_last_call("web") == web
+    open_policy(tmux, "app-clone")
+    submit(tmux, {"Clone": "no:"})
+    assert len(c.locate("web")) == 1 and not c.read_cib("clone/group")
+
+    open_policy(tmux, "data")
+    submit(tmux, {"Clone": "yes"})
+    assert c.locate("db", "Started") == list(NODES)
+    open_policy(tmux, "data")
+    submit(tmux, {"Clone": "promotable"})
+    assert len(c.locate("db", "Promoted")) == 1 and c.locate("db") == list(NODES)
+
+    group_form.open_wizard(tmux)
+    tmux.select("Clone")
+    tmux.press("C-n")
+    tmux.shows("press / to search")
+    tmux.press("/", *"pacemaker:Stateful", "Enter")
+    tmux.shows("ocf:pacemaker:Stateful", "Monitor every")
+    submit(tmux, {}, "--clone promotable")
+    assert len(c.locate("clone-stateful", "Promoted")) == 1 and c.locate("clone-stateful") == list(NODES)
+    assert not c.read_mon("failures/failure")
 
 
 def test_15_properties_defaults_and_node_attributes_are_set(c: SampleCluster, tmux: Tmux) -> None:
