@@ -101,7 +101,7 @@ MESSAGES: dict[str, str] = {
     "persist-restored": "state is being saved to disk again",
     "persist-failed": "{node} cannot save its state to disk ({error}). Services keep running, but recent commands may "
     "be lost on restart: check the file system of /var/lib/hbcore",
-    "leaving": "hbcored is shutting down on {node}: its groups stop, and move to another node where possible",
+    "leaving": "hbcored is shutting down on {node}: groups not in maintenance stop, and move where possible",
     "group-blocked": "blocked on all nodes because a resource failed to stop on {node}. Stop the resource manually, "
     "then run `hbctl group cleanup {group}`",
     "stopping-because": "stopping: {reason}",

@@ -33,7 +33,7 @@ ends 33
    23.000  node1  drbd0: DRBD resource r0 is in sync with node2
    23.000  node2  drbd0: DRBD resource r0 is in sync with node1
    26.000  *      node1 is shut down for a reboot
-   26.000  node1  hbcored is shutting down on node1: its groups stop, and move to another node where possible
+   26.000  node1  hbcored is shutting down on node1: groups not in maintenance stop, and move where possible
    26.000  node2  hbcored was stopped on node1, so its groups can be taken over
    26.200  node2  drbd0: DRBD resource r0 has lost its connection to node1
    29.000  *      fault cleared: node1 is shut down for a reboot
