@@ -155,6 +155,11 @@ def update_incidents(
     if any(node.contact == "never" for node in status.nodes):  # this node has just started, so its view is incomplete
         return incidents, []
     active = {subject: alarms for subject, alarms in _group_by_subject(status, planned, takeovers).items() if alarms}
+    # A fenced node can rejoin before its groups run again. Its incident stays open until they do, or have their own.
+    reported = {subject for subject, incident in incidents.items() if incident.notified_by and not incident.resolved}
+    has_unreported_outage = any(
+        alarm.code in UNAVAILABLE_CODES for subject in active.keys() - reported for alarm in active[subject]
+    )
     updated: dict[str, Incident] = {}
     to_notify = []
     for subject in dict.fromkeys((*active, *incidents)):
@@ -164,7 +169,8 @@ def update_incidents(
         )
         if incident is None:
             continue
-        if not warming_up and _should_notify_resolution(incident, status, now):
+        is_recovering = has_unreported_outage and any(alarm.code in CONTACT_LOST_CODES for alarm in incident.alarms)
+        if not warming_up and not is_recovering and _should_notify_resolution(incident, status, now):
             incident = replace(incident, resolved=True)
             to_notify.append(incident)
         elif _should_notify(incident, status, now):

@@ -99,6 +99,20 @@ def test_lost_node_is_notified_once_and_resolved_once() -> None:
     )
 
 
+@pytest.mark.parametrize(
+    ("group", "expected"),
+    [("started", [("node1 - node2", True)]), ("starting", [("web", False), ("node1 - node2", True)])],
+)
+def test_lost_node_is_resolved_only_once_its_group_runs_or_is_notified(
+    group: str, expected: list[tuple[str, bool]]
+) -> None:
+    collector = IncidentCollector()
+    assert len(collector.observe(status(NODE1_DOWN, LOST_ALARM), 10)) == 1
+    assert not collector.observe(status(BOTH_UP, group="starting"), 100)
+    notifications = collector.observe(status(BOTH_UP, group=group), 3600)
+    assert [(incident.subject, incident.resolved) for _, incident in notifications] == expected
+
+
 def test_flapping_node_causes_few_notifications() -> None:
     collector = IncidentCollector()
     notifications = [
