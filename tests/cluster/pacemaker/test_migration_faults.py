@@ -232,6 +232,8 @@ def test_power_loss_at_every_step_resumes(victim: str, clusters: ReusedCluster) 
     for step in STEPS:
         cut_power_at(c, step, getattr(c, victim))
         boot_again(c, getattr(c, victim))
+        if step == "record":  # nothing has changed yet, so the command starts over and requires a healthy cluster
+            until(lambda: c.admin.run(*MIGRATE, "--dry-run"), TIMEOUT_S, 2, retry_on=(AssertionError,))
     c.admin.run(*MIGRATE)
     assert_migrated(c)
     c.wait_writing(c.node1)
