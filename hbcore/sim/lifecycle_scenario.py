@@ -453,7 +453,11 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
 
 
 def _end_maintenance(scenario: LifecycleScenario) -> bool:
-    """Turn off any maintenance, and stop the duplicates that prevent its end. Return True if a group is still in it."""
+    """Turn off any maintenance, and remove what prevents its end. Return True if a group is still in it.
+
+    The obstacles are duplicates, and another group that still runs one of its resources after an edit, so that it
+    cannot be probed (safety.md 14, rule 7).
+    """
     found = False
     for machine in scenario.world.machines:
         if machine.engine is None:
@@ -466,6 +470,8 @@ def _end_maintenance(scenario: LifecycleScenario) -> bool:
             found, group = True, state.groups[name]
             if group.phase is GroupPhase.BLOCKED:
                 machine.run_command("group-clear", "", name)
+            if group.phase is GroupPhase.PROBING and (holder := state.find_resource_holder(group)):
+                machine.run_command("group-stop", "", holder.name)
             if group.frozen and find_exit_obstacle(state, group, machine.now)[0] == DUPLICATE:
                 machine.kernel.services -= {
                     scenario.world.shared_services.get(r.name) for r in group.definition.resources

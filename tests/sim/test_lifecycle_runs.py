@@ -22,3 +22,9 @@ def test_database_never_runs_twice_and_the_cluster_converges(runs: int) -> None:
 @pytest.mark.system
 def test_cluster_converges_after_the_fencer_has_lost_its_result() -> None:
     assert lifecycle_scenario.run_seed(536).violations == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [2429, 3767])
+def test_maintenance_ends_once_the_group_that_holds_a_moved_resource_is_stopped(seed: int) -> None:
+    assert lifecycle_scenario.run_seed(seed).violations == []
