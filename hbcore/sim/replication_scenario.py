@@ -10,7 +10,8 @@ neither. The invariants D1 to D4 of `hbcore.sim.invariants.replication` hold thr
 
 The operator only ends standby and maintenance. Two more invariants apply to the last two phases:
 
-    D5  Every volume is written to again. In phase 2, that requires protection, fencing and an UpToDate replica.
+    D5  Every volume is written to again. In phase 2, that requires protection, fencing and an UpToDate replica
+        that is known to be current.
     D6  The cluster comes to rest: starts, state writes, log events and fencing all end.
 
 `python -m hbcore.sim.replication_scenario SEED` prints one run.
@@ -51,6 +52,7 @@ class ActivityChecker(MajorityChecker):
 
     active_ns = 0
     activity = ""
+    met_peer: frozenset[tuple[str, int]] = frozenset()  # the (node, incarnation) pairs that have heard another server
 
     def check_single_owner(self, machine: SimMachine, group: str) -> None:
         """Check S1, except for two nodes without fencing. Their protection gaps permit two owners, but not D1 to D3."""
@@ -59,6 +61,9 @@ class ActivityChecker(MajorityChecker):
 
     def on_step(self, machine: SimMachine, engine: Engine, effects: list[Effect]) -> None:
         super().on_step(machine, engine, effects)
+        run, peers = (machine.name, machine.kernel.incarnation), engine.state.peers
+        if run not in self.met_peer and any(peers[other.name].heard_ns for other in machine.peers if other.replicas):
+            self.met_peer |= {run}
         for effect in effects:
             if (
                 isinstance(effect, PersistState | LogEvent | OutdateReplica)
@@ -250,7 +255,7 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
     _repair(world, dead_server, cut_replication=dead_server is None)
     if rng.chance(0.4):
         world.schedule(rng.duration_ns(0, 8_000), rng.choice(servers).kill_daemon)
-    _settle(world, checker, _can_recover_alone)
+    _settle(world, checker, partial(_can_recover_alone, checker))
     repair_ns = world.now - world.started_ns
     _repair(world, None, cut_replication=False)
     _settle(world, checker, lambda volume: not world.has_split_brain(volume.group))
@@ -279,13 +284,23 @@ def _repair(world: SimWorld, dead_server: SimMachine | None, *, cut_replication:
         faults.inject(world, FaultSpec(0, "replication"))
 
 
-def _can_recover_alone(volume: SimVolume) -> bool:
-    """True if the volume must be served despite the lasting fault, because a replica is known to be current."""
+def _can_recover_alone(checker: ActivityChecker, volume: SimVolume) -> bool:
+    """True if the volume must be served despite the lasting fault, because a replica is known to be current.
+
+    An hbcored that has not heard its peer since it started cannot know that the peer is protected. It promotes a
+    replica only if the metadata excludes the peer (safety.md 13).
+    """
+    current = (replica for replica in volume.replicas if replica.state.disk is DiskState.UP_TO_DATE)
     return (
         bool(volume.world.config.fencing)
         and not volume.stale_data_accepted
         and all(replica.protected for replica in volume.replicas)
-        and any(replica.state.disk is DiskState.UP_TO_DATE for replica in volume.replicas)
+        and any(
+            replica.primary
+            or replica.state.is_peer_excluded
+            or (replica.machine.name, replica.machine.kernel.incarnation) in checker.met_peer
+            for replica in current
+        )
     )
 
 

@@ -43,6 +43,11 @@ def test_no_write_is_lost_and_the_cluster_recovers(seeds: range) -> None:
     assert {result.seed: result.violations[0] for result in results if result.violations} == {}
 
 
+@pytest.mark.slow
+def test_hbcored_that_started_after_the_loss_of_its_peer_need_not_promote() -> None:
+    assert replication_scenario.run_seed(539).violations == []
+
+
 def test_promoting_a_stale_replica_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(replication_rules, "find_promotion_blocker", lambda _: "")
     monkeypatch.setattr(replication_rules, "must_outdate", lambda *_, **__: False)
