@@ -25,6 +25,8 @@ from functools import partial
 from msgspec.structs import replace
 
 from hbcore.engine.engine import Engine
+from hbcore.engine.policy.fencing import AGENT_CALLS_PER_DEVICE
+from hbcore.engine.state import FENCING_OVERRIDE
 from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef, StaleData, Timing
 from hbcore.model.effects import Effect, FenceNode, LogEvent, OutdateReplica, PersistState, RunOperation
 from hbcore.model.replication import DiskState
@@ -305,9 +307,17 @@ def _can_recover_alone(checker: ActivityChecker, volume: SimVolume) -> bool:
 
 
 def _settle(world: SimWorld, checker: ActivityChecker, must_write: Callable[[SimVolume], bool]) -> None:
-    """Run until the volumes that `must_write` selects are written to (D5) and the cluster is at rest (D6)."""
-    checker.active_ns = world.now
-    for _ in range(0 if checker.violations else SETTLE_TIMEOUT_S):
+    """Run until the volumes that `must_write` selects are written to (D5) and the cluster is at rest (D6).
+
+    The time limit is suspended while a node waits for the result of a fence whose fencer is off, but no longer than
+    the announcement of that fence lasts (safety.md 12, rule 6).
+    """
+    checker.active_ns, waited_s = world.now, 0
+    expiry_ns = max((AGENT_CALLS_PER_DEVICE * device.timeout_ns for device in world.config.fencing), default=0)
+    for _ in range(0 if checker.violations else SETTLE_TIMEOUT_S + expiry_ns // SECOND):
+        if waited_s >= SETTLE_TIMEOUT_S:
+            break
+        waited_s += not any(map(_awaits_lost_fencer, world.machines))
         in_maintenance = _end_overrides(world)
         world.run(1)
         idle = [v for v in world.volumes.values() if must_write(v) and world.now - v.written_ns > SECOND]
@@ -319,6 +329,12 @@ def _settle(world: SimWorld, checker: ActivityChecker, must_write: Callable[[Sim
         checker._record_violation("D6", "", f"the cluster does not come to rest: {checker.activity}")
     elif not in_maintenance or all(machine.powered for machine in world.machines):  # its end needs every server
         checker._record_violation("D5", idle[0].group, f"{idle[0].name} is not written to: {checker.describe_state()}")
+
+
+def _awaits_lost_fencer(machine: SimMachine) -> bool:
+    """True if a node that is now off has announced that it is fencing this one."""
+    fencer = machine.engine.state.overrides.value(FENCING_OVERRIDE, machine.name) if machine.engine else ""
+    return any(other.name == fencer and not other.powered for other in machine.peers)
 
 
 def _end_overrides(world: SimWorld) -> bool:

@@ -48,6 +48,11 @@ def test_hbcored_that_started_after_the_loss_of_its_peer_need_not_promote() -> N
     assert replication_scenario.run_seed(539).violations == []
 
 
+@pytest.mark.slow
+def test_target_of_a_lost_fencer_takes_over_when_the_announcement_expires() -> None:
+    assert replication_scenario.run_seed(443).violations == []
+
+
 def test_promoting_a_stale_replica_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(replication_rules, "find_promotion_blocker", lambda _: "")
     monkeypatch.setattr(replication_rules, "must_outdate", lambda *_, **__: False)

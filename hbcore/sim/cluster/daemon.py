@@ -67,6 +67,7 @@ FOREIGN_HOST_KEY, FOREIGN_MAC = "a foreign machine", b"\x02\0\0\0\0\x66"
 GATEWAY_MAC = b"\x02\0\0\0\0\xfe"
 STATUS_CHECK_NS = MS
 HOST_INSPECTION_NS = 5 * MS  # the time to read the interfaces again
+CLOCK_POLL_NS = 5 * SECOND  # between two readings of the wall clock
 POWER_OFF_DELAY_NS, POWER_ON_DELAY_NS = 800 * MS, 2 * SECOND  # the delays of a fence device
 
 
@@ -114,7 +115,7 @@ class SimDaemon:
         self.due_ns = NEVER
         self.event_queue: deque[Event] = deque()
         self.pulse_messages: deque[PublishReport | SetLeases | ReportEvidence] = deque()
-        self._command_id = 0
+        self._command_id = self._clock_due_ns = 0
         self._canceled_fences: set[str] = set()  # nodes whose fencing was canceled
         self._hooks = HookChecker()
         self.drbd = SimDrbdDriver(self)
@@ -164,6 +165,8 @@ class SimDaemon:
     def step(self) -> None:
         """Pass all queued events to the engine and execute the resulting effects."""
         machine = self.machine
+        if machine.now >= self._clock_due_ns:
+            self._poll_wall_clock()
         events = tuple(self.event_queue)
         self.event_queue.clear()
         effects = self.engine.step(machine.now, *events)
@@ -184,6 +187,13 @@ class SimDaemon:
         if self._inspected_groups != self.engine.definitions:
             self._inspected_groups = self.engine.definitions
             self.inspect_host()
+
+    def _poll_wall_clock(self) -> None:
+        """Report the wall clock, as hbcored does periodically, if that makes an override expire."""
+        state, now_ns = self.engine.state, self.machine.now
+        self._clock_due_ns = now_ns + CLOCK_POLL_NS
+        if any(one.value and 0 < one.expires_s <= state.unix_s(now_ns) for one in state.overrides.all()):
+            self.event_queue.appendleft(WallClockRead(now_ns + state.wall_offset_ns))
 
     def inspect_host(self) -> None:
         self._schedule(HOST_INSPECTION_NS, lambda: self.send_events(self._read_interfaces()))
