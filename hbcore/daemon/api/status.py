@@ -372,7 +372,8 @@ def _build_group(
     }
     if stage := _maintenance_stage(state, group, now_ns):
         code, _, args = _describe_maintenance(state, group, now_ns)
-        fields |= {"maintenance": stage, "reasons": [make_message(code, **args)], "failover_blocker": None}
+        reasons = [make_message(code, **args), *_explain_resource_holder(state, group)]
+        fields |= {"maintenance": stage, "reasons": reasons, "failover_blocker": None}
         if group.frozen and stage != "pending":
             fields |= {"state": "maintenance", "node": holder or None}
     return fields
@@ -594,6 +595,13 @@ def _explain_missing_replica(state: EngineState, group: Group, inputs: StatusInp
     return make_message(f"why-{code}", **group_message_args(state, group, inputs.failures, now_ns, peer))
 
 
+def _explain_resource_holder(state: EngineState, group: Group) -> list[Message]:
+    """Return the message that names another group which keeps this one from being probed here, if there is one."""
+    if group.phase is GroupPhase.PROBING and (holder := state.find_resource_holder(group)):
+        return [make_message("why-resource-held", holder=holder.definition.display_name, node=state.node_name)]
+    return []
+
+
 def _explain_group(state: EngineState, group: Group, location: str, inputs: StatusInputs, now_ns: int) -> list[Message]:
     """Return the messages that explain why the group runs on this node, or why it does not."""
     args = _message_args(state, group, inputs, now_ns)
@@ -607,8 +615,8 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
             *stop_errors,
             make_message("stopping-because", reason=coded(f"why-{group.lifecycle.stop_reason[0]}", **args), **args),
         ]
-    if group.phase is GroupPhase.PROBING and (holder := state.find_resource_holder(group)):
-        return [make_message("why-resource-held", holder=holder.definition.display_name, node=state.node_name)]
+    if held := _explain_resource_holder(state, group):
+        return held
     configured = next((g for g in state.config.groups if g.name == group.name), group.definition)
     deferred = (
         [make_message("why-change-deferred", **args)] if configured.resources != group.definition.resources else []
