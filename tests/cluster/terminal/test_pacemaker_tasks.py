@@ -225,6 +225,9 @@ def test_08_group_is_created_and_deleted(c: SampleCluster, tmux: Tmux) -> None:
 
 def test_09_parameter_is_changed_with_a_reload(c: SampleCluster, tmux: Tmux) -> None:
     """`pcs resource update RESOURCE NAME=VALUE`."""
+    # Pacemaker cannot reload a resource that a probe found running, as after the cleanup of an earlier test's failure.
+    c.run("crm_resource --resource web --restart")
+    c.settle()
     disk, web = c.read_last_call("disk"), c.read_last_call("web")
     expand(tmux, "app")
     open_wizard(tmux, "web")
