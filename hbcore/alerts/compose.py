@@ -130,8 +130,9 @@ def _format_group_line(group: GroupStatus) -> str:
     reason = group.reasons[0].coded if group.reasons else coded("alert-no-reason")
     if group.target_state == "stopped":
         code = "alert-stopped"
-    elif group.state == "unknown" and group.node:
+    elif group.state == "unknown" and group.nodes:
         code = "alert-group-unknown"
     else:
         code = {"started": "alert-group-running", "starting": "alert-group-starting"}.get(group.state, "alert-down")
-    return coded(code, group=group.display_name, node=group.node or ", ".join(group.nodes) or "-", reason=reason)
+    nodes = dict.fromkeys(instance.node for instance in group.placements if instance.state == group.state)
+    return coded(code, group=group.display_name, node=group.node or ", ".join(nodes) or "-", reason=reason)

@@ -240,7 +240,8 @@ def _add_instances(group: GroupStatus, item: Element, context: ResourceContext) 
     is_wanted = group.target_state == "started"
     resources = [replace(member, disabled=member.disabled and is_wanted) for member in _number_duplicates(resources)]
     started = [placement for placement in placements if placement.state == "started"]
-    nodes = [p.node for p in placements if p.role == "promoted"] or list(dict.fromkeys(p.node for p in placements))
+    serving = [placement for placement in placements if placement.role == "promoted"] or placements
+    nodes = list(dict.fromkeys(placement.node for placement in serving))
     reasons = [member.reasons[0] for member in resources if not member.node and member.reasons]
     group = replace(
         group,
@@ -252,6 +253,8 @@ def _add_instances(group: GroupStatus, item: Element, context: ResourceContext) 
         resources=resources,
         target_state=group.target_state if wanted else "stopped",
     )
+    if serving and all(placement.state == "unknown" and _is_lost(placement.node, context) for placement in serving):
+        return replace(group, state="unknown", reasons=[make_message("pcmk-why-unclean", node=nodes[0])]), []
     if not started:
         return replace(group, reasons=[_explain_no_instance(group, context, reasons)] if reasons else []), []
     alarms = []
@@ -328,6 +331,8 @@ def _build_placement(
     elements = list(instance.iter("resource"))
     is_complete = all(member.state == "started" or member.disabled for member in members)
     state = _combine_states([member for member in members if member.node], "started" if is_complete else "stopped")
+    if state == "started" and _is_lost(host, context):
+        state = "unknown"
     if not is_promotable:
         return CloneInstance(node=host, state=state)
     # In a cloned group, all members must be promoted. In a bundle, only the resource in the container can be.

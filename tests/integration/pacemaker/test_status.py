@@ -180,3 +180,21 @@ def test_unclean_node_is_unreachable_only_if_corosync_has_lost_it(tmp_path: Path
     status = status_from_file(path, corosync={"Node ID": "1", "stats.knet.node2.link0.connected": connected})
     (alarm,) = (alarm for alarm in status.alarms if alarm.code == "pcmk-node-unclean")
     assert (alarm.subject, alarm.text) == ("b", coded(code, node="b"))
+
+
+@pytest.mark.parametrize(("task", "state"), [("start", "started"), ("promote", "unknown")], ids=["clone", "primary"])
+def test_instance_on_an_unfenced_lost_node_is_unknown(tmp_path: Path, task: str, state: str) -> None:
+    clone = f'<clone id="all">{meta("promotable", str(task == "promote").lower())}{DB}</clone>'
+    history = HISTORY.format(id="db", task=task, code=0, why="")
+    cib = parse_xml(CIB.format(quorum=1, tickets="", constraints="", options="", history=history, resources=clone))
+    cib.findall(".//nvpair[@id='fencing']")[0].set("value", "true")
+    lost, survivor = cib.findall("status/node_state")
+    lost.attrib |= {"in_ccm": "false", "crmd": "offline"}
+    replica = HISTORY.format(id="db", task="start", code=0, why="")
+    survivor.append(parse_xml(f'<lrm id="2"><lrm_resources>{replica}</lrm_resources></lrm>'))
+    cib.set("dc-uuid", "2")
+    path = tmp_path / "cib.xml"
+    path.write_text(ElementTree.tostring(cib, encoding="unicode"))
+    (group,) = status_from_file(path).groups
+    assert {instance.node: instance.state for instance in group.placements} == {"a": "unknown", "b": "started"}
+    assert group.state == state

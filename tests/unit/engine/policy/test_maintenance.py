@@ -461,7 +461,8 @@ def test_status_names_the_group_whose_moved_resource_prevents_the_exit() -> None
     world.run(0.5)
     assert other.run_command("maintenance-off") == ""
     world.run(0.5)
-    assert (status := status_of(owner)) is not None
+    status = status_of(owner)
+    assert status is not None
     reasons = {group.name: [reason.code for reason in group.reasons] for group in status.groups}
     assert reasons["second"] == ["maintenance-probing", "why-resource-held"]
     assert other.run_command("group-stop", "", "first") == ""
