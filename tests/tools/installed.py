@@ -27,7 +27,7 @@ MIRROR = "http://deb.debian.org/debian"
 BASE_PACKAGES = "systemd-sysv,dbus,iproute2,procps,ca-certificates,apache2,openssh-server,openssh-client"
 MAIN_PID = "systemctl show -P MainPID hbcored"
 Reporter = Callable[[str], None]
-UPGRADE_VERSION = f"{__version__}.999"  # later than any build of this tree, for dpkg and for rpm
+UPGRADE_VERSION = f"{__version__}.999999"  # rpm compares the last part with the build number in VERSION+BUILD
 ALARM_CODES = {"peer-lost", "peer-one-way", "peer-restarted", "taken-over", "moving", "claiming", "lapsed"}
 
 # Fetches the page continuously until stdin is closed, then prints its statistics.
@@ -190,8 +190,11 @@ def check_install(
     print(node1.run(f"hbctl cluster setup node1 node2 --address {VIP} --service apache2 --yes"))
     assert network.fetch_page()
     report(f"time from `hbctl cluster setup` to the first page: {time.monotonic() - installed:.0f} s")
-    for system in pair:
-        system.shut_down()
+    node1.shut_down()
+    wait_until(network.fetch_page, "the failover after node1 has shut down", 30)
+    assert "stop-failed" not in node2.run("hbctl events --limit 1000 --json")
+    report("the page is served by node2 after node1 has shut down")
+    node2.shut_down()
     for system in pair:
         system.boot()
     wait_until(network.fetch_page, "a page after the reboot of both nodes")
