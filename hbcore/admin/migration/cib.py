@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import copy
-import time
 from collections.abc import Collection, Mapping, Sequence
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
@@ -21,7 +20,7 @@ from hbcore.pacemaker import history, planner, snapshot, tools
 from hbcore.pacemaker.cib import attributes
 from hbcore.pacemaker.cib.attributes import MIGRATION_PASSIVE, MIGRATION_PROPERTY, SettingScope
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
-from hbcore.pacemaker.status import Observation, build_status
+from hbcore.pacemaker.status import Observation
 
 # dc-deadtime delays the first election, so that a node that is late is not fenced. A passive cluster fences nobody.
 PASSIVE_PROPERTIES = {
@@ -51,9 +50,7 @@ def read_live() -> Element | None:
 
 
 def observe() -> Observation:
-    state = asyncio.run(snapshot.capture())
-    operations = history.parse_operations(state.cib)
-    return Observation(state, operations, build_status(state, operations, time.time()))
+    return Observation.from_snapshot(asyncio.run(snapshot.capture()))
 
 
 def get_property(cib: Element, name: str) -> str:

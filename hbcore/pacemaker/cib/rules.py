@@ -1,7 +1,7 @@
 """Evaluate the rules of location constraints ("Pacemaker Explained", chapter "Rules").
 
 The results only explain what the scheduler has decided. A rule that cannot be evaluated here, such as one with a
-`date_spec`, counts as not matching, so that it is never blamed wrongly.
+`date_spec`, counts as not matching, so it is not reported as the cause.
 """
 
 from __future__ import annotations

@@ -63,7 +63,7 @@ STALL_EFFECTS = (
     Metric("outage", "Outage", "s"),
 )
 
-# For each README: the words that its cells are made of, and the generated rows by label.
+# For each README: the translated phrases for its cells, and the generated rows by label.
 README_TABLES = {
     ROOT / "README.md": (
         {"absent": "not applicable", "unmeasured": "not measured", "tuned": "tuned: {}", "separator": "; "},
