@@ -27,6 +27,8 @@ LDIRECTORD, IPVSADM = "ldirectord", "ipvsadm"
 LVS_SYNC_DAEMON_SWAP, NO_DIRECTOR_FILE = "LVSSyncDaemonSwap", Path("/dev/null")
 DRBDADM = Path("/sbin/drbdadm")  # stands for the built-in agent; `hbcore.drbd` searches for the program itself
 IPVSADM_RULE_FILES = ("/etc/sysconfig/ipvsadm", "/etc/ipvsadm.rules")  # the defaults of Red Hat and Debian
+DROP_IN_DIR = Path("/run/systemd/system")  # cleared by a reboot, which also stops the units
+DROP_IN_NAME = "50-hbcored.conf"  # see `hbcore.agents.systemd`
 UNIT_DIRS = tuple(  # systemd.unit(5), "Unit File Load Path"
     Path(path)
     for path in (
@@ -199,6 +201,11 @@ def _find_systemd_unit(resource: Resource, paths: AgentPaths) -> ResolvedAgent |
                 return ResolvedAgent(AgentClass.SYSTEMD, directory / name, (), unit)
     suggestion = _suggest_unit(unit.rpartition(".")[0].partition("@")[0], paths.unit_dirs)
     return MissingAgent("unit-missing", unit, suggestion=suggestion)
+
+
+def list_drop_ins() -> dict[str, Path]:
+    """Return the drop-in of each unit that hbcored has put under the cluster's control."""
+    return {path.parent.stem: path for path in DROP_IN_DIR.glob(f"*.d/{DROP_IN_NAME}")}
 
 
 FINDERS: dict[str, Callable[[Resource, AgentPaths], ResolvedAgent | MissingAgent]] = {

@@ -11,7 +11,7 @@ import contextlib
 import os
 import signal
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from hbcore.agents import ocf, orphans, output
 from hbcore.agents.exit_status import AgentClass
-from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent
+from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent, list_drop_ins
 from hbcore.agents.orphans import HungOperation
 from hbcore.agents.output import OutputRecord, OutputStore, encode_tail
 from hbcore.agents.script import ScriptResult, ScriptRun, build_environment
@@ -284,6 +284,11 @@ class ResourceRunner:
                 operation, *service = orphan.labels
                 self._hung.setdefault(tuple(service), []).append(HungOperation(operation, orphan.survivors))
         return len(killed)
+
+    async def release_unused_units(self, resources: Iterable[Resource]) -> None:
+        """Return every systemd unit that is not among `resources` to systemd's control."""
+        if unused := list_drop_ins().keys() - {resource.kind for resource in resources if resource.agent == "systemd"}:
+            await self._get_systemd().remove_drop_ins(unused)
 
     def trim_output_files(self) -> None:
         """Empty the output files that exceed `output.MAX_FILE_BYTES`.

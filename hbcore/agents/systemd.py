@@ -2,7 +2,7 @@
 
 Before a unit is started, a drop-in puts it under the cluster's control. The drop-in disables automatic restarts, and
 makes systemd stop the unit only after hbcored at shutdown, so that hbcored can stop resources in group order
-(systemd.unit(5), Before=).
+(systemd.unit(5), Before=). It is removed when the unit is no longer a resource.
 
 The outcome is UNKNOWN if systemd does not reply in time, or if it has given up on a unit that still has a process
 hanging in the kernel. A D-Bus signal is accepted only from systemd, because any local user can send signals on the
@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +22,7 @@ from dbus_fast.aio import MessageBus
 from dbus_fast.errors import DBusError
 
 from hbcore.agents import exit_status, orphans
+from hbcore.agents.lookup import DROP_IN_DIR, DROP_IN_NAME
 from hbcore.agents.output import summarize_output
 from hbcore.model.events import OperationOutcome
 
@@ -29,8 +30,6 @@ SYSTEMD_NAME = "org.freedesktop.systemd1"
 MANAGER_INTERFACE = f"{SYSTEMD_NAME}.Manager"
 MANAGER_PATH = "/org/freedesktop/systemd1"
 DBUS_NAME = "org.freedesktop.DBus"  # the bus daemon; no client can send under this name
-DROP_IN_DIR = Path("/run/systemd/system")  # cleared by a reboot, which also stops the units
-DROP_IN_NAME = "50-hbcored.conf"
 DROP_IN_UNIT_SECTION = """# Written by hbcored, which starts, monitors and stops this unit.
 [Unit]
 Before=hbcored.service
@@ -90,6 +89,14 @@ class SystemdDriver:
             return error_outcome, "unit-refused", {"unit": unit, "operation": operation, "reason": str(error.text)}
         except (OSError, EOFError) as error:
             return error_outcome, "systemd-unreachable", {"unit": unit, "reason": str(error) or type(error).__name__}
+
+    async def remove_drop_ins(self, units: Iterable[str]) -> None:
+        """Return units to systemd's control. Errors are ignored, because the next reboot has the same effect."""
+        for unit in units:
+            with contextlib.suppress(OSError):
+                (self._drop_in_dir / f"{unit}.d" / DROP_IN_NAME).unlink()
+        with contextlib.suppress(DBusError, OSError, EOFError):
+            await self._call(MANAGER_PATH, MANAGER_INTERFACE, "Reload", "", [])
 
     def close(self) -> None:
         if self._bus is not None:
@@ -188,7 +195,7 @@ class SystemdDriver:
     async def _install_drop_in(self, unit: str) -> None:
         """Write the unit's drop-in and reload systemd, unless the drop-in is up to date.
 
-        It is never removed, because every change requires a reload.
+        A stop does not remove it, because every change requires a reload, which would delay a switchover.
         """
         path = self._drop_in_dir / f"{unit}.d" / DROP_IN_NAME
         text = DROP_IN_UNIT_SECTION + (DROP_IN_SERVICE_SECTION if unit.endswith(".service") else "")

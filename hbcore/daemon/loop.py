@@ -333,6 +333,7 @@ class DaemonLoop:
             self._interfaces.run_scheduled_refreshes(),
             self._load_past_events(),
             self._run_housekeeping(),
+            self._release_unused_units(),
             self._diagnose_links(),
             self._network.resetter.watch(),
             self._disk.watch(),
@@ -405,6 +406,14 @@ class DaemonLoop:
                 polled_at = self._loop.time()
                 await self._interfaces.refresh()
                 self._event_log.flush_suppressed()
+
+    async def _release_unused_units(self) -> None:
+        """Release the systemd units of removed resources. A running group keeps its old definition until it stops."""
+        state = self._engine.state
+        while not state.is_witness:
+            definitions = (definition for group in state.groups.values() for definition in group.definitions)
+            await self._runner.release_unused_units(r for definition in definitions for r in definition.resources)
+            await sleep_until_tick(HOST_POLL_INTERVAL_S)
 
     def _report_alarms(self) -> None:
         """Update the summary of this node's alarms that its heartbeats carry."""

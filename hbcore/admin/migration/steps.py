@@ -20,7 +20,7 @@ from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.install import components, files
 from hbcore.admin.migration import cib, preflight, sequence, storage
 from hbcore.admin.migration.preflight import PACEMAKER_UNITS
-from hbcore.agents import systemd
+from hbcore.agents.lookup import list_drop_ins
 from hbcore.api.analysis.health import evaluate_health, find_group_problems
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.migration import (
@@ -232,7 +232,7 @@ def _release_addresses(node: str, config: ClusterConfig) -> None:
 
 def _order_units_before_pacemaker() -> None:
     """Keep systemd from stopping a unit before Pacemaker at shutdown. Pacemaker does that only when it starts one."""
-    paths = list(systemd.DROP_IN_DIR.glob(f"*.d/{systemd.DROP_IN_NAME}"))
+    paths = list_drop_ins().values()
     for path in paths:  # hbcored rewrites the file when it next starts the unit
         before = f"Before={service.UNIT_NAME}"
         path.write_text(path.read_text().replace(f"{before}\n", f"{before} {PACEMAKER_UNITS[1]}\n"))

@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from hbcore.daemon.loop import HOST_POLL_INTERVAL_S
 from tests.support.cluster.containers import NET, VIP, Container
 from tests.support.cluster.queries import until
 from tests.support.cluster.workstation import (
@@ -188,3 +189,20 @@ def test_witness_votes_and_keeps_its_own_services(admin: Workstation) -> None:
     assert admin.network.fetch_page() == "node1" and node1.status()["quorum"]["votes"] == 3
     assert witness.run("systemctl is-enabled apache2; systemctl is-active apache2").split() == ["enabled", "active"]
     assert not admin.run_json(*SETUP, "--witness", "node3")["changed"]
+
+
+@pytest.mark.slow
+def test_unit_that_is_replaced_with_its_init_script_returns_to_systemd(admin: Workstation) -> None:
+    """The script calls systemctl, which would wait for hbcored to exit if the unit were still ordered before it."""
+    node1, _ = admin.add_server(), admin.add_server()
+    policy = "systemctl show --property=Restart --value apache2"
+    original = node1.run(policy)
+    admin.run(*SETUP, "--yes")
+    assert node1.run(policy) == "no\n" != original
+    node1.run("hbctl resource remove systemd:apache2 --yes && hbctl resource add apache2 apache2 --yes")
+    time.sleep(HOST_POLL_INTERVAL_S)
+    assert node1.run(policy) == "no\n"  # the group still runs with its old definition
+    node1.run("hbctl group stop apache2 --yes && hbctl group start apache2 --yes")
+    until(lambda: node1.run(policy) == original and admin.network.fetch_page() == "node1", 60)
+    node1.run("timeout 30 systemctl stop hbcored")
+    assert node1.run("systemctl is-active apache2", check=False) == "inactive\n"

@@ -10,7 +10,8 @@ import pytest
 from dbus_fast import Message
 from dbus_fast.aio import MessageBus
 
-from hbcore.agents.systemd import DBUS_NAME, DROP_IN_NAME, MANAGER_PATH, SYSTEMD_NAME, SystemdDriver
+from hbcore.agents.lookup import DROP_IN_NAME
+from hbcore.agents.systemd import DBUS_NAME, MANAGER_PATH, SYSTEMD_NAME, SystemdDriver
 from hbcore.model.events import OperationOutcome
 from tests.support.agents.fake_systemd import UNIT, FakeSystemd, address, job_removed_signal, there, units
 
