@@ -108,6 +108,7 @@ class StoredGroup(Struct, frozen=True):
     frozen: bool = False  # see Group.frozen
     unconfirmed_resources: tuple[str, ...] = ()  # see ResourceState.unconfirmed
     peer_protected: bool = False  # see Replica.peer_protected; ignored after a restart of hbcored
+    unverified_replicas: tuple[str, ...] = ()  # see Replica.unverified
 
 
 class StoredConfirmation(Struct, frozen=True):

@@ -223,6 +223,7 @@ class Group:
             frozen=self.frozen,
             unconfirmed_resources=tuple(entry.resource.name for entry in self.lifecycle.resources if entry.unconfirmed),
             peer_protected=any(replica.peer_protected for replica in self.replicas),
+            unverified_replicas=tuple(replica.name for replica in self.replicas if replica.unverified),
         )
 
     def restore(self, stored: StoredGroup, *, resumed: bool) -> None:
@@ -246,6 +247,8 @@ class Group:
             self.use_definition(self.adapt_definition(stored.active_definition, self.configured))
         for entry in self.lifecycle.resources:
             entry.unconfirmed = entry.resource.name in stored.unconfirmed_resources
+        for replica in self.replicas:
+            replica.unverified = replica.name in stored.unverified_replicas
         if stored.frozen:
             self.lifecycle.enter_phase(GroupPhase.MAINTENANCE, 0)
         if resumed:

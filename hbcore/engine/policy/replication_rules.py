@@ -147,7 +147,7 @@ def must_outdate(inputs: ReplicaInputs, *, asked: bool) -> bool:
     """True if this node must mark its disk as outdated. `asked` means that the peer's handler waits for that.
 
     A replica that is disconnected while its peer runs the group does so unasked, because it is missing writes even if
-    the peer has no handler. So does an unverified one, because a restarted daemon would take it for UpToDate.
+    the peer has no handler. So does an unverified one, because DRBD itself would let it be promoted.
     """
     replica = inputs.replica
     if replica.primary or replica.connected:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.engine.engine import Engine
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.replicas import Replica
@@ -14,7 +15,7 @@ from hbcore.engine.policy.replication import ASK, DONE, OUTDATE_OVERRIDE
 from hbcore.engine.policy.replication_rules import select_promotion_mode
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import SECOND, AllFail, CheckDef, CheckKind, FenceDevice, StaleData, Timing
-from hbcore.model.effects import RunOperation
+from hbcore.model.effects import OutdateReplica, RunOperation
 from hbcore.model.events import ExclusionRequested, OperationOutcome, OutdateFinished, ReplicaChanged
 from hbcore.model.replication import DiskState, ExclusionResult, PromotionMode, ReplicaState
 from hbcore.sim.cluster.daemon import AgentBehavior
@@ -202,7 +203,7 @@ def test_failed_reading_does_not_verify_a_disk() -> None:
     assert replica.unverified and replica.state.disk is DiskState.CONSISTENT
 
 
-def test_unverified_disk_is_outdated_so_that_a_restarted_daemon_does_not_trust_it() -> None:
+def test_unverified_disk_is_outdated_when_the_connection_ends() -> None:
     sim = ReplicatedSim(replicated_config())
     sim.lose(1)
     sim.until(lambda: not sim.group(2).replicas[0].state.connected)
@@ -210,6 +211,22 @@ def test_unverified_disk_is_outdated_so_that_a_restarted_daemon_does_not_trust_i
     for state in (ReplicaState(DiskState.OUTDATED), upgraded, sim.drbd(2).state):
         sim.node(2).send_event(ReplicaChanged(VOLUME, state))
     sim.until(lambda: sim.drbd(2).disk is DiskState.OUTDATED, 1)
+
+
+@pytest.mark.rule("R5")
+@pytest.mark.parametrize("resumed", [True, False], ids=["reload", "restart"])
+def test_disk_stays_unverified_if_the_connection_ends_while_hbcored_is_down(resumed: bool) -> None:
+    sim = ReplicatedSim(replicated_config())
+    sim.lose(1)
+    sim.until(lambda: not sim.group(2).replicas[0].state.connected)
+    upgraded = ReplicaState(DiskState.UP_TO_DATE, DiskState.DISKLESS, connected=True)
+    for state in (ReplicaState(DiskState.OUTDATED), upgraded):
+        sim.node(2).send_event(ReplicaChanged(VOLUME, state))
+    successor = Engine(sim.node(2).config, "node2", sim.state(2).to_stored(), SECOND, resumed=resumed)
+    effects = successor.step(SECOND, ReplicaChanged(VOLUME, ReplicaState(DiskState.UP_TO_DATE)))
+    ((_, replica),) = replication.iter_replicas(successor.state)
+    assert replica.state.disk is DiskState.CONSISTENT
+    assert any(isinstance(effect, OutdateReplica) for effect in effects)
 
 
 def test_only_copy_is_not_outdated_because_a_primary_without_a_disk_runs_the_group() -> None:
