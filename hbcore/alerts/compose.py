@@ -128,10 +128,12 @@ def _format_group_lines(incident: Incident, status: ClusterStatus) -> Iterator[s
 
 def _format_group_line(group: GroupStatus) -> str:
     reason = group.reasons[0].coded if group.reasons else coded("alert-no-reason")
-    if group.target_state == "stopped":
-        code = "alert-stopped"
-    elif group.state == "unknown" and group.nodes:
+    if group.state == "maintenance" and group.reasons:  # only the reason says whether it runs, and it names the group
+        return coded("full-stop", text=reason)
+    if (group.state == "unknown" and group.nodes) or (group.state in ("stopping", "blocked") and group.node):
         code = "alert-group-unknown"
+    elif group.target_state == "stopped":
+        code = "alert-stopped"
     else:
         code = {"started": "alert-group-running", "starting": "alert-group-starting"}.get(group.state, "alert-down")
     nodes = dict.fromkeys(instance.node for instance in group.placements if instance.state == group.state)

@@ -268,6 +268,24 @@ def test_message_gives_the_cause_before_the_service_impact() -> None:
     assert message.lines[0].startswith("Since ") and message.lines[1].startswith("web is not running")
 
 
+@pytest.mark.parametrize("target_state", ["started", "stopped"])
+@pytest.mark.parametrize(
+    ("state", "expected"),
+    [
+        ("maintenance", "the reason."),
+        ("blocked", "web may still be running on node2: the reason."),
+        ("stopping", "web may still be running on node2: the reason."),
+    ],
+)
+def test_group_that_may_be_running_is_not_reported_as_down(state: str, target_state: str, expected: str) -> None:
+    """The recipient might otherwise start the service on another node."""
+    current = status(NODE1_DOWN, LOST_ALARM, group=state)
+    ((_, notification),) = IncidentCollector().observe(status(NODE1_DOWN, LOST_ALARM), 5)
+    changes: dict[str, object] = {"reasons": [Message(code="reason", text="the reason")], "target_state": target_state}
+    current.groups[0] = msgspec.structs.replace(current.groups[0], **changes)
+    assert compose_alert(notification, current).lines[1] == expected
+
+
 def test_queued_messages_are_merged_into_one() -> None:
     messages = [AlertMessage(str(n), f"title {n}", (f"line {n}",), 1000.0, delayed=n == 0) for n in range(3)]
     title, text = delivery.merge_messages(messages, 7, 1120.0)
