@@ -222,7 +222,7 @@ FAULTS = [
           command=("hbctl", "doctor"), undo=UNBLOCK),
     Fault("port", "keepalived is also running.", "cp /bin/sleep /run/keepalived; /run/keepalived 900 >/dev/null 2>&1 &",
           "keepalived"),
-    Fault("port", "The control socket is deleted.", "rm /run/hbcore/hbcore.sock", "hbcore.sock"),
+    Fault("port", "The control socket is deleted. It is back within 5 s.", "rm /run/hbcore/hbcore.sock", "hbcore.sock"),
 ]  # fmt: skip
 
 

@@ -17,6 +17,7 @@ from pathlib import Path
 import msgspec
 
 from hbcore.api.backend import ClusterBackend
+from hbcore.api.errors import ControlError
 from hbcore.api.methods import MAX_REQUEST_BYTES
 from hbcore.api.schema import (
     ClusterEvent,
@@ -30,6 +31,7 @@ from hbcore.api.server.auth import CallerCredentials
 from hbcore.api.server.connection import ClientConnection, StatusCache
 from hbcore.api.server.fair_queue import FairQueue
 from hbcore.api.server.listener import accept
+from hbcore.api.tasks import run_until_first_done
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 
@@ -37,6 +39,7 @@ MAX_CLIENTS = 64
 RESERVED_ADMIN_SLOTS = 4  # so that operators' TUI sessions cannot lock out root
 EVICT_IDLE_AFTER_S = 30.0  # when the server is full, a client idle for this long gives way to a new one
 ACCEPT_RETRY_DELAY_S = 1.0  # as asyncio's own servers do
+SOCKET_CHECK_INTERVAL_S = 5.0  # aligned with the daemon's other periodic checks, so that they share a wakeup
 
 _log = logging.getLogger("hbcore.api")
 
@@ -97,10 +100,33 @@ class ApiServer:
         Raises:
             ControlError: The socket cannot be created; see `listener.listen`.
         """
-        self._server_sock = listener.listen(self.path, list(self._roles_by_gid))
-        self._inode = os.stat(self.path).st_ino
+        self._server_sock = self._listen()
         self._load_names()
-        self._tasks.add(asyncio.create_task(self._accept_loop(self._server_sock)))
+        self._tasks.add(asyncio.create_task(self._keep_listening(self._server_sock)))
+
+    def _listen(self) -> socket.socket:
+        sock = listener.listen(self.path, list(self._roles_by_gid))
+        self._inode = os.stat(self.path).st_ino
+        return sock
+
+    async def _keep_listening(self, sock: socket.socket) -> None:
+        """Accept clients until canceled, and create the socket again if its file is deleted.
+
+        Without the file, clients would conclude that the daemon is not running.
+        """
+        while True:
+            if error := await run_until_first_done(self._accept_loop(sock), self._await_deletion()):
+                raise error
+            with contextlib.suppress(ControlError, OSError):  # try again after the next check
+                self._server_sock = self._listen()
+                sock.close()
+                sock = self._server_sock
+
+    async def _await_deletion(self) -> None:
+        while True:
+            await asyncio.sleep(SOCKET_CHECK_INTERVAL_S - asyncio.get_running_loop().time() % SOCKET_CHECK_INTERVAL_S)
+            if not os.path.lexists(self.path):  # noqa: ASYNC240  # the runtime directory is in memory
+                return
 
     async def serve(self, sock: socket.socket) -> None:
         """Serve only the client on `sock`, which started this process, until it disconnects.

@@ -28,11 +28,11 @@ from hbcore.api.server import auth
 from hbcore.api.server.auth import CallerCredentials, resolve_role
 from hbcore.api.server.connection import ClientConnection
 from hbcore.api.server.listener import listen
-from hbcore.api.server.server import MAX_CLIENTS, RESERVED_ADMIN_SLOTS, ApiServer
+from hbcore.api.server.server import MAX_CLIENTS, RESERVED_ADMIN_SLOTS, SOCKET_CHECK_INTERVAL_S, ApiServer
 from hbcore.redact import KNOWN_SECRETS
 from tests.support.api.client_probe import PROBE_SOURCE
 from tests.support.api.memory_backend import FakeBackend, raw_client, sample_status
-from tests.support.wait import async_until
+from tests.support.wait import advance_loop_clock, async_until
 
 IS_ROOT = os.geteuid() == 0
 
@@ -323,6 +323,16 @@ async def test_stale_socket_is_replaced_but_a_regular_file_is_not(path: Path, cl
     with pytest.raises(ControlError) as error:
         await ApiServer(cluster, path).start()
     assert error.value.code == "control-path-taken" and path.read_text() == "mine"
+
+
+async def test_deleted_socket_is_created_again(server: ApiServer, path: Path) -> None:
+    async with connect(str(path)) as earlier_client:
+        path.unlink()
+        advance_loop_clock(SOCKET_CHECK_INTERVAL_S)
+        await async_until(path.exists)
+        await earlier_client.ping()
+    async with connect(str(path)) as client:
+        await client.ping()
 
 
 async def test_close_does_not_remove_a_successors_socket(path: Path, cluster: FakeBackend) -> None:
