@@ -38,7 +38,8 @@ from hbcore.api.node_facts import (
     UserFact,
 )
 from hbcore.api.schema import ClusterStatus
-from hbcore.config.load import CONFIG_FILES, load_config
+from hbcore.config.edit.ha_cf_edit import rename_interfaces
+from hbcore.config.load import CONFIG_FILES, load_config, parse_draft
 from hbcore.config.mounts import iter_mounts
 from hbcore.host.firewall import inspect_nftables
 from hbcore.host.net import procfs_net
@@ -160,10 +161,16 @@ def convert_problems(config_dir: Path, problems: Iterable[Problem]) -> list[Conf
 
 
 def compute_file_digests(config_dir: Path) -> Iterator[ConfigFileDigest]:
-    """Yield a truncated digest of each configuration file, for comparison between nodes."""
+    """Yield a truncated digest of each configuration file, for comparison between nodes.
+
+    That of ha.cf leaves out the names of the links' interfaces, which may differ.
+    """
     for name in CONFIG_FILES:
-        if text := read_text(config_dir / name, MAX_READ_BYTES):
-            digest = hashlib.sha256(text.encode("utf-8", "replace")).hexdigest()
+        if data := read_text(config_dir / name, MAX_READ_BYTES).encode("utf-8", "replace"):
+            if name == "ha.cf":
+                links = parse_draft({name: data}).links
+                data = rename_interfaces(data, links, {link.device: "-" for link in links if link.is_network})
+            digest = hashlib.sha256(data).hexdigest()
             yield ConfigFileDigest(name, digest[: 4 if name == "authkeys" else 16])
 
 

@@ -22,7 +22,9 @@ from hbcore.admin.dispatch import AdminContext, ChangePlan, answer_query, plan_c
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.config_files import HostFiles, InstallFiles, ReadHostFiles
 from hbcore.api.schema import ApplyResult, DraftResult, Message
-from hbcore.config.load import CONFIG_FILES, get_size_limit
+from hbcore.config.edit.ha_cf_edit import rename_interfaces
+from hbcore.config.load import CONFIG_FILES, get_size_limit, parse_draft
+from hbcore.host.net.procfs_net import list_interfaces
 from hbcore.host.storage import atomic_file, node_state
 from hbcore.host.storage.config_versions import VERSIONED_FILES, FileContents
 from hbcore.model.config import Severity, is_shared_secret
@@ -53,6 +55,8 @@ def plan_install(request: InstallFiles, context: AdminContext) -> ChangePlan:
             raise ControlError("receive-large", name=name, max=get_size_limit(name))
     after = _drop_unneeded_secrets(directory, request.files, node)
     before = {name: read_config_file(directory / name) for name in after}
+    if (old := before.get("ha.cf")) and (new := after["ha.cf"]):
+        after = {**after, "ha.cf": _keep_interface_names(old, new)}
     steps, findings = list(_describe_private_files(directory, before, after)), check_files(directory, after)
     preview = DraftResult(
         command=context.command,
@@ -72,6 +76,27 @@ def plan_install(request: InstallFiles, context: AdminContext) -> ChangePlan:
 def compute_files_digest(files: FileContents) -> str:
     """Hash files by name and contents. A missing file differs from an empty one."""
     return hashlib.sha256(repr(sorted(files.items())).encode()).hexdigest()
+
+
+def _keep_interface_names(old: bytes, new: bytes) -> bytes:
+    """Return the `new` ha.cf, with this host's names for the interfaces that it has under another name.
+
+    A link whose interface does not exist here gets that of the same link in `old`. The host would otherwise lose its
+    heartbeats when it loads the file.
+    """
+    old_links, new_links = (parse_draft({"ha.cf": data}).links for data in (old, new))
+    present = set(list_interfaces())
+    unused = present - {link.device for link in new_links}
+    names: dict[str, str] = {}
+    for link in sorted(new_links, key=lambda link: not link.is_unicast):  # an address identifies the network best
+        if link.device in present or link.device in names:
+            continue
+        for own in old_links:
+            if own.device in unused and (own.media, own.target, own.port) == (link.media, link.target, link.port):
+                names[link.device] = own.device
+                unused.remove(own.device)
+                break
+    return rename_interfaces(new, new_links, names)
 
 
 def _drop_unneeded_secrets(directory: Path, offered: FileContents, node: str) -> FileContents:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -19,6 +18,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.config_files import ReadHostFiles
 from hbcore.api.requests.provision import HostSubnet, HostSurvey, SurveyHost
 from hbcore.api.schema import ClusterStatus
+from hbcore.config.edit.ha_cf_edit import rename_interfaces
 from hbcore.config.load import parse_draft
 from hbcore.config.parsers import authkeys
 from hbcore.config.syntax import values
@@ -155,10 +155,7 @@ def adapt_files(files: FileContents, source: Host, host: Host) -> dict[str, byte
 
     ha.cf comes last. Files are installed in order, so a host that has ha.cf has all of them.
     """
-    lines = (files["ha.cf"] or b"").split(b"\n")
     common = {subnet.device: host.find_subnet(subnet.network) for subnet in list_common_networks([source, host])}
-    for link in parse_draft(files).links:
-        if source is not host and (subnet := common.get(link.device)) is not None:
-            old_name = rb"(?<=[\s,])%s(?![^\s,#])" % re.escape(link.device.encode())
-            lines[link.location.line - 1] = re.sub(old_name, subnet.device.encode(), lines[link.location.line - 1])
-    return {**{name: data for name, data in files.items() if name != "ha.cf"}, "ha.cf": b"\n".join(lines)}
+    names = {device: subnet.device for device, subnet in common.items() if subnet is not None and source is not host}
+    ha_cf = rename_interfaces(files["ha.cf"] or b"", parse_draft(files).links, names)
+    return {**{name: data for name, data in files.items() if name != "ha.cf"}, "ha.cf": ha_cf}

@@ -6,14 +6,15 @@ counts as one directive for each value. The edits are idempotent.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from hbcore.config.parsers import ha_cf
 from hbcore.config.parsers.ha_cf_directives import TIMERS
 from hbcore.config.parsers.ha_cf_links import split_values
 from hbcore.config.syntax.lines import ProblemReport, iter_lines
-from hbcore.model.config import Media
+from hbcore.model.config import LinkConfig, Media
 
 CLUSTER_WIDE = (*TIMERS, "auto_failback", "nice_failback")  # these must be equal on all nodes
 MEMBERSHIP = ("node", "cluster")
@@ -99,6 +100,19 @@ def edit(text: str, remove: Sequence[str], add: Sequence[str]) -> str:
     for directive in sorted(missing, key=lambda directive: get_keyword(directive) not in _LINK_SETTINGS):
         lines[_find_position(entries, get_keyword(directive), len(lines) - 1)].append(directive + line_end)
     return "".join(f"{line}\n" for group in lines for line in group)
+
+
+def rename_interfaces(data: bytes, links: Iterable[LinkConfig], names: Mapping[str, str]) -> bytes:
+    """Return ha.cf with other interfaces for its `links`. `names` maps old interface names to new ones."""
+
+    def rename(word: re.Match[bytes]) -> bytes:
+        return new_names.get(word[0], word[0])
+
+    new_names = {old.encode(): new.encode() for old, new in names.items()}
+    lines = data.split(b"\n")
+    for index in {link.location.line - 1 for link in links if link.device in names}:
+        lines[index] = re.sub(rb"(?<=[\s,])[^\s,#]+", rename, lines[index])
+    return b"\n".join(lines)
 
 
 def _iter_entries(text: str) -> Iterator[_Entry]:

@@ -210,6 +210,27 @@ def test_remote_edit_between_diff_and_confirmation_aborts_the_copy(pair: ConfigP
     assert "150ms" in (pair.there / "ha.cf").read_text()
 
 
+@pytest.mark.parametrize(
+    ("own", "offered", "expected"),
+    [
+        ("mcast lo 225.0.0.1 694 1 0", "mcast other0 225.0.0.1 694 1 0", "mcast lo 225.0.0.1 694 1 0"),
+        ("ucast lo 10.0.0.1", "ucast other0 10.0.0.1\nucast other0 10.0.0.3", "ucast lo 10.0.0.1\nucast lo 10.0.0.3"),
+        ("bcast lo", "bcast lo other0", "bcast lo other0"),  # a second link, whose interface may appear later
+        ("ucast lo 10.0.0.1", "ucast other0 10.1.0.1", "ucast other0 10.1.0.1"),  # another network
+    ],
+)
+def test_host_keeps_its_name_for_the_interface_of_a_link(
+    pair: ConfigPair, monkeypatch: pytest.MonkeyPatch, own: str, offered: str, expected: str
+) -> None:
+    monkeypatch.setenv("HBCORE_NODE", "node1")
+    nodes = "\nnode here.example node1\n"
+    pair.write(pair.there, "ha.cf", own + nodes)
+    request = InstallFiles(files={"ha.cf": f"keepalive 250ms\n{offered}{nodes}".encode()})
+    context = AdminContext(config_dir=pair.there)
+    assert apply_change(request, context, preview_change(request, context).base, print).refusal is None
+    assert (pair.there / "ha.cf").read_text() == f"keepalive 250ms\n{expected}{nodes}"
+
+
 def test_file_too_large_to_back_up_is_not_replaced(pair: ConfigPair) -> None:
     pair.write(pair.there, "ha.cf", HA_CF + "#" * 100_000)
     result = pair.run("--yes")

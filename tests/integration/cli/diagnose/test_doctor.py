@@ -313,6 +313,15 @@ def test_differing_config_files_are_reported() -> None:
     )
 
 
+def test_ha_cf_may_differ_in_interface_names(tmp_path: Path) -> None:
+    def compute_digests(ha_cf: str) -> list[ConfigFileDigest]:
+        (tmp_path / "ha.cf").write_text(ha_cf)
+        return list(collect.compute_file_digests(tmp_path))
+
+    assert compute_digests("ucast eth0 10.0.0.1\n") == compute_digests("ucast ens3 10.0.0.1\n")
+    assert compute_digests("ucast eth0 10.0.0.1\n") != compute_digests("ucast eth0 10.0.0.2\n")
+
+
 def test_running_service_of_an_owned_group_is_not_a_finding() -> None:
     assert not list(diagnose_node(with_changes(HEALTHY, services=[service(runs=True)])))
 
