@@ -32,9 +32,9 @@ MESSAGES: dict[str, str] = {
     "link-serial-no-data": "no data received on {device}: check that a null modem cable is connected at both ends and "
     "that the peer also uses {baud} baud",
     "link-wrong-key": "heartbeats from {source} fail authentication because key {key} differs between the nodes: copy "
-    "authkeys from one node to the other",
+    "authkeys from one node to the other, and run `systemctl reload hbcored` there",
     "link-unknown-key": "heartbeats from {source} are signed with key {key}, which is not in the local authkeys: copy "
-    "authkeys from one node to the other",
+    "authkeys from one node to the other, and run `systemctl reload hbcored` there",
     "link-foreign-cluster": "{source} belongs to another cluster with the same key: its `cluster` setting or node "
     "names differ from the local ha.cf",
     "link-shared-multicast-group": "{source} belongs to another cluster on the same multicast group and port: give "
