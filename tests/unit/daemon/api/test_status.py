@@ -17,6 +17,7 @@ from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.membership.peer import PeerLink
 from hbcore.model.heartbeat import GroupRunState, OwnershipState
 from tests.support.daemon.incidents import IncidentCollector
+from tests.support.engine.majority import cold_start, database_config
 from tests.support.engine.single_node import SingleNode, non_owner_node, owner_node
 
 
@@ -42,6 +43,18 @@ def test_config_mismatch_alarm_names_the_file_that_differs() -> None:
         assert mismatched_file(node) == file
         node.now += 100_000_000
         event = node.heartbeat(epoch=4)
+
+
+def test_nodes_of_a_cluster_without_groups_are_online() -> None:
+    """`hbctl cluster setup` without a service waits for this."""
+    sim = cold_start(replace(database_config(), groups=()))
+    for machine in sim.world.machines:
+        machine.boot()
+    sim.run(2)
+    machine = sim.node(1)
+    assert machine.engine is not None
+    status = build_status(machine.engine, StatusInputs(), machine.now)
+    assert [node.state for node in status.nodes] == ["online"] * 3
 
 
 def test_remote_group_since_is_the_time_of_its_last_state_change() -> None:
