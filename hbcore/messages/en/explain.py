@@ -127,7 +127,7 @@ MAJORITY = {
     "group waits until the node returns, or until you check it and run `hbctl fence confirm NODE`",
     "quorum-same-as-power-loss": "same as a power loss",
     "quorum-frozen-guarded": "{groups}: the kernel blocks the virtual IP {delay} after the last lease renewal, before "
-    "another node starts the group (requires nftables, see H6 in `hbctl status -v`)",
+    "another node starts the group (requires nftables, see H6 in `hbctl status --wide`)",
     "quorum-frozen-unguarded": "{groups}: the kernel does not block the virtual IP (no guard), so it may stay active "
     "for another {valid}. The other nodes wait that long",
     "quorum-minority-non-exclusive": "{groups}: stops after {lease}, and restarts automatically once {majority} nodes "

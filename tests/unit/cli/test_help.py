@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
@@ -65,6 +66,19 @@ def test_every_command_has_examples_that_parse() -> None:
             problems.append(path)
     assert problems == []
     assert [parse_command_line(line) for line in iter_command_lines(CATALOG["example-hbctl"])]
+
+
+def test_messages_suggest_only_options_that_exist() -> None:
+    problems = []
+    for code, text in CATALOG.items():
+        for command in re.findall(r"`hbctl ([^`]* -[^`]*)`", str(text)):
+            try:
+                parse_command_line(command.split())
+            except click.NoSuchOption:
+                problems.append(f"{code}: {command}")
+            except (click.UsageError, click.exceptions.Exit):  # a placeholder is not a valid argument
+                pass
+    assert problems == []
 
 
 def test_every_cluster_command_takes_the_shared_options() -> None:
