@@ -85,7 +85,8 @@ def plan_node_change(request: NodeRequest, context: AdminContext) -> ChangePlan:
     ]
     draft = next((draft for draft in reversed(drafts) if draft.has_errors), drafts[-1])
     nodes = _list_nodes(change.after)
-    preview = replace(build_preview(draft, context), details={"nodes": nodes, "joined": None})
+    down = [node for node in draft.down_nodes if node in nodes]  # a removed node does not get the change
+    preview = replace(build_preview(draft, context), down=down, details={"nodes": nodes, "joined": None})
     if (cluster := change.cluster) and cluster.config_digest != draft.validations[cluster.local_node].config_digest:
         preview = replace(preview, steps=[make_message("node-step-load", nodes=", ".join(nodes))])
     if isinstance(request, RemoveNode) and not change.edit.remove:

@@ -33,6 +33,7 @@ def change_membership(c: Cluster, node: str, *args: str) -> None:
     started = time.monotonic()
     result = c.hbctl(node, "node", *args, "--yes")
     assert result.code == 0, result
+    assert args[0] != "remove" or f"{args[1]} is down" not in result.out, "a removed node is not expected to rejoin"
     assert_nothing_lost(c.report(started))
 
 
