@@ -93,7 +93,11 @@ def plan_new_node(
 def _detect_unicast_links(member: Host, host: Host) -> Iterator[tuple[str, str]]:
     """Yield the member's interface and the new host's address for each subnet that carries unicast heartbeats."""
     links = [link for link in parse_draft(member.files).links if link.media is Media.UCAST]
-    for device, subnet in dict.fromkeys((link.device, member.find_subnet_of(link.target)) for link in links):
+    subnets = dict.fromkeys((link.device, member.find_subnet_of(link.target)) for link in links)
+    local_devices = {device for device, subnet in subnets if subnet is not None}
+    for device, subnet in subnets:
+        if subnet is None and device in local_devices:
+            continue  # this link leads to another node behind a router, such as a witness
         if subnet is None or (found := host.find_subnet(subnet.network)) is None:
             raise ControlError(
                 "node-no-subnet", node=host.node, device=device, subnets=describe_subnets([member, host])

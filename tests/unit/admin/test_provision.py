@@ -9,7 +9,9 @@ import pytest
 from hbcore.admin.channel import LocalChannel
 from hbcore.admin.dispatch import AdminContext
 from hbcore.admin.provision.hosts import Host
+from hbcore.admin.provision.new_node import _detect_unicast_links
 from hbcore.admin.provision.preflight import check_unicast_targets
+from hbcore.api.errors import ControlError
 from hbcore.api.requests.provision import HostSubnet, HostSurvey
 
 
@@ -51,3 +53,14 @@ def test_each_host_needs_a_ucast_line(targets: tuple[str, ...], refused: list[st
     hosts, drafts = [make_host(1, files), make_host(2, {})], {"node1": files, "node2": files}
     findings = check_unicast_targets(hosts, drafts, {"node1": ["10.0.0.1"], "node2": ["10.0.0.2"]})
     assert [finding.node for finding in findings] == refused
+
+
+def test_address_of_a_new_node_is_detected_although_the_witness_is_behind_a_router() -> None:
+    def detect(*targets: str) -> list[tuple[str, str]]:
+        files = make_files("node1 node2 node3")
+        files["ha.cf"] = ("node node1 node2 node3\n" + "".join(f"ucast eth0 {ip}\n" for ip in targets)).encode()
+        return list(_detect_unicast_links(make_host(1, files), make_host(4, {})))
+
+    assert detect("10.0.0.1", "10.0.0.2", "172.16.0.3") == [("eth0", "10.0.0.4")]
+    with pytest.raises(ControlError):
+        detect("172.16.0.2", "172.16.0.3")
