@@ -1,8 +1,8 @@
 """Start, stop and query systemd units over the system bus (org.freedesktop.systemd1(5)).
 
-Before a unit is started, a drop-in puts it under the cluster's control. The drop-in disables automatic restarts, and
-makes systemd stop the unit only after hbcored at shutdown, so that hbcored can stop resources in group order
-(systemd.unit(5), Before=). It is removed when the unit is no longer a resource.
+Before a unit is started, or once it is found running, a drop-in puts it under the cluster's control. The drop-in
+disables automatic restarts, and makes systemd stop the unit only after hbcored at shutdown, so that hbcored can stop
+resources in group order (systemd.unit(5), Before=). It is removed when the unit is no longer a resource.
 
 The outcome is UNKNOWN if systemd does not reply in time, or if it has given up on a unit that still has a process
 hanging in the kernel. A D-Bus signal is accepted only from systemd, because any local user can send signals on the
@@ -52,7 +52,12 @@ class SystemdDriver:
     """A D-Bus client of systemd that connects on first use, and reconnects if the connection is lost."""
 
     def __init__(
-        self, bus_address: str | None = None, drop_in_dir: Path = DROP_IN_DIR, run_query: QueryRunner | None = None
+        self,
+        bus_address: str | None = None,
+        drop_in_dir: Path = DROP_IN_DIR,
+        run_query: QueryRunner | None = None,
+        *,
+        adopts_units: bool = True,
     ) -> None:
         """Create a driver that is not connected yet.
 
@@ -61,7 +66,9 @@ class SystemdDriver:
             drop_in_dir: The unit directory in which drop-ins are installed.
             run_query: Runs a read-only command and returns its output. It is used to quote a failed unit's journal;
                 None disables that.
+            adopts_units: Install the drop-in of a unit that "status" finds running. False for a health check.
         """
+        self._adopts_units = adopts_units
         self._address, self._drop_in_dir, self._run_query = bus_address, drop_in_dir, run_query
         self._bus: MessageBus | None = None
         self._systemd_sender = ""  # systemd's current unique bus name, or "" if it has none
@@ -76,7 +83,7 @@ class SystemdDriver:
         handlers: dict[str, Callable[[str], Awaitable[UnitResult]]] = {
             "start": self._start,
             "stop": self._stop,
-            "status": self._status,
+            "status": self._monitor,
         }
         error_outcome = OperationOutcome.FAILED if operation == "start" else OperationOutcome.UNKNOWN
         try:
@@ -121,6 +128,14 @@ class SystemdDriver:
         if outcome is OperationOutcome.STOPPED:
             return job_result
         return OperationOutcome.FAILED if outcome is OperationOutcome.RUNNING else outcome, code, args
+
+    async def _monitor(self, unit: str) -> UnitResult:
+        """Return the status. A running unit gets the drop-in too, because an adopted one is never started."""
+        result = await self._status(unit)
+        if self._adopts_units and result[0] is OperationOutcome.RUNNING:
+            with contextlib.suppress(DBusError):  # a refused reload says nothing about the unit
+                await self._install_drop_in(unit)
+        return result
 
     async def _status(self, unit: str) -> UnitResult:
         (path,) = await self._call(MANAGER_PATH, MANAGER_INTERFACE, "LoadUnit", "s", [unit])

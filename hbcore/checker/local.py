@@ -78,7 +78,7 @@ class UnitChecker:
         if self._driver is None:
             from hbcore.agents.systemd import SystemdDriver  # imported on demand, because it loads D-Bus
 
-            self._driver = SystemdDriver()
+            self._driver = SystemdDriver(adopts_units=False)
         outcome, code, args = await self._driver.run(check.request, "status", 2 * check.timeout)
         if code == "systemd-unreachable":
             raise CheckNotRunError(f"systemd: {args['reason']}")

@@ -153,6 +153,20 @@ async def test_drop_in_is_installed_once_per_unit(units: SystemdDriver, there: F
     assert "Restart=no" not in (tmp_path / "srv.mount.d" / DROP_IN_NAME).read_text().splitlines()
 
 
+async def test_adopted_unit_gets_the_drop_in_but_a_checked_one_does_not(
+    units: SystemdDriver, there: FakeSystemd, address: str, tmp_path: Path
+) -> None:
+    drop_in, checker = tmp_path / f"{UNIT}.d" / DROP_IN_NAME, SystemdDriver(address, tmp_path, adopts_units=False)
+    await units.run(UNIT, "status", 5)
+    there.state = "active"
+    assert (await checker.run(UNIT, "status", 5))[0] is OperationOutcome.RUNNING
+    checker.close()
+    assert not drop_in.exists()
+    for _ in range(2):
+        assert (await units.run(UNIT, "status", 5))[0] is OperationOutcome.RUNNING
+    assert "Restart=no" in drop_in.read_text() and there.calls.count("Reload") == 1
+
+
 async def test_unreachable_bus_makes_status_unknown_and_start_fail(tmp_path: Path, address: str) -> None:
     driver = SystemdDriver(f"unix:path={tmp_path}/nowhere", tmp_path)
     assert (await driver.run(UNIT, "status", 5))[:2] == (OperationOutcome.UNKNOWN, "systemd-unreachable")
