@@ -74,7 +74,10 @@ class _PlacementTranslator:
             suffix = f"prefers-{node}" if rank else constraint_edit.PREFERRED_NODE
             self._add_location(f"{group_id}-{suffix}", group_id, node, str(self._unit - rank * PREFERENCE_STEP))
         if conversion.handover is not None and (pinned := conversion.handover.pins.get(group.name)):
-            self._add_location(MOVE_ID_PREFIX + group_id, group_id, pinned, "INFINITY").set("role", "Started")
+            # As with hbcored, a pin outranks only the preferences. With INFINITY, the group would stay on a node that
+            # has lost its ping nodes or a link.
+            score = self._rankings[group.name].index(pinned) * PREFERENCE_STEP + PREFERENCE_STEP // 2
+            self._add_location(MOVE_ID_PREFIX + group_id, group_id, pinned, str(score)).set("role", "Started")
         if not self._config.has_auto_failback(group):
             for member in self._list_members(group)[:1]:  # on the group, it would count once for each member
                 add_attributes(member, "meta_attributes", {"resource-stickiness": str(STICKINESS_FACTOR * self._unit)})

@@ -154,8 +154,10 @@ def check_forecast(exported: Element, plan: MigrationPlan, locations: Mapping[st
     """Raise ControlError unless the exported CIB is valid, and would leave the running resources at `locations`."""
     with tools.private_temp_dir() as directory:
         path = directory / "cib.xml"
-        path.write_text(render(exported, list_committed_properties(exported, plan)), "utf-8")
+        # With fencing on, crm_verify would warn that a node in standby is unclean, because it has no status yet.
+        path.write_text(render(exported, {}), "utf-8")
         _run("crm_verify", "--xml-file", str(path))
+        path.write_text(render(exported, list_committed_properties(exported, plan)), "utf-8")
         probes = [f"--op-inject={resource_id}_monitor_0@{node}=0" for resource_id, node in locations.items()]
         nodes = [f"--node-up={node}" for node in plan.nodes]
         actions = _list_actions("--xml-file", str(path), "--quorum=true", *nodes, *probes)

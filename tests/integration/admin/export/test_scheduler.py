@@ -18,7 +18,9 @@ from msgspec.structs import replace
 from hbcore.admin.export.conversion import Handover
 from hbcore.admin.export.convert import PacemakerExport
 from hbcore.admin.keepalived.importer import KeepalivedFile, Twin, import_keepalived
+from hbcore.admin.migration import cib as migration_cib
 from hbcore.admin.new_config import create_files
+from hbcore.api.requests.migration import MigrationPlan
 from hbcore.config.load import load_config
 from hbcore.model.config import ClusterConfig, Severity
 from hbcore.model.timing import PROFILES
@@ -248,3 +250,18 @@ def test_handover_acts_only_after_maintenance_and_then_keeps_the_overrides(tmp_p
         run_tool("crm_attribute", "--type=crm_config", f"--name={name}", f"--update={value}", cib=scheduler.cib)
     assert scheduler.run() == {A: "node3", B: "node2"}
     assert scheduler.actions and not {resource for _, resource in scheduler.actions} & {*result.resource_ids.values()}
+
+
+def test_pinned_group_still_leaves_a_disconnected_node(tmp_path: Path) -> None:
+    config_dir = write_cluster(tmp_path, f"node1 {A}/24 httpd named", nodes=3)
+    scheduler = Scheduler(export(config_dir, Handover(pins={A: "node3"})), tmp_path)
+    run_tool("crm_attribute", "--type=crm_config", "--name=maintenance-mode", "--update=false", cib=scheduler.cib)
+    assert scheduler.run() == {A: "node3"}
+    assert scheduler.set_attribute("node3", "ping", "0") == {A: "node1"}
+
+
+def test_migration_accepts_a_fenced_cluster_with_a_node_in_standby(tmp_path: Path) -> None:
+    result = export(write_cluster(tmp_path, SAME_NODE, fenced(2)), Handover(standby=frozenset({"node2"})))
+    nodes = ["node1", "node2"]
+    plan = MigrationPlan(id="0" * 16, cluster="c", nodes=nodes, witnesses=[], resources=[], uses_fencing=True, basis="")
+    migration_cib.check_forecast(migration_cib.parse(result.files["cib.xml"].text), plan, {})
