@@ -82,6 +82,15 @@ def read_unit_property(name: str, unit: str = UNIT_NAME) -> str:
     return run_command("systemctl", "show", f"--property={name}", "--value", unit).strip()
 
 
+def can_add_alias() -> bool:
+    """True if the unit may be given another name now, which is only while it is stopped.
+
+    The unit refers to heartbeat.service, so systemd knows that name as an inactive unit. If it becomes an alias, a
+    reload of systemd 252 may apply that state to the running hbcored, and PID 1 aborts when the process exits.
+    """
+    return not has_systemd() or read_unit_property("ActiveState") in ("inactive", "failed")
+
+
 def check_unit() -> None:
     """Raise ControlError unless this process can enable and start hbcored's unit."""
     if not has_systemd():

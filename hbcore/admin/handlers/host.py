@@ -123,6 +123,10 @@ def _plan_install(
 ) -> ChangePlan:
     prefix = Path(request.prefix)
     pending = files.list_installed(entries, prefix) if request.remove else files.list_outdated(entries, prefix)
+    aliases = [entry for entry in pending if entry.path == components.ALIAS_PATH]
+    skips_alias = aliases and request.prefix == "/" and not request.remove and not service.can_add_alias()
+    if skips_alias and not (pending := [entry for entry in pending if entry not in aliases]):
+        raise ControlError("install-alias-running")
     paths = [str(entry.resolve_path(prefix)) for entry in pending]
     steps = [make_message("install-step-remove" if request.remove else "install-step", path=path) for path in paths]
     steps += [make_message("install-step-group", group=name) for name in new_groups]
@@ -136,6 +140,8 @@ def _plan_install(
         messages = [make_message("install-groups")] if new_groups else []
         if new_groups and service.find_pid():  # it looked the groups up when it started
             messages.append(make_message("install-groups-reload"))
+        if skips_alias:
+            messages.append(make_message("install-alias-running"))
         return ApplyResult(changed=True, messages=messages)
 
     details = {"removed" if request.remove else "installed": paths}

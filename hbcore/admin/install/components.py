@@ -16,6 +16,7 @@ from hbcore.admin.install.files import LEGACY_DIRS, MARKER, SHARE_DIR, InstallFi
 from hbcore.api.errors import ControlError
 
 UNIT_DIR = "/etc/systemd/system"
+ALIAS_PATH = f"{UNIT_DIR}/heartbeat.service"
 PACKAGE_PREFIX = "/usr/lib/hbtui"  # `sys.prefix` of the distribution package, which ships its own units
 PACKAGED_UNIT_DIR = "/usr/lib/systemd/system"
 COMPAT_ENTRY_POINT = "/usr/local/lib/hbtui/compat"
@@ -77,7 +78,7 @@ def list_compat_files() -> list[InstallFile]:
     return [
         InstallFile(COMPAT_ENTRY_POINT, script, 0o755),
         *(InstallFile(name, link_target=COMPAT_ENTRY_POINT) for name in LEGACY_COMMANDS),
-        InstallFile(f"{UNIT_DIR}/heartbeat.service", link_target=f"{unit_dir}/hbcored.service"),
+        InstallFile(ALIAS_PATH, link_target=f"{unit_dir}/hbcored.service"),
     ]
 
 

@@ -84,7 +84,7 @@ REFUSALS = {
     "fence add`, or use `hbctl export pacemaker`, which makes it a quorum device.",
     "migration-unhealthy": "The cluster is not healthy, as seen by {node}: {problem}",
     "migration-config-not-loaded": "The configuration files on {node} differ from what the nodes have loaded. Run "
-    "`hbctl config apply` first.",
+    "`hbctl system reload` on every node first.",
     "migration-pin-expires": "The pin of group {group} expires. Remove it with `hbctl group unpin {group}`, or move "
     "the group again without --for.",
     "migration-missing": "{name} is not available on {node}. Install it, and try again.",

@@ -39,6 +39,9 @@ MESSAGES: dict[str, str] = {
     "install-groups": "To let a user operate the cluster, run `usermod -aG haclient USER` (read-only: haviewer). It "
     "takes effect at the user's next login.",
     "install-groups-reload": "hbcored is already running. Run `hbctl system reload` to give the new groups access.",
+    "install-alias-running": "The alias heartbeat.service was not installed, because adding it while hbcored is "
+    "running can crash systemd. If you need it, repeat this command between `hbctl cluster stop` and `hbctl cluster "
+    "start`.",
     "service-command-failed": "`{command}` failed: {error}",
     "service-is-pacemaker": "Pacemaker manages this host, so it has no hbcored. Use `pcs cluster` or `crm cluster`.",
     "start-step": "Start hbcored on {node}",
