@@ -250,8 +250,10 @@ def _build_overrides(context: ResourceContext) -> Iterator[LocationOverride]:
 
 def _build_migration_alarm(snapshot: PacemakerSnapshot, at: float) -> Iterator[Alarm]:
     if stage := snapshot.get_property(MIGRATION_PROPERTY):
-        text = coded("alarm-migration" if stage == MIGRATION_PASSIVE else "alarm-migration-committed")
-        yield Alarm(code="alarm-migration", text=text, since=at)
+        is_passive = stage == MIGRATION_PASSIVE
+        text = coded("alarm-migration" if is_passive else "alarm-migration-committed")
+        # While Pacemaker is passive, this explains the critical problems that follow, such as a stopped ping clone.
+        yield Alarm(code="alarm-migration", text=text, since=at, severity="critical" if is_passive else "warning")
 
 
 def _build_node_alarms(

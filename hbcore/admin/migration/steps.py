@@ -7,6 +7,8 @@ any point, also after a reboot. The steps that give a cluster manager control ar
 from __future__ import annotations
 
 import contextlib
+import os
+import shutil
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
@@ -20,7 +22,7 @@ from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.install import components, files
 from hbcore.admin.migration import cib, preflight, sequence, storage
 from hbcore.admin.migration.preflight import PACEMAKER_UNITS
-from hbcore.agents.lookup import list_drop_ins
+from hbcore.agents.lookup import DROP_IN_DIR, DROP_IN_NAME, list_drop_ins
 from hbcore.api.analysis.health import evaluate_health, find_group_problems
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.migration import (
@@ -48,6 +50,7 @@ REASON = f"hbctl {BeginMigration.COMMAND}"  # tells the migration's maintenance 
 SERVICE_UNIT = "hbtui-pacemaker.service"
 WANTS_DIR = Path(components.UNIT_DIR, "multi-user.target.wants")
 RETIRED_DROP_IN = Path(components.UNIT_DIR, f"{service.UNIT_NAME}.d", "retired.conf")
+PACEMAKER_DROP_IN = "50-pacemaker.conf"  # lib/services/systemd.c
 RETIRED_HA_CF = "ha.cf.migrated"
 POLL_INTERVAL_S = 0.5
 TIMEOUT_S = 120.0  # for the nodes to agree, or for the probes
@@ -231,17 +234,37 @@ def _release_addresses(node: str, config: ClusterConfig) -> None:
 
 
 def _order_units_before_pacemaker() -> None:
-    """Keep systemd from stopping a unit before Pacemaker at shutdown. Pacemaker does that only when it starts one."""
-    paths = list_drop_ins().values()
-    for path in paths:  # hbcored rewrites the file when it next starts the unit
-        before = f"Before={service.UNIT_NAME}"
-        path.write_text(path.read_text().replace(f"{before}\n", f"{before} {PACEMAKER_UNITS[1]}\n"))
+    """Keep systemd from stopping a service before Pacemaker at shutdown. Pacemaker does that only when it starts one.
+
+    The drop-in must have Pacemaker's own name, because Pacemaker deletes it before it stops the service. Otherwise,
+    while Pacemaker shuts down, each would wait for the other to stop. Pacemaker 2.1 does so only for services.
+    """
+    paths = [path.with_name(PACEMAKER_DROP_IN) for unit, path in list_drop_ins().items() if unit.endswith(".service")]
+    for path in paths:
+        path.write_text(f"[Unit]\nBefore={PACEMAKER_UNITS[1]}\n[Service]\nRestart=no\n")
     if paths:
+        _systemctl("daemon-reload")
+
+
+def _remove_drop_ins(name: str) -> None:
+    """Delete the drop-ins of a cluster manager that no longer controls any unit."""
+    for path in list(DROP_IN_DIR.glob(f"*.d/{name}")):
+        path.unlink()
+    _systemctl("daemon-reload")
+
+
+def _restore_alias() -> None:
+    """Put back the alias heartbeat.service of `hbctl system install compat`, which `systemctl disable` has deleted."""
+    entry_point, *_, alias = components.list_compat_files()
+    if files.list_installed([entry_point], Path("/")) and not os.path.lexists(alias.path) and service.can_add_alias():
+        files.install([alias], Path("/"))
         _systemctl("daemon-reload")
 
 
 def _restore(context: StepContext) -> None:
     storage.set_retired(None)
+    if sequence.has_reached(context.record, "retire"):
+        _restore_alias()
     if context.record.was_enabled:
         _systemctl("enable", service.UNIT_NAME)
     _start_daemon()  # it is frozen, because the override is on its disk
@@ -408,6 +431,7 @@ def _finish(context: StepContext) -> None:
     # The units conflict, so even a start that hbcored refuses would stop the alerts.
     RETIRED_DROP_IN.parent.mkdir(exist_ok=True)
     atomic_file.write_bytes(RETIRED_DROP_IN, b"# Handed to Pacemaker.\n[Unit]\nRefuseManualStart=yes\n", 0o644)
+    atomic_file.sync_directory(RETIRED_DROP_IN.parent.parent)
     _systemctl("daemon-reload")
     _systemctl("enable", SERVICE_UNIT)
     _systemctl("start", SERVICE_UNIT)
@@ -419,6 +443,9 @@ def _clean_up(context: StepContext) -> None:
             cib.set_properties(current, {MIGRATION_PROPERTY: ""})
 
     _wait(remove_marker, TIMEOUT_S)
+    _remove_drop_ins(DROP_IN_NAME)
+    # If hbcored ever returns, its agents must not take these state files for running resources.
+    shutil.rmtree(_get_agent_state_dir(), ignore_errors=True)
     storage.forget()
 
 
@@ -450,6 +477,7 @@ def _uninstall(context: StepContext) -> None:
         return
     _stop_pacemaker(context.node)
     storage.uninstall()
+    _remove_drop_ins(PACEMAKER_DROP_IN)
     if sequence.has_reached(context.record, "prepare"):  # Pacemaker may have started or stopped something
         storage.copy_agent_state(storage.AGENT_STATE_DIR, _get_agent_state_dir(), context.plan, to_pacemaker=False)
 

@@ -1,4 +1,4 @@
-"""`hbctl cluster migrate pacemaker` with the tutorial's group of four, while a client writes to its database."""
+"""`hbctl cluster migrate pacemaker` with the tutorial's group of four under client writes, and with a systemd unit."""
 
 from __future__ import annotations
 
@@ -60,3 +60,17 @@ def test_database_moves_to_pacemaker_without_a_restart_and_then_survives_a_power
         print(*c.rack.alerts, sep="\n")
         (alert,) = (alert for alert in c.rack.alerts if alert["type"] != "success")
         assert "node1" in alert["title"] and len(c.rack.alerts) <= 2, "one alert, and its resolution"
+
+
+def test_adopted_unit_fails_over_when_pacemaker_is_stopped(tmp_path: Path) -> None:
+    """The unit is ordered to stop after Pacemaker, which must nevertheless be able to stop it."""
+    with run_cluster(tmp_path, f"node1 {VIP}/24 systemd:apache2 ocf:heartbeat:Dummy\n") as c:
+        pid = c.node1.run("systemctl show --property=MainPID apache2")
+        assert c.admin.run(*MIGRATE)
+        assert c.node1.run("systemctl show --property=MainPID apache2") == pid
+        before = c.node1.run("systemctl show --property=Before --value apache2").split()
+        assert "pacemaker.service" in before and "hbcored.service" not in before
+        assert c.node1.run("find /run -name 'Dummy-*.state'") == "/run/resource-agents/Dummy-Dummy.state\n"
+        c.node1.run(f"timeout {TIMEOUT_S} systemctl stop pacemaker")
+        until(lambda: c.node2.run("systemctl is-active apache2", check=False) == "active\n", TIMEOUT_S, 2)
+        assert c.list_holders(VIP) == ["node2"] and c.rack.resets == []

@@ -40,6 +40,7 @@ pytestmark = REQUIREMENTS
 REVERSIBLE_STEPS = ("record", "freeze", "install", "start", "observe", "retire", "prepare", "commit", "verify")
 STEPS = (*REVERSIBLE_STEPS, "finish", "cleanup")
 STATE_FILE = "/var/lib/hbcore/migration.json"
+ALIAS = "/etc/systemd/system/heartbeat.service"
 Position = tuple[str, str]  # a step and a node
 
 
@@ -208,6 +209,19 @@ def test_drbd_is_refused_and_nothing_changes(clusters: ReusedCluster) -> None:
         c.run_everywhere("sed -i /drbddisk/d /etc/ha.d/haresources")
         c.run_everywhere("hbctl system reload")
     assert c.list_writers() == ["node1"]
+
+
+def test_interruption_after_retire_is_reported_and_its_rollback_restores_the_alias(clusters: ReusedCluster) -> None:
+    with clusters.expect_no_change() as c:
+        assert "can crash systemd" in c.node2.run("hbctl system install compat --yes 2>&1")
+        assert not c.node2.path(ALIAS).is_symlink()
+        c.node2.run("systemctl stop hbcored && hbctl system install compat --yes && systemctl start hbcored")
+        c.wait_healthy()
+        kill_at(c, "prepare")
+        assert "CRITICAL - The migration to Pacemaker is incomplete" in c.node1.run("hbctl health", check=False)
+        c.admin.run(*MIGRATE, "--rollback")
+        assert c.node2.run("systemctl is-active heartbeat") == "active\n"
+        assert not c.node1.path(ALIAS).is_symlink()
 
 
 # -- On to Pacemaker ---------------------------------------------------------------------------------------------------
