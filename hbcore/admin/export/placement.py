@@ -178,6 +178,8 @@ class _PlacementTranslator:
             policies.set_policy(primitive, {"monitor": interval, "start": timeout, "status": timeout})
             clone = SubElement(conversion.resources, "clone", {"id": clone_id})
             clone.append(primitive)
+            if self._witnesses:  # otherwise their instances would be reported as missing
+                add_attributes(clone, "meta_attributes", {"clone-max": str(len(self._config.resource_nodes))})
             self._ban_from_witnesses(clone_id)
             self._clones[key] = clone_id, attribute
         return self._clones[key]

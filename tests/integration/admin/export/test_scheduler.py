@@ -261,7 +261,15 @@ def test_pinned_group_still_leaves_a_disconnected_node(tmp_path: Path) -> None:
 
 
 def test_migration_accepts_a_fenced_cluster_with_a_node_in_standby(tmp_path: Path) -> None:
-    result = export(write_cluster(tmp_path, SAME_NODE, fenced(2)), Handover(standby=frozenset({"node2"})))
+    result = export(write_cluster(tmp_path, f"node1 {A}/24", fenced(2)), Handover(standby=frozenset({"node2"})))
     nodes = ["node1", "node2"]
     plan = MigrationPlan(id="0" * 16, cluster="c", nodes=nodes, witnesses=[], resources=[], uses_fencing=True, basis="")
     migration_cib.check_forecast(migration_cib.parse(result.files["cib.xml"].text), plan, {})
+
+
+def test_ping_clone_has_no_missing_instance_for_a_witness(tmp_path: Path) -> None:
+    groups, yaml, nodes = CLUSTERS["witness"]
+    scheduler = Scheduler(export(write_cluster(tmp_path, groups, yaml, nodes=nodes)), tmp_path)
+    report = parse_xml(run_tool("crm_mon", "--output-as=xml", "--inactive", cib=scheduler.cib))
+    assert report is not None
+    assert [item.get("active") for item in report.iterfind("resources/clone/resource")] == ["true", "true"]
