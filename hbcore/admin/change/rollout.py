@@ -41,7 +41,7 @@ from hbcore.api.schema import (
 )
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.engine.operator.config_forecast import ProposedGroups
-from hbcore.messages.coded_text import coded, join_sentences
+from hbcore.messages.coded_text import coded, join_reasons, join_sentences
 from hbcore.model.config import SECOND
 from hbcore.paths import get_config_dir, get_runtime_dir
 from hbcore.tunnel.protocol import node_socket_path
@@ -571,7 +571,7 @@ def find_start_failure(
 
 
 def _format_reasons(group: GroupStatus) -> str:
-    return join_sentences(
+    return join_reasons(
         message.coded
         for message in [*group.reasons, *(reason for resource in group.resources for reason in resource.reasons)]
     )

@@ -1,9 +1,13 @@
-"""Which logged failures end the wait for a new group."""
+"""The wait for a new group: which logged failures end it, and what it reports."""
 
 from __future__ import annotations
 
-from hbcore.admin.change.rollout import find_start_failure
+from msgspec.structs import replace
+
+from hbcore.admin.change.rollout import _format_reasons, find_start_failure
+from hbcore.api.errors import make_message
 from hbcore.api.schema import ClusterEvent
+from tests.support.tui.memory_cluster import make_group
 
 
 def make_event(node: str, code: str, subject: str = "") -> ClusterEvent:
@@ -15,3 +19,9 @@ def test_only_a_failure_of_the_group_since_the_reload_counts() -> None:
     assert find_start_failure([*earlier, make_event("a", "start-failed", "db")], "web", earlier) is None
     failure = make_event("b", "start-failed", "web")
     assert find_start_failure([*earlier, failure], "web", earlier) is failure
+
+
+def test_reasons_of_a_waiting_group_are_separated() -> None:
+    reasons = [make_message("why-check-pending"), make_message("why-follows-leader", checks="pg-leader")]
+    group = replace(make_group("pg", None, ["a"], 0.0), reasons=reasons)
+    assert "health checks; follows the leader" in _format_reasons(group)
