@@ -22,7 +22,7 @@ def project_files() -> list[Path]:
         path for folder in ("hbcore", "hbtui", "screens", "scripts", "tests") for path in (ROOT / folder).rglob("*.py")
     ]
     texts = [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")]
-    return [path for path in (*code, *texts) if "data" not in path.parts]
+    return [path for path in (*code, *texts) if "data" not in path.relative_to(ROOT).parts]
 
 
 def documents() -> list[Path]:
