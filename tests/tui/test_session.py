@@ -64,3 +64,10 @@ def test_sudo_with_local_and_ssh_targets_is_refused(
     with pytest.raises(SystemExit) as stopped:
         main(["--sudo", "--once", "/run/none.sock", "root@localhost"])
     assert stopped.value.code == 2 and format_message("tui-sudo-mixed") in capsys.readouterr().err
+
+
+async def test_missing_tunnel_socket_does_not_claim_that_the_peer_is_stopped() -> None:
+    async with running_tui() as tui:  # a single socket, as when SSH forwards it
+        await tui.press("!")
+        await tui.shows("node2 sees", "No connection to node2")
+        assert not any("not running" in source.reason for source in tui.app.model.store.sources.values())

@@ -158,7 +158,7 @@ class PeerSession(ClientSession):
                     )
                     self._verify(client, route)
                 except ControlError as error:
-                    errors.append(error)
+                    errors.append(self._explain_error(error, route))
                     if error.code in MANUAL_RETRY_CODES:
                         self._rejected_routes.add(route)
                     if error.code.startswith("host-key-"):
@@ -168,6 +168,15 @@ class PeerSession(ClientSession):
                 yield client
                 return
         raise self._select_error(errors, routes)
+
+    def _explain_error(self, error: ControlError, route: ConnectionTarget) -> ControlError:
+        """Reword the error for a missing tunnel socket, which says nothing about the daemon at the tunnel's far end.
+
+        For example, there are no tunnel sockets beside a control socket that SSH forwards.
+        """
+        if self._node and route.is_local and error.code in ("no-daemon", "no-remote-daemon"):
+            return ControlError("tunnel-no-socket", node=self._node, path=route)
+        return error
 
     def _verify(self, client: ApiClient, route: ConnectionTarget) -> None:
         hello = client.hello

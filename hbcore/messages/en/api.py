@@ -67,6 +67,8 @@ MESSAGES: dict[str, str] = {
         "hbcored on {node} is unreachable ({reason}). Run `hbctl system firewall` to see the required rules."
     ),
     "tunnel-lost": "The management tunnel to {node} is down.",
+    "tunnel-no-socket": "No connection to {node}: no management tunnel listens on {path}. Give hbtui a target for each "
+    "node.",
     "tunnel-listen-failed": "The management tunnel cannot listen on TCP port {port} on {device} ({error}), so other "
     "nodes cannot fetch this node's events.",
     "tunnel-process-exited": "The management tunnel process exited ({reason}); restarting it every few seconds.",
