@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import signal
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
@@ -205,7 +206,10 @@ class HbApp(BaseApp):
 
     def action_suspend(self) -> None:
         if job_control.can_suspend():
-            self.action_suspend_process()
+            # Stop the whole job, as the terminal would. If only this process stopped, a parent such as make would keep
+            # waiting for it, and the shell would never take over.
+            with self.suspend():
+                os.killpg(os.getpgrp(), signal.SIGSTOP)
         else:
             self.notify(format_message("tui-no-shell"), markup=False)
 

@@ -19,11 +19,12 @@ from tests.support.tui.tmux import Tmux
 
 @pytest.mark.system
 @pytest.mark.needs("tmux", "timeout")
-async def test_ctrl_z_returns_to_the_shell_and_fg_resumes(tmp_path: Path) -> None:
+@pytest.mark.parametrize("template", ["{}", "sh -c '{}; exit'"], ids=["direct", "wrapped"])
+async def test_ctrl_z_returns_to_the_shell_and_fg_resumes(tmp_path: Path, template: str) -> None:
     def drive() -> None:
         with Tmux([], NARROW, program=["env", "PS1=shell> ", "bash", "--norc", "-i"]) as tmux:
             tmux.shows("shell>")
-            tmux.press(f"{sys.executable} -m hbtui {tmp_path}/s", "Enter")
+            tmux.press(template.format(f"{sys.executable} -m hbtui {tmp_path}/s"), "Enter")
             tmux.shows("HEALTHY")
             tmux.press("C-z")
             tmux.until(lambda screen: "Stopped" in screen and "HEALTHY" not in screen)
