@@ -43,7 +43,8 @@ class TextPane(LineView):
     def _wrap(self) -> None:
         self._width = self.text_width
         old_lines = self._wrapped
-        self._wrapped = [line for runs in self._source for line in wrap_runs(runs, max(1, self._width))]
+        # Until the first layout, there is no width. Wrapping then would paint one frame with a letter on each line.
+        self._wrapped = [line for runs in self._source for line in wrap_runs(runs, self._width)] if self._width else []
         # A change of the virtual size costs a layout of the whole screen, so it is avoided while the text fits.
         fits = len(self._wrapped) <= self.size.height and not self.styles.is_auto_height
         self.virtual_size = Size(0, 0 if fits else len(self._wrapped))
