@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hbcore.api.analysis.split_brain import Contradiction, NodeView
 from hbcore.api.schema import Acknowledgment, Action, Alarm, ClusterStatus, GroupStatus
@@ -90,7 +91,9 @@ def build_split_brain_alarms(
     node whose status is in `reference`, to match that node's own alarms.
     """
     confirmed = [contradiction for contradiction in contradictions if contradiction.confirmed]
-    partitions = find_partitions(views, confirmed)
+    # The cuts around an isolated node are confirmed one by one, and the rest never are if it is fenced meanwhile. Count
+    # them all, or the alarm for the first would claim that the other nodes still reach it.
+    partitions = find_partitions(views, [replace(contradiction, confirmed=True) for contradiction in contradictions])
     alarms: dict[tuple[str, str], Alarm] = {}
     for contradiction in confirmed:
         code, subject, args = _describe_contradiction(contradiction, partitions, views)

@@ -251,6 +251,15 @@ def test_broken_link_between_two_of_three_nodes_is_not_a_partition() -> None:
     ]
 
 
+def test_isolated_node_is_not_called_reachable_while_its_last_cut_is_unconfirmed() -> None:
+    client = FakeClient()
+    a, b = make_status("a", {"b": LOST, "c": TWO_WAY}), make_status("b", {"a": LOST, "c": LOST})
+    client.hear(a, b)
+    assert client.hear(a, make_status("c", {"a": TWO_WAY, "b": LOST})) == [("cut", "")]  # b has been fenced
+    (alarm,) = build_split_brain_alarms(client.all, client.found, client.views["a"])
+    assert alarm.code == "split-partition" and "a, c | b" in alarm.text
+
+
 def test_every_recovery_option_states_its_consequence() -> None:
     client = FakeClient()
     client.hear(*SPLIT_BRAIN)
