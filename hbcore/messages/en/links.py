@@ -14,8 +14,8 @@ MESSAGES: dict[str, str] = {
     "link-no-carrier": "{device} has no carrier: check the cable and the switch",
     "link-on-member-interface": "{device} is a member of {master} and receives no heartbeats: use {master} in ha.cf "
     "instead",
-    "link-wrong-subnet": "{target} is not in a subnet of {device} ({subnets}), so heartbeats cannot reach it: "
-    "correct the interface or the address in ha.cf",
+    "link-wrong-subnet": "{target} is not in a subnet of {device} ({subnets}). If it is behind a router, check the "
+    "peer and the route; otherwise correct the interface or the address in ha.cf",
     "link-nothing-received": "heartbeats are sent, but none are received. The local firewall may be dropping them; "
     "its rules could not be read with nft or iptables-legacy-save",
     "link-nothing-received-unfiltered": "heartbeats are sent, but none are received. The local firewall does not drop "
