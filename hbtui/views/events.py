@@ -50,15 +50,23 @@ def get_object_name(status: ClusterStatus, key: str) -> str:
 def select_related(events: Iterable[ClusterEvent], status: ClusterStatus, key: str) -> Iterator[ClusterEvent]:
     """Yield the events that have the object with this row key as their subject, or name it in their text.
 
-    An event without a subject concerns the node on which it occurred.
+    An event without a subject concerns the node on which it occurred. Pacemaker records operations by resource ID, so
+    those of a group's members or of a clone's instance are included.
     """
     kind, __, name = key.partition(":")
     label = get_object_name(status, key)
+    groups = [group for group in status.groups if group.kind and key == f"group:{group.name}"]
+    member_ids = {item.name.partition("@")[0] for group in groups for item in group.resources}
     name = label if kind == "resource" else name
     mention = re.compile(rf"(?<![\w.-])(?:{re.escape(name)}|{re.escape(label)})(?![\w-]|\.\w)", re.ASCII)
     for event in events:
-        text = event.text
-        if (event.subject or event.node) == name or ((name in text or label in text) and mention.search(text)):
+        text, resource_id = event.text, event.subject.partition(":")[0]  # an instance of a unique clone is ID:NUMBER
+        if (
+            (event.subject or event.node) == name
+            or resource_id in member_ids
+            or f"{resource_id}@{event.node}" == name
+            or ((name in text or label in text) and mention.search(text))
+        ):
             yield event
 
 

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from rich.cells import cell_len
 
 from hbcore.api.analysis.summary import count_links
-from hbcore.api.schema import CheckStatus, ClusterStatus, GroupStatus, PlannedEffect
+from hbcore.api.schema import CheckStatus, ClusterEvent, ClusterStatus, GroupStatus, PlannedEffect
 from hbtui.data import filter
 from hbtui.data.latency_history import BUCKET_S, LOST_SAMPLE, MAX_BUCKETS, SampleSeries
 from hbtui.data.node_views import AlarmEntry
@@ -277,6 +277,20 @@ def test_every_row_has_a_unique_key_and_a_detail_page(status: ClusterStatus) -> 
     for row in rows:
         assert len(detail.render_page(status, cluster.log, row.key, view, 5)) >= 3, row.key
     assert len(detail.render_detail(status, [], "group:gone", view)) == 1
+
+
+def test_pacemaker_groups_and_clone_instances_have_the_events_of_their_resources() -> None:
+    status = healthy_status()
+    group = status.groups[0]
+    instances = [msgspec.structs.replace(group.resources[0], name=f"db@{node}") for node in ("a", "b")]
+    clone = msgspec.structs.replace(group, name="data", kind="clone", resources=instances)
+    status = msgspec.structs.replace(status, groups=[clone])
+    log = [
+        ClusterEvent(id=number, at=1.0, node=node, code="pcmk-done", subject=name, text=f"{name}: start on {node}")
+        for number, (name, node) in enumerate([("db", "a"), ("db:1", "b"), ("db2", "a")])
+    ]
+    assert list(events.select_related(log, status, "group:data")) == log[:2]
+    assert list(events.select_related(log, status, "resource:data/db@b")) == [log[1]]
 
 
 # -- header ------------------------------------------------------------------------------------------------------------
