@@ -892,6 +892,13 @@ class PlannedEffect(ApiStruct, frozen=True, kw_only=True):
     outage_ms: float | None = None
     message: Message | None = None
 
+    @property
+    def in_place_operation(self) -> Literal["restart", "reload", ""]:
+        """What happens to a resource that stays on `node`, or "" for any other effect."""
+        if self.kind == "move" and self.node == self.to:
+            return "restart"
+        return "reload" if (self.kind, self.to) == ("mode", "reload") else ""
+
     def display_subject(self, display_names: Mapping[str, str]) -> str:
         """Return `subject` for display: a group by its name, and a resource of a named group as GROUP/RESOURCE."""
         if self.group:

@@ -193,13 +193,12 @@ def _is_plain_address_stop(effect: PlannedEffect, display_names: Mapping[str, st
 
 
 def _build_effect_row(effect: PlannedEffect, display_names: Mapping[str, str]) -> Row:
-    is_restart = effect.kind == "move" and effect.node == effect.to
-    nodes = (effect.node,) if is_restart else (effect.node, effect.to)
+    nodes = (effect.node,) if effect.in_place_operation else (effect.node, effect.to)
     location = " -> ".join(name for name in nodes if name and name != effect.subject)
     outage_ms = effect.outage_ms
     outage = "" if outage_ms is None else format_message("show-outage", time=format_estimate(outage_ms / 1000))
     return (
-        StateLabel("restart" if is_restart else effect.kind),
+        StateLabel(effect.in_place_operation or effect.kind),
         effect.display_subject(display_names),
         StateLabel(location) if effect.kind == "mode" else location,
         outage,

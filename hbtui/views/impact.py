@@ -61,10 +61,9 @@ def render_effect(
     if effect.kind in ("override", "mode") and effect.message is not None:  # the message says it all
         text = model.shorten_names(effect.message.text)
         return wrap_runs((mark, (text if text.startswith(name) else f"{name}: {text}", "text")), width)
-    if effect.kind == "move" and effect.node == effect.to:
-        label = "restart"
+    label = effect.in_place_operation or label
     location = "" if effect.node in (None, effect.subject) else model.short_name(effect.node or "")
-    if effect.to and effect.to != effect.node:
+    if effect.to and effect.to != effect.node and not effect.in_place_operation:
         destination = _(effect.to) if effect.kind == "mode" else model.short_name(effect.to)
         location = f"{location} {model.glyphs.arrow} {destination}" if location else destination
     outage = (

@@ -101,7 +101,7 @@ self two-way one-way lost left never LOST ok no suspended none
 up late down drained fallback
 started starting stopped stopping failed blocked unknown running
 auto manual off on
-stop start move keep rule mode restart BLOCKED
+stop start move keep rule mode restart reload BLOCKED
 pin ban override
 info warning error critical
 node link ping group resource alarm alarms event output servers protection

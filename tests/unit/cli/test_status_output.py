@@ -264,3 +264,8 @@ def test_consecutive_addresses_in_the_same_state_share_one_line() -> None:
     assert "httpd" in text and "10.0.0.2 " not in text
     stops = [PlannedEffect(kind="stop", subject=resource.name, node="node1") for resource in reversed(addresses)]
     assert render.format_effects(stops, PLAIN) == ["  stop  10.0.0.40 to 10.0.0.1  node1  40 addresses"]
+
+
+def test_planned_reload_is_shown_as_an_operation_on_its_node() -> None:
+    effect = PlannedEffect(kind="mode", subject="web", node="node1", to="reload")
+    assert render.format_effects([effect], PLAIN) == ["  reload  web  node1"]
