@@ -126,3 +126,20 @@ tests:
             exp_annotations:
               summary: The resync of DRBD resource r2 of group db makes no progress
               description: The group cannot fail over until it has finished. Run hbctl drbd status, and check the replication link.
+
+  - name: a Pacemaker resource has failed over, so its fail count on its new node is 0
+    interval: 1m
+    input_series:
+      - {series: 'hbcore_resource_failures{instance="a",cluster="shop",group="web",resource="httpd"}', values: 0x5}
+      - {series: 'hbcore_resource_failures{instance="a",cluster="shop",group="web",resource="disk"}', values: 0x5}
+      - {series: 'hbcore_alarm{instance="a",cluster="shop",code="pcmk-failed",subject="httpd"}', values: 1x5}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: HbtuiResourceFailed
+        exp_alerts:
+          - exp_labels: {cluster: shop, group: web, resource: httpd, severity: warning}
+            exp_annotations:
+              summary: httpd in group web has failed
+              description: >-
+                It may have recovered. See hbctl resource logs RESOURCE, and clear this alert with
+                hbctl resource cleanup RESOURCE.

@@ -61,8 +61,12 @@ groups:
           summary: "{{ $labels.instance }} has not updated its cluster metrics for {{ $value | humanizeDuration }}"
           description: "Check the clock on the node, then run systemctl status hbtui-metrics.timer there."
 
+      # With Pacemaker, the metric counts failures on the resource's current node. After a failover, only the alarm remains.
       - alert: HbtuiResourceFailed
-        expr: max by (cluster, group, resource) (hbcore_resource_failures) > 0
+        expr: |
+          max by (cluster, group, resource) (hbcore_resource_failures) > 0
+            or max by (cluster, group, resource) (hbcore_resource_failures) and on (cluster, resource)
+              label_replace(hbcore_alarm{code="pcmk-failed"}, "resource", "$1", "subject", "(.+)")
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.resource }} in group {{ $labels.group }} has failed"
