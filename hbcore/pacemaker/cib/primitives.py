@@ -25,6 +25,7 @@ VIP_AGENT = ("ocf", ocf.DEFAULT_PROVIDER, "IPaddr2")
 VIP_PARAMS = ("ip", "cidr_netmask", "nic")  # the fields of 192.168.100.100/24/eth0
 FILESYSTEM_AGENT = ("ocf", ocf.DEFAULT_PROVIDER, "Filesystem")
 MONITOR_INTERVAL_S = 10
+FENCE_MONITOR_INTERVAL_S = 60  # as with pcs; each monitor logs in to the device, and BMCs allow only a few sessions
 DEFAULT_OP_TIMEOUT_S = 20  # Pacemaker's default operation timeout
 TEMPLATE_CLASS = "template"  # pseudo-class of a primitive whose agent comes from a template
 _NAMED_PARAM_PATTERN = re.compile(r"[A-Za-z_][A-Za-z0-9_-]*=")
@@ -145,10 +146,11 @@ def build_element(name: str, spec: PrimitiveSpec, advised_timeouts_s: Mapping[st
     primitive.set("type", kind)
     set_parameters(primitive, spec.parameters)
     operations = SubElement(primitive, "operations")
+    interval_s = FENCE_MONITOR_INTERVAL_S if cls == "stonith" else MONITOR_INTERVAL_S
     for action in ("start", "stop", "monitor"):
         timeout_s = advised_timeouts_s.get(action, 0)
         if action == "monitor" or timeout_s > DEFAULT_OP_TIMEOUT_S:
-            interval = {"interval": f"{MONITOR_INTERVAL_S}s" if action == "monitor" else "0s"}
+            interval = {"interval": f"{interval_s}s" if action == "monitor" else "0s"}
             timeout = {"timeout": f"{max(timeout_s, DEFAULT_OP_TIMEOUT_S)}s"}
             SubElement(operations, "op", {"id": f"{name}-{action}", "name": action, **interval, **timeout})
     return primitive

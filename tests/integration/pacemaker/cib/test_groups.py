@@ -89,6 +89,11 @@ def test_resource_spec_round_trips_through_a_primitive(word: str, again: str) ->
     assert primitives.format_spec(spec) == (again or word)
 
 
+def test_fence_device_is_monitored_less_often_than_a_service() -> None:
+    elements = (primitives.build_element("x", primitives.parse(word), {}) for word in ("stonith:fence_redfish", DUMMY))
+    assert [op.get("interval") for element in elements for op in element.iter("op")] == ["60s", "10s"]
+
+
 @pytest.mark.parametrize(
     ("word", "code"),
     [
