@@ -406,8 +406,8 @@ def _check_preconditions(action: Action, now: Observation) -> Message | None:
         return None
     if now.is_unmanaged(group) and action.verb in ("group-move", "group-promote", "group-restart"):
         return make_message("pcmk-refused-unmanaged", group=group.name)
-    if action.verb == "group-restart" and not any(item.node for item in select_resources(action, group)):
-        return make_message("pcmk-not-running", name=action.resource or group.name)
+    if action.verb == "group-restart" and (refusal := _check_restart(action, group, now.status)) is not None:
+        return refusal
     instance = next((item for item in group.placements if item.node == action.node), None)
     if action.verb == "group-move" and instance is not None and instance.role == "unpromoted":
         return make_message("pcmk-move-replica", group=group.name, node=action.node)
@@ -420,6 +420,14 @@ def _check_preconditions(action: Action, now: Observation) -> Message | None:
     if has_scores and instance is not None and (reason := find_score_blocker(instance.node, instance.promotion_score)):
         return make_message("pcmk-would-not-promote", group=group.name, node=action.node, reason=reason)
     return None
+
+
+def _check_restart(action: Action, group: GroupStatus, status: ClusterStatus) -> Message | None:
+    """Refuse a restart whose stop cannot finish. crm_resource would keep the resource disabled while it waits."""
+    nodes = {item.node for item in select_resources(action, group) if item.node}
+    if lost := [node.name for node in status.nodes if node.name in nodes and node.state in ("unclean", "fencing")]:
+        return make_message("pcmk-result-unclean", group=group.name, nodes=", ".join(lost))
+    return None if nodes else make_message("pcmk-not-running", name=action.resource or group.name)
 
 
 def _list_warnings(action: Action, now: Observation) -> Iterator[Message]:

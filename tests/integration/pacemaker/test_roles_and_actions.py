@@ -243,6 +243,14 @@ def test_restart_of_one_member_or_instance_previews_only_that(c: SteppedCluster)
     assert list_effects(plan) == {("move", "dbs", "c", "c")}
 
 
+def test_restart_is_refused_while_an_instance_is_on_an_unfenced_lost_node(c: SteppedCluster) -> None:
+    c.start(DB)
+    c.run("crm_attribute --name stonith-enabled --update true")
+    c.run(f"crm_simulate --xml-file {c.path} --node-fail c --save-output {c.path}")
+    assert get_refusal(c.plan(Action(verb="group-restart", group="dbs"))) == "pcmk-result-unclean"
+    assert not get_refusal(c.plan(Action(verb="group-restart", group="dbs", resource="db@b")))
+
+
 def test_one_member_is_disabled_and_enabled(c: SteppedCluster, tmp_path: Path) -> None:
     def change(request: DisableResource | EnableResource) -> list[tuple[str, str]]:
         context = AdminContext(config_dir=tmp_path, is_pacemaker=True, wait=False)
