@@ -24,6 +24,7 @@ from hbtui.views import formatting, validation
 PROGRESS_INTERVAL_S = 3.0
 SETTLE_TIMEOUT_S = 900.0  # longer than the stop and start timeouts of a database
 OBSERVE_TIMEOUT_S, OBSERVE_INTERVAL_S = 20.0, 0.25  # for reading the result from another node's status
+BUSY_TARGET_GRACE_S = 10.0  # how long an operation stays with a connected node whose status is overdue
 
 Preview = ActionPlan | DraftResult
 
@@ -88,14 +89,28 @@ class Operation:
         self.command = command
         self.fixed_target = target
         self.undoes = undoes
-        self.target = self._select_target()
+        self.target = model.live_source.target if target is None else target
         self.preview: Preview | None = None
         self.accepted = False
         self.progress = ""
         self.log_entry: CommandLogEntry | None = None
 
     def _select_target(self) -> str:
-        return self.model.live_source.target if self.fixed_target is None else self.fixed_target
+        """Return the connection to use: the displayed one, unless the operation's own is still usable.
+
+        The display alternates between busy nodes. Following it would restart the preview before it can arrive.
+        """
+        if self.fixed_target is not None:
+            return self.fixed_target
+        own = self.model.store.sources.get(self.target)
+        is_usable = (
+            own is not None
+            and own.phase == "live"
+            and own.is_quorate
+            and not own.outdated
+            and own.age(self.model.clock()) < BUSY_TARGET_GRACE_S
+        )
+        return self.target if is_usable else self.model.live_source.target
 
     @property
     def is_target_replaced(self) -> bool:

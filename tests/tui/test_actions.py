@@ -273,6 +273,24 @@ async def test_dialog_continues_through_another_node(tmp_path: Path, is_sent: bo
         proceed.set()
 
 
+async def test_dialog_stays_with_a_busy_node_but_leaves_a_silent_one(tmp_path: Path) -> None:
+    clusters = [FakeCluster(replace(healthy_status(), node=node), 0.01) for node in (NODE1, NODE2)]
+    sockets = [tmp_path / "1", tmp_path / "2"]
+    app = HbApp([str(socket) for socket in sockets])
+    async with serving(clusters[0], sockets[0]), serving(clusters[1], sockets[1]), app.run_test(size=NARROW) as pilot:
+        tui, sources = TuiDriver(app, pilot, clusters[0], sockets[0]), app.model.store.sources
+        await tui.until(lambda: all(source.status is not None for source in sources.values()))
+        app.confirm(Action(verb="group-move", group=GROUP, node=NODE2))
+        operation = (await tui.wait_for_preview()).operation
+        now = app.model.clock()
+        app.model.clock = lambda: now
+        for age_s, is_replaced in ((5.0, False), (15.0, True)):
+            for source in sources.values():
+                source.received_at = now - age_s if source.target == operation.target else now
+            assert app.model.live_source.target != operation.target
+            assert operation.is_target_replaced == is_replaced
+
+
 # -- The table of actions ----------------------------------------------------------------------------------------------
 
 
