@@ -70,6 +70,15 @@ async def exchange(node: str, notices: list[SentNotice]) -> list[ClusterEvent]:
     return [notice.to_event() for notice in {notice.subject: notice for notice in received}.values()]
 
 
+def drop_superseded(received: Iterable[ClusterEvent], known: Iterable[ClusterEvent]) -> list[ClusterEvent]:
+    """Return the `received` notices without those that precede a resolution among the chronological `known` events.
+
+    A node whose service has stopped keeps its attribute, which would reopen the incident again and again.
+    """
+    resolved_at = {event.subject: event.at for event in known if event.code == RESOLUTION_SENT}
+    return [event for event in received if event.at >= resolved_at.get(event.subject, 0.0)]
+
+
 def _decode_notices(values: Iterable[str]) -> Iterator[SentNotice]:
     for value in values:
         with contextlib.suppress(ValueError, MalformedMessageError):

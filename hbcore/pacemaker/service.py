@@ -274,7 +274,8 @@ class PacemakerService:
 
     async def _exchange_notices(self) -> None:
         notices = alert_relay.select_notices(self._event_log.query(None, MAX_EVENTS), self._alerts.incidents)
-        for event in await alert_relay.exchange(self._event_log.node, notices):
+        received = await alert_relay.exchange(self._event_log.node, notices)
+        for event in alert_relay.drop_superseded(received, self._event_log.query(None, MAX_EVENTS)):
             self._event_log.add_peer_event(event)
             if event.subject not in self._alerts.incidents:  # the event log survives a reboot, but the incidents do not
                 self._alerts.record_event(event)
