@@ -18,6 +18,7 @@ from hbtui.data.latency_history import LatencyHistory
 
 STALE_AFTER_S = 3.0  # three missed updates: the server sends at least one a second (hbcore.api.schema)
 MAX_EVENTS = 2000
+SAME_FENCING_S = 3.0  # how far the nodes' timestamps of one Pacemaker fencing operation may differ
 DENIED_CODES = ("socket-not-permitted", "remote-not-permitted", "not-permitted")
 NO_DAEMON_CODES = ("no-daemon", "no-remote-daemon")
 
@@ -167,12 +168,19 @@ class StatusStore(Struct):
         for event in events:
             key = (event.at, event.node, event.id)
             index = bisect_left(self.events, key, key=_event_sort_key)
-            if index == len(self.events) or _event_sort_key(self.events[index]) != key:
+            is_known = index < len(self.events) and _event_sort_key(self.events[index]) == key
+            if not is_known and not self._is_same_fencing(event):
                 self.events.insert(index, event)
                 added += 1
         del self.events[:-MAX_EVENTS]
         self.event_count += added
         return added
+
+    def _is_same_fencing(self, event: ClusterEvent) -> bool:
+        """True if another node has reported this Pacemaker fencing. Each node records it with its own clock."""
+        return event.code == "pcmk-fenced" and any(
+            abs(other.at - event.at) < SAME_FENCING_S and other.text == event.text for other in self.events
+        )
 
     def select_source(self, now: float) -> StatusSource | None:
         """Choose and return the connection whose status is displayed, or None if there are no connections.

@@ -150,6 +150,13 @@ def test_events_are_deduplicated_sorted_and_limited() -> None:
     assert store.events[-1].id == MAX_EVENTS * 2 - 1
 
 
+def test_pacemaker_fencing_that_nodes_timestamp_differently_is_listed_once() -> None:
+    store = StatusStore()
+    fenced = replace(event(0, 10.0), code="pcmk-fenced")
+    assert store.add_events([fenced, replace(fenced, at=11.0), replace(fenced, at=9.998)]) == 1
+    assert store.add_events([replace(fenced, at=11.0, text="another action"), replace(fenced, at=70.0)]) == 2
+
+
 def test_node_target_is_derived_from_the_current_target_and_validated() -> None:
     assert resolve_node_target("node2.example.org", "/run/hbcore/hbcore.sock").socket == Path(
         "/run/hbcore/nodes/node2.example.org"
