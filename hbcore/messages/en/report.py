@@ -80,7 +80,7 @@ MESSAGES: dict[str, str] = {
         "{count} older faults omitted: narrow the period with --since and --until.",
     ),
     "report-timeline-many": "TIMELINE: {count} faults, oldest first",
-    "report-node-off": "{subject} became unreachable: it lost power, lost all network connectivity, or hung.",
+    "report-node-off": "{subject} became unreachable: it lost power or all network connectivity, hung, or was fenced.",
     "report-node-booted": "{subject} went down and later rebooted.",
     "report-node-restarted": "hbcored exited on {subject} and was later restarted.",
     "report-node-froze": "{subject} stalled: the host or hbcored froze and later resumed.",

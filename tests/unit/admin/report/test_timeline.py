@@ -62,7 +62,7 @@ SURVIVOR_HISTORY = NodeHistory(
 @pytest.mark.parametrize(
     ("own", "detail", "sentence"),
     [
-        (None, "off", "lost power, lost all network connectivity, or hung"),
+        (None, "off", "lost power or all network connectivity"),
         (
             NodeHistory(NODE1, [], boot_times=[1199], daemon_start_times=[1199]),
             "booted",
