@@ -547,7 +547,7 @@ class EngineState:
             return NodeMode.BYE
         if self.membership.leaving:
             return NodeMode.LEAVING
-        if all(group.phase is GroupPhase.PROBING for group in self.groups.values()):
+        if self.groups and all(group.phase is GroupPhase.PROBING for group in self.groups.values()):
             return NodeMode.JOINING  # after this, an unknown state is reported per group
         return NodeMode.STANDBY if self.is_standby(self.node_name) else NodeMode.ONLINE
 

@@ -181,7 +181,7 @@ def _build_node(state: EngineState, name: str, inputs: StatusInputs, now_ns: int
         node_state = "joining" if contact is PeerState.NEVER_SEEN else "offline"
     elif mode is NodeMode.UNMANAGED:
         node_state = "unclean"
-    elif mode is NodeMode.REFUSED or (mode is NodeMode.JOINING and state.groups):  # JOINING ends with a group's probe
+    elif mode in (NodeMode.JOINING, NodeMode.REFUSED):
         node_state = "joining"
     elif state.is_in_maintenance(name):
         node_state = "maintenance"
