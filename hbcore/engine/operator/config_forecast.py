@@ -4,7 +4,8 @@ The forecast builds the state that the engine would have once every live node ha
 the ordinary placement rules to it. Only the holder of a group decides whether it moves, so each node contributes
 `forecast_local_moves`, and one node completes the result with `forecast_change`. The real state is never changed.
 
-New groups are assumed to be able to run on every live node, and new health checks to pass.
+New groups are assumed to be able to run on every live node, their replicas to be current, and new health
+checks to pass.
 """
 
 from __future__ import annotations
@@ -138,7 +139,7 @@ def _assume_definition(state: EngineState, definition: GroupDef, now_ns: int) ->
         group = Group.from_definition(definition, state.lease.deadtime_ns)
         group.lifecycle.skip_probe()
         group.environment = GroupEnvironment(definition.name)
-        return dataclasses.replace(group, last_shared=definition, checks=GroupChecks())
+        return dataclasses.replace(group, last_shared=definition, checks=GroupChecks(), replicas=())
     # A running group that would lose a resource keeps its definition until it next starts (docs/decisions/0010).
     deferred = not group.is_current or reconfiguration.find_added_resources(definition, group.definition)
     if deferred and state.running_node(group.name, now_ns):

@@ -12,6 +12,7 @@ from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_chan
 from hbcore.model.config import MS, AllFail, CheckDef, CheckKind, GroupDef, Resource
 from hbcore.sim.majority_scenario import build_cluster
 from tests.support.engine.majority import MajoritySim
+from tests.support.engine.replicated import replicated_config
 
 Groups = tuple[GroupDef, ...]
 Step = tuple[str, str, str, str]
@@ -78,6 +79,15 @@ def test_cluster_does_what_the_forecast_says(case: str, nodes: int, witnesses: i
     for group in config.groups:
         running = [m.name for m in sim.world.machines if any(name == group.name for name, _ in m.kernel.services)]
         assert running == [predicted[group.name]]
+
+
+@pytest.mark.parametrize(("nodes", "witnesses"), [(2, 0), (3, 1)])
+@pytest.mark.parametrize("preferred", ["node1", "node2"])
+def test_new_drbd_group_is_forecast_to_start(nodes: int, witnesses: int, preferred: str) -> None:
+    sim = start_cluster(nodes, witnesses)
+    groups, (new,) = sim.node(1).config.groups, replicated_config().groups
+    new = prefer_node2(new) if preferred == "node2" else new
+    assert forecast(sim, ProposedGroups((*groups, new), True)) == [("start", new.name, preferred, "")]
 
 
 def test_forecast_follows_standby_and_the_overrides_that_a_renamed_group_inherits() -> None:
