@@ -130,14 +130,17 @@ class Changeset(Struct, frozen=True):
 
     @property
     def deferred_groups(self) -> list[str]:
-        """The groups with a changed or removed resource. The change takes effect at their next start or move."""
-        after = _parse_groups(self.after) if self.rollout is not None else {}
-        restarted = self.restarted_groups
+        """The running groups with a changed or removed resource, which keep the old one until they start or move."""
+        if self.rollout is None:
+            return []
+        after = _parse_groups(self.after)
+        stopped = {name for name, group in self.rollout.groups.items() if group.state == "stopped"}
+        immediate = stopped | self.restarted_groups.keys()
         return [
             group
             for group, before in _parse_groups(self.before).items()
             if group in after
-            and group not in restarted
+            and group not in immediate
             and not set(_compute_signature(before)) <= set(_compute_signature(after[group]))
         ]
 

@@ -127,6 +127,12 @@ def test_constraint_resource_and_check_take_effect_on_a_running_group(c: Cluster
     assert (c.directory("node1", "log") / "marker").exists()
     assert list_events(c, SECOND).count("group-stopped") == stops
 
+    removal = {"type": "remove-resource", "resource": "marker"}
+    assert c.call_api("node1", "draft", timeout=60, request=removal)["deferred"] == [SECOND]
+    change("group", "stop", SECOND, "--yes")
+    assert c.call_api("node1", "draft", timeout=60, request=removal)["deferred"] == []
+    change("group", "start", SECOND)
+
 
 def test_group_add_shows_progress_and_reports_the_first_failed_start(c: Cluster) -> None:
     """The start then hangs on the next node, so the group's state never settles at "failed"."""
