@@ -73,7 +73,8 @@ class _PlacementTranslator:
         for rank, node in enumerate(self._rankings[group.name]):
             suffix = f"prefers-{node}" if rank else constraint_edit.PREFERRED_NODE
             self._add_location(f"{group_id}-{suffix}", group_id, node, str(self._unit - rank * PREFERENCE_STEP))
-        if conversion.handover is not None and (pinned := conversion.handover.pins.get(group.name)):
+        pinned = conversion.handover.pins.get(group.name, "") if conversion.handover is not None else ""
+        if pinned in self._rankings[group.name]:  # its node may have been removed since
             # As with hbcored, a pin outranks only the preferences. With INFINITY, the group would stay on a node that
             # has lost its ping nodes or a link.
             score = self._rankings[group.name].index(pinned) * PREFERENCE_STEP + PREFERENCE_STEP // 2
