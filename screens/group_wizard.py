@@ -343,13 +343,14 @@ class GroupWizard(ModalScreen[None]):
             self._fields.pop(page, None)
             values = {key: value for key, value in self.get_values(page).items() if value}
             self.form = WizardForm(self.get_fields(page), values, id="wizard-form")
+            # Before the next await: a repaint by a worker would put the cursor on the first resource, and so open it.
+            self.paint()
+            self.place_cursors()
             if focus:
                 self.set_focus(None)
             if old_form.is_attached:
                 await old_form.remove()
             await self.content.mount(self.form)
-            self.paint()
-            self.place_cursors()
             self.show_problems()
             if focus and self.template_table.display:
                 self.set_focus(self.template_table)

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from textual.widget import Widget
 
 from hbcore.admin import inventory, offline_agents, serve
 from hbcore.admin.dispatch import AdminContext, preview_change
@@ -201,6 +202,25 @@ async def test_agent_form_masks_the_password_and_shows_errors_at_their_fields(
         await tui.press("enter", "ctrl+r")
         await tui.shows("monitor_password=****")
         assert "zq" not in tui.text
+
+
+async def test_added_resource_stays_selected_when_a_worker_repaints_during_the_page_change(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with running_wizard(tmp_path, monkeypatch) as tui:
+        wizard = await open_wizard(tui, "a")
+        mount = wizard.content.mount
+
+        async def paint_and_mount(form: Widget) -> None:
+            wizard.paint()
+            await asyncio.sleep(0.2)  # the wizard handles the table's messages meanwhile
+            await mount(form)
+
+        monkeypatch.setattr(wizard.content, "mount", paint_and_mount)
+        tui.type("/httpd", "enter")
+        await tui.until(lambda: wizard.draft.is_edited)
+        await asyncio.sleep(0.5)
+        assert wizard.page is wizard.draft.resources[1] and wizard.resource_table.cursor_key == "1"
 
 
 @pytest.mark.needs(PGSQL)
