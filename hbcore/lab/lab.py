@@ -40,7 +40,7 @@ IPV4_PREFIX, IPV6_PREFIX = "192.168.100", "fd00:100:"
 SPARE_PREFIX = "10.0.1"
 DEMO_CONFIG_DIR = SANDBOX_DIR / "demo"
 TEMPLATE_DIR = Path(__file__).with_name("ha.d")
-MAX_OUTPUT_BYTES = 1 << 20
+MAX_OUTPUT_BYTES = 16 << 20
 
 
 def build_hbcored_argv() -> tuple[str, ...]:
@@ -221,7 +221,10 @@ class Lab:
         """Run a program on a node, or on the client if `name` is "client".
 
         Returns:
-            The exit code (124 after a timeout), stdout and stderr. Each output is truncated to `MAX_OUTPUT_BYTES`.
+            The exit code (124 after a timeout), stdout and stderr.
+
+        Raises:
+            LabError: An output exceeds `MAX_OUTPUT_BYTES`. Truncating it would mislead a caller that searches it.
         """
         if name == "client":
             options, env = ["-t", str(self._containers[name].pid), "-u", "-n"], {**os.environ, "PATH": PATH}
@@ -245,6 +248,8 @@ class Lab:
                 start_new_session=True,
             )
             exit_code = await process.wait()
+            if any(os.fstat(file.fileno()).st_size > MAX_OUTPUT_BYTES for file in (out, err)):
+                raise LabError("lab-output-too-long", program=argv[0], limit=MAX_OUTPUT_BYTES)
             out.seek(0)
             err.seek(0)
             outputs = [f.read(MAX_OUTPUT_BYTES).decode(errors="replace") for f in (out, err)]

@@ -12,6 +12,7 @@ MESSAGES: dict[str, str] = {
     "lab-node-on": "{node} is already powered on.",
     "lab-unknown-kind": "Unknown process kind {kind} (available: {kinds}).",
     "lab-nothing-to-kill": "No process of kind {kind} is running on {node}.",
+    "lab-output-too-long": "{program} printed more than {limit} bytes. Filter its output on the node.",
     "lab-bad-command": "Invalid lab command: {reason}.",
     "lab-no-capture": "No packet capture is running.",
     "lab-client-failed": "The lab's test client failed: {reason}.",

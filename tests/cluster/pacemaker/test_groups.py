@@ -261,7 +261,7 @@ def test_report_has_the_configuration_and_logs_but_no_current_or_former_password
     for password in ("formerword", "currentword"):
         result = c.run("node1", "crm_resource", "-r", "power", "--set-parameter", "password", "-v", password)
         assert result.code == 0, result
-    until(lambda: "currentword" in c.run("node1", "cat", "/var/log/pacemaker.log").out, START_TIMEOUT_S, 0.5)
+    until(lambda: c.run("node1", "grep", "-q", "currentword", "/var/log/pacemaker.log").code == 0, START_TIMEOUT_S, 0.5)
     assert c.hbctl("node1", "report", "--output", "/run/report.txt").code == 0
     report = c.run("node1", "cat", "/run/report.txt").out
     assert all(text in report for text in ('name="password"', "ring0_addr", "pacemaker-based", "[TOTEM ]"))
