@@ -6,6 +6,7 @@ import importlib.util
 import shutil
 from pathlib import Path
 
+import click
 import cryptography
 import dbus_fast
 import msgspec
@@ -19,7 +20,7 @@ def copy_source(directory: Path) -> Path:
     """Copy hbcore and its dependencies to `directory`, which that user and the lab's nodes must be able to read."""
     directory.mkdir()
     shutil.copytree(ROOT / "hbcore", directory / "hbcore")  # including bytecode, which the other user cannot write
-    for package in (msgspec, yaml, dbus_fast, cryptography, pyroute2):
+    for package in (click, msgspec, yaml, dbus_fast, cryptography, pyroute2):
         source = Path(str(package.__file__)).parent
         shutil.copytree(source, directory / source.name)
     backend = importlib.util.find_spec("_cffi_backend")  # needed by cryptography
