@@ -89,9 +89,7 @@ def plan_node_change(request: NodeRequest, context: AdminContext) -> ChangePlan:
     preview = replace(build_preview(draft, context), down=down, details={"nodes": nodes, "joined": None})
     if (cluster := change.cluster) and cluster.config_digest != draft.validations[cluster.local_node].config_digest:
         preview = replace(preview, steps=[make_message("node-step-load", nodes=", ".join(nodes))])
-    if isinstance(request, RemoveNode) and not change.edit.remove:
-        text = coded("node-not-member", node=request.node, nodes=", ".join(nodes))
-        note = ConfigFinding(severity="note", code="node-not-member", text=text, location="ha.cf")
+    if note := _explain_no_change(request, change):
         preview = replace(preview, findings={node: [*found, note] for node, found in preview.findings.items()})
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
@@ -100,6 +98,18 @@ def plan_node_change(request: NodeRequest, context: AdminContext) -> ChangePlan:
         return ApplyResult(changed=True, version=version, messages=messages, details={"joined": False})
 
     return ChangePlan(preview, apply)
+
+
+def _explain_no_change(request: NodeRequest, change: _NodeListChange) -> ConfigFinding | None:
+    """Return a note on why a removal or cancellation has nothing to do; None for any other request."""
+    nodes = ", ".join(_list_nodes(change.after))
+    if isinstance(request, RemoveNode) and not change.edit.remove:
+        code, text = "node-not-member", coded("node-not-member", node=request.node, nodes=nodes)
+    elif isinstance(request, CancelNodeChange) and change.after == change.current:
+        code, text = "node-nothing-to-cancel", coded("node-nothing-to-cancel", nodes=nodes)
+    else:
+        return None
+    return ConfigFinding(severity="note", code=code, text=text, location="ha.cf")
 
 
 def _build_change(request: NodeRequest, context: AdminContext) -> _NodeListChange:

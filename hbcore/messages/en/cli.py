@@ -64,6 +64,8 @@ MESSAGES: dict[str, str] = {
     "node-other-role": "{node} is already in the cluster, in the other role (server or witness). To change that, stop "
     "it, run `hbctl node remove {node}`, and add it again",
     "node-not-member": "{node} is not in the cluster, whose nodes are {nodes}",
+    "node-nothing-to-cancel": "no node change is pending; the cluster's nodes are {nodes}. To revert a completed "
+    "change, use `hbctl node remove` or `hbctl node add`",
     "node-no-subnet": "{node} has no address in the subnet that carries heartbeats on {device} ({subnets}). If it is "
     "reached through a router, use --ucast {device} ADDRESS",
     "node-new-running": "hbcored is running on {node} with another node list. Run `hbctl cluster stop --host {node}` "

@@ -61,6 +61,7 @@ def test_node_is_removed_and_a_dead_node_is_replaced(c: Cluster) -> None:
         assert c.hbctl("node3", "stop").code == 0
         change_membership(c, "node1", "remove", "node3")
         wait_members(c, "node1", "node2")
+        assert "node-nothing-to-cancel" in c.hbctl("node1", "node", "cancel", "--dry-run", "--json").out
         assert c.status("node1")["quorum"]["mode"] == "two-node"
         c.power_off("node2")
         until(lambda: "offline" in {node["state"] for node in c.status("node1")["nodes"]})
