@@ -682,6 +682,7 @@ class DaemonLoop:
         return build_status(self._engine, self._inputs, clock.now_ns())
 
     def _publish(self, *, force: bool = False) -> None:
+        self._inputs.uptimes.record_peer_reports(self._engine.state.peers.values())
         generation, at = self._last_published
         now = clock.now_ns()
         if force or (generation != self._engine.generation and now - at >= MIN_PUBLISH_INTERVAL_S * SECOND):

@@ -1,4 +1,6 @@
-"""Preserve the uptime of groups across a hot restart.
+"""Track the uptime of groups on peers, and preserve all uptimes across a hot restart.
+
+Heartbeats carry no start times, so the uptime of a group on a peer counts from when this node heard that it started.
 
 A new daemon probes and adopts every running group, so to its engine they have just started. The previous daemon
 therefore saves their start times. That of a resource remains valid until it is started or stopped, and that of a group
@@ -7,13 +9,17 @@ until any of its resources is. The adoption is not logged. This affects only the
 
 from __future__ import annotations
 
+import time
+from collections.abc import Iterable
 from pathlib import Path
 
 from msgspec import Struct, field
 
 from hbcore.api.schema import ClusterStatus
 from hbcore.daemon import handover_files
+from hbcore.engine.membership.peer import PeerView
 from hbcore.model.effects import Effect, LogEvent, RunOperation
+from hbcore.model.heartbeat import GroupRunState
 
 
 class LocalUptime(Struct, frozen=True):
@@ -27,10 +33,9 @@ class LocalUptime(Struct, frozen=True):
 
 
 class RemoteState(Struct, frozen=True):
-    """The state of a group on a peer, and the Unix time since which this node has seen it; None if unknown."""
+    """The state of a group on a peer, and the Unix time at which it began; None if before the peer was first heard."""
 
-    state: str
-    node: str
+    state: GroupRunState
     epoch: int
     since: float | None
 
@@ -40,11 +45,34 @@ class Uptimes(Struct):
 
     Attributes:
         local: The groups that have run on this node since before this daemon started.
-        remote: The groups that were last seen on a peer. `hbcore.daemon.api.status` updates them.
+        remote: The state of the groups on each peer that has been heard, by node name and wire ID.
+        change_counts: Each peer's `change_count` when its report was last recorded. Not saved.
     """
 
     local: dict[str, LocalUptime] = field(default_factory=dict)
-    remote: dict[str, RemoteState] = field(default_factory=dict)
+    remote: dict[str, dict[int, RemoteState]] = field(default_factory=dict)
+    change_counts: dict[str, int] = field(default_factory=dict)
+
+    def record_peer_reports(self, peers: Iterable[PeerView]) -> None:
+        """Record the changes in the peers' reports. Call this as heartbeats arrive, not only for a status request."""
+        for peer in peers:
+            if peer.change_count == self.change_counts.get(peer.name, 0):
+                continue
+            self.change_counts[peer.name] = peer.change_count
+            since = time.time() if peer.name in self.remote else None
+            previous = self.remote.get(peer.name, {})
+            current = self.remote[peer.name] = {}
+            for wire_id, report in peer.group_reports.items():
+                entry = previous.get(wire_id)
+                is_probing = report.state is GroupRunState.UNKNOWN  # as after a reload, which interrupts nothing
+                if entry is None or not (is_probing or (entry.state, entry.epoch) == (report.state, report.epoch)):
+                    entry = RemoteState(report.state, report.epoch, since)
+                current[wire_id] = entry
+
+    def get_remote_since(self, node: str, wire_id: int) -> float | None:
+        """Return the Unix time at which a group entered its state on a peer; None if unknown."""
+        entry = self.remote.get(node, {}).get(wire_id)
+        return entry.since if entry else None
 
     def save(self, path: Path, status: ClusterStatus) -> None:
         """Save the start times for the next daemon."""
@@ -55,8 +83,7 @@ class Uptimes(Struct):
             if group.node == status.node and group.state in ("started", "maintenance") and running:
                 is_complete = all(item.name in running or item.disabled for item in group.resources)
                 local[group.name] = LocalUptime(group.since if is_complete else None, running)
-        remote = {group.name: self.remote[group.name] for group in status.groups if group.name in self.remote}
-        handover_files.save(path, Uptimes(local, remote))
+        handover_files.save(path, Uptimes(local, self.remote))
 
     def filter_effects(self, effects: list[Effect]) -> list[Effect]:
         """Forget the times that `effects` invalidate, and return the effects without the events of an adoption."""

@@ -7,8 +7,8 @@
     DIR/power node1 ForceOff              also: On
 
 The servers run the code of this checkout. Their files are in DIR/NODE/own, also while they are off. Each has a Redfish
-controller (`tests.support.cluster.rack`). With --groups, DIR/db.ledger names the writer of each record, DIR/db.calls the
-unit that has started or stopped it, and DIR/alerts.jsonl has the alerts.
+controller (`tests.support.cluster.rack`). With --groups, DIR/db.ledger names the writer of each record, DIR/db.calls
+the unit that has started or stopped it, and DIR/alerts.jsonl has the alerts.
 """
 
 from __future__ import annotations

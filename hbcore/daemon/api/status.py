@@ -25,7 +25,7 @@ from hbcore.config.mounts import Mount
 from hbcore.daemon.api import alarm_summary, replicas
 from hbcore.daemon.drivers.fencing import FenceResult
 from hbcore.daemon.monitors.link_state import find_silent_links, find_unrelated_links, format_remaining_links
-from hbcore.daemon.uptime import RemoteState, Uptimes
+from hbcore.daemon.uptime import Uptimes
 from hbcore.drbd.details import ReplicaDetails
 from hbcore.engine import controller
 from hbcore.engine.engine import Engine
@@ -333,11 +333,7 @@ def _build_group(
     run_state = _group_run_state(state, group, holder, now_ns)
     since = _to_unix_time(group.lifecycle.since_ns, now_ns)
     if holder in state.peers:
-        report = state.peers[holder].group_report(group.wire_id)
-        seen = RemoteState(run_state, holder, report.epoch if report is not None else 0, since)
-        # While the holder reloads, it probes the group again, which does not interrupt it.
-        is_probing = report is not None and report.state is GroupRunState.UNKNOWN
-        since = None if is_probing else _track_remote_since(inputs.uptimes, group.name, seen)
+        since = None if run_state == "unknown" else inputs.uptimes.get_remote_since(holder, group.wire_id)
     resources = [_build_resource(state, group, m, holder, since, now_ns) for m in group.lifecycle.resources]
     if uptime := inputs.uptimes.local.get(group.name):
         if (run_state, holder) == ("started", state.node_name):
@@ -462,17 +458,6 @@ def _find_failover_blocker(state: EngineState, group: Group, owner: str, now_ns:
                 "failover-no-votes", group=name, node=owner, votes=str(votes), needed=str(state.majority)
             )
     return None
-
-
-def _track_remote_since(uptimes: Uptimes, name: str, seen: RemoteState) -> float | None:
-    """Return the Unix time at which the group entered the state `seen` on a peer.
-
-    That is when this node observed the change. For the first state that it sees, `seen.since` is used instead.
-    """
-    entry = uptimes.remote.get(name)
-    if entry is None or replace(entry, since=seen.since) != seen:
-        entry = uptimes.remote[name] = replace(seen, since=time.time()) if entry else seen
-    return entry.since
 
 
 def _group_run_state(state: EngineState, group: Group, holder: str, now_ns: int) -> str:

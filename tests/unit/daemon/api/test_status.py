@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
 from hbcore.daemon.api.status import StatusInputs, build_status, compute_alarm_flags
-from hbcore.daemon.uptime import LocalUptime, RemoteState
+from hbcore.daemon.uptime import LocalUptime
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.membership.peer import PeerLink
@@ -57,14 +57,25 @@ def test_nodes_of_a_cluster_without_groups_are_online() -> None:
     assert [node.state for node in status.nodes] == ["online"] * 3
 
 
-def test_remote_group_since_is_the_time_of_its_last_state_change() -> None:
+def test_remote_group_since_is_the_time_at_which_the_change_was_heard() -> None:
     node, inputs = non_owner_node(), StatusInputs()
-    build_status(node.engine, inputs, node.now)
-    previous = inputs.uptimes.remote["web"] = RemoteState("failed", node.engine.state.peer.name, 4, 1000.0)
-    (group,) = build_status(node.engine, inputs, node.now).groups
-    assert group.state == "started" and group.since and group.since > 1000.0, "the state changed just now"
-    node.run(200, node.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
-    assert build_status(node.engine, inputs, node.now).groups[0].since == group.since != previous.since
+
+    def hear(at: float, epoch: int, state: GroupRunState) -> None:
+        node.run(200, node.heartbeat(OwnershipState.HOLDS, epoch, state=state))
+        with mock.patch("time.time", return_value=at):
+            inputs.uptimes.record_peer_reports(node.engine.state.peers.values())
+
+    def read_since() -> float | None:
+        return build_status(node.engine, inputs, node.now).groups[0].since
+
+    hear(1000.0, 4, GroupRunState.STARTED)
+    assert read_since() is None, "the group was running before this node joined"
+    hear(1001.0, 5, GroupRunState.STARTING)
+    hear(1002.0, 5, GroupRunState.STARTED)
+    assert read_since() == 1002.0
+    hear(1003.0, 5, GroupRunState.UNKNOWN)  # the peer reloads
+    hear(1004.0, 5, GroupRunState.STARTED)
+    assert read_since() == 1002.0
 
 
 def test_resource_keeps_its_uptime_while_another_one_is_down() -> None:
