@@ -309,13 +309,19 @@ def _find_failed_stops(state: EngineState, group: Group, states: dict[str, Group
 
 
 def _check_node_evacuated(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
-    """Check that the node in standby runs no group, including groups that the plan did not move."""
+    """Check that the node in standby runs no group, including groups that the plan did not move.
+
+    After a reload, the node probes its groups again. Until it has, they may be running although it does not hold them.
+    """
     command = pending.plan.command
     node = command.node or state.node_name
+    has_received = node == state.node_name or _has_overrides(state, state.peers[node])  # else reported separately
     for group in state.groups.values() if command.scope == "all" else ():
         run_state = _current_states(state, group, now_ns).get(node)
         if run_state in ACTIVE_STATES:
             yield _unmet("group-still-active", group=group.name, node=node)
+        elif run_state is GroupRunState.UNKNOWN and has_received:
+            yield _unmet("group-still-probing", group=group.name, node=node)
 
 
 def _check_node_off(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:

@@ -546,6 +546,7 @@ MESSAGES: dict[str, str] = {
     "stop-unconfirmed": "{node} has not received the command and may run {group}. If {node} is powered off: `hbctl "
     "fence confirm {node}`",
     "group-in-transition": "{group} is still in state {state} on {node}",
+    "group-still-probing": "{node} is still checking whether it runs {group}",
     "group-still-active": "{group} is still active on {node}",
     "command-not-saved": "{node} has not saved the command to disk yet",
     "command-save-failed": "{node} could not save the command to disk. The command is being executed, but a restart "

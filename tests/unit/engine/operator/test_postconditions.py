@@ -6,10 +6,12 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.cli import tree
+from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.operator.postconditions import POSTCONDITIONS, PendingCommand
 from hbcore.model.commands import PREVIEW_ONLY, Command, CommandVerb
 from hbcore.model.config import SECOND, FenceDevice
 from hbcore.model.events import Actor, CommandReceived, FenceFinished, Tick
+from hbcore.model.heartbeat import GroupRunState
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.majority_scenario import with_fence_devices
 from tests.support.engine.majority import MajoritySim, database_config
@@ -58,6 +60,26 @@ def test_command_is_pending_until_the_peer_has_received_it() -> None:
     sim.heal()
     sim.run(2)
     assert result(command) == ("done", set())
+
+
+@pytest.mark.parametrize("asked", [0, 1], ids=["on the node", "on its peer"])
+def test_standby_right_after_a_reload_waits_until_the_node_has_stopped_its_groups(
+    asked: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The new daemon is still probing, so the plan may not know that the groups run there."""
+    monkeypatch.setattr("hbcore.sim.cluster.daemon.STATUS_CHECK_NS", SECOND)
+    sim = two_groups(preferred=A)
+    owner = sim.world.machines[0]
+    assert owner.engine is not None and owner.hot_restart(owner.engine.state.config) == ""
+    sim.run(0.6)
+    assert {group.phase for group in owner.engine.state.groups.values()} == {GroupPhase.PROBING}
+    command = execute(sim.world.machines[asked], "standby", A)
+    for _ in range(5000):
+        if command.finished_ns:
+            break
+        sim.run(0.002)
+    assert result(command) == ("done", set())
+    assert {group.lifecycle.run_state for group in owner.engine.state.groups.values()} == {GroupRunState.STOPPED}
 
 
 def test_command_fails_if_it_cannot_be_saved() -> None:
