@@ -125,6 +125,8 @@ class Dashboard(Screen[None]):
             self._tab_filters[old_view] = self.model.filter_text
         self.filter_bar.show(self._tab_filters.pop(self.view, ""))
         old_view.deactivate()
+        # Textual would pass the focus of a hidden table on to the next one, which would change the view's selection.
+        self.set_focus(None)
         old_view.display = False
         if old_page is not None:
             old_page.remove()

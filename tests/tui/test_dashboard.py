@@ -71,6 +71,19 @@ async def test_all_nodes_and_groups_are_visible_also_during_a_node_failure(
         assert "└" in tui.text, "a blocked group is expanded, as far as there is room"
 
 
+async def test_selection_is_kept_while_a_page_is_slow_to_take_the_focus(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(AlarmsPage, "take_focus", lambda _: None)
+    async with running_tui(NARROW, shop_status()) as tui:
+        await selects(tui, "node:node1")
+        nodes = tui.app.get_view(OverviewTab).nodes
+        await tui.press("exclamation_mark")
+        await tui.until(lambda: isinstance(tui.app.view, AlarmsPage) and not nodes.has_focus)
+        await tui.pilot.pause()
+        tui.app.close_page()
+        await tui.shows("GROUP")
+        assert tui.app.view.selection == "node:node1"
+
+
 async def test_cursor_moves_through_nodes_and_groups_and_expands_the_tree() -> None:
     async with running_tui(NARROW, shop_status()) as tui:
         await tui.press("down", "down", "down")
