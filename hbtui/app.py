@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 import signal
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
@@ -151,9 +150,14 @@ class HbApp(BaseApp):
     def on_mount(self) -> None:
         self.apply_settings(self.settings)
         loop = asyncio.get_running_loop()
-        for signum in (signal.SIGTERM, signal.SIGHUP):
-            with contextlib.suppress(ValueError, RuntimeError):  # only the main thread can handle signals
+        with contextlib.suppress(ValueError, RuntimeError):  # only the main thread can handle signals
+            for signum in (signal.SIGTERM, signal.SIGHUP):
                 loop.add_signal_handler(signum, self.exit_on_signal, signum)
+            if not self.is_headless:
+                # Textual's own SIGCONT handler starts a second input thread if the terminal is already set up. The
+                # process then hangs on exit, or leaves the terminal in raw mode.
+                loop.add_signal_handler(signal.SIGCONT, self._reset_terminal)
+                loop.add_signal_handler(signal.SIGTSTP, self.action_suspend)
         self.app_resume_signal.subscribe(self, lambda __: self.refresh(layout=True))  # the shell overwrote the screen
         if self.demo is not None:
             self.launch_demo(self.demo)
@@ -206,12 +210,16 @@ class HbApp(BaseApp):
 
     def action_suspend(self) -> None:
         if job_control.can_suspend():
-            # Stop the whole job, as the terminal would. If only this process stopped, a parent such as make would keep
-            # waiting for it, and the shell would never take over.
             with self.suspend():
-                os.killpg(os.getpgrp(), signal.SIGSTOP)
+                job_control.stop_until_foreground()
         else:
             self.notify(format_message("tui-no-shell"), markup=False)
+
+    def _reset_terminal(self) -> None:
+        """Set up the terminal again after a stop by another process, during which a shell may have used it."""
+        if self.return_code is None:  # SIGCONT also follows the SIGHUP of a closed terminal
+            with self.suspend():
+                pass
 
     # -- Painting ------------------------------------------------------------------------------------------------------
 

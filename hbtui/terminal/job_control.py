@@ -1,8 +1,10 @@
-"""Detect whether a shell can take over the terminal while the TUI is suspended, and define the restart with sudo."""
+"""Suspend the TUI if a shell can take over the terminal, and define the restart with sudo."""
 
 from __future__ import annotations
 
+import contextlib
 import os
+import signal
 
 RESTART_WITH_SUDO = 125  # the app's exit status that makes the hbtui command run itself again through sudo
 
@@ -26,3 +28,19 @@ def can_suspend() -> bool:
         except OSError:
             return False
     return False
+
+
+def stop_until_foreground() -> None:
+    """Stop this process group, and return when the shell has continued it in the foreground. After `bg`, stop again.
+
+    The whole job stops, as with the terminal's suspend key. If only this process stopped, a parent such as make would
+    keep waiting for it, and the shell would never take over. The SIGCONT handler is not called.
+    """
+    handler = signal.signal(signal.SIGCONT, signal.SIG_DFL)
+    try:
+        os.killpg(os.getpgrp(), signal.SIGSTOP)
+        with contextlib.suppress(OSError):  # the terminal is gone
+            while os.tcgetpgrp(0) != os.getpgrp():
+                os.killpg(os.getpgrp(), signal.SIGSTOP)
+    finally:
+        signal.signal(signal.SIGCONT, handler)

@@ -12,7 +12,9 @@ import shlex
 import signal
 import subprocess
 import sys
+import termios
 import time
+import tty
 
 import pytest
 
@@ -37,6 +39,9 @@ def test_ctrl_z_suspends_and_fg_resumes() -> None:
         mark = len(terminal.out)
         terminal.type("echo $((6 * 7))\n")
         terminal.until(b"42", after=mark)
+        terminal.type("set -b; bg\n")  # -b reports the next stop at once
+        terminal.until(b"Stopped", after=mark)
+        assert ALT_ON not in terminal.out[mark:]
         terminal.type("fg\n")
         terminal.until(ALT_ON, after=mark)
         terminal.until(b"httpd", after=mark)
@@ -44,6 +49,18 @@ def test_ctrl_z_suspends_and_fg_resumes() -> None:
         terminal.until(b"> ", after=terminal.out.rindex(ALT_ON))
         terminal.type("exit\n")
         assert terminal.wait_exit() == 0
+
+
+def test_quit_restores_the_terminal_after_an_unexpected_sigcont() -> None:
+    with fake_node() as (socket, _), Terminal(str(socket)) as terminal:
+        terminal.until(b"httpd")
+        mark = len(terminal.out)
+        terminal.process.send_signal(signal.SIGCONT)
+        terminal.until(ALT_ON, after=mark)
+        terminal.until(b"httpd", after=terminal.out.rindex(ALT_ON))
+        terminal.type("q")
+        assert terminal.wait_exit() == 0
+        assert termios.tcgetattr(terminal.master)[tty.LFLAG] & termios.ECHO
 
 
 def test_ctrl_z_without_a_shell_does_not_suspend() -> None:
