@@ -341,6 +341,8 @@ def _build_evacuation_steps(
         for group in groups
     ]
     for step in steps:
+        if step.kind == "blocked" and state.maintenance_of(step.subject) is not None:
+            raise CommandRefusedError("group-in-maintenance", group=step.subject)
         if step.kind == "blocked":
             raise CommandRefusedError("no-other-node", node=node, other=step.to, group=step.subject, reason=step.code)
     return steps

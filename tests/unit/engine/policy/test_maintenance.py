@@ -236,7 +236,7 @@ def test_contradicting_commands_and_edits_are_refused() -> None:
     sim = database_in_maintenance(2, 0)
     owner, config = sim.node(1), sim.node(1).config
     refusals = [owner.run_command(verb, "", DATABASE) for verb in ("group-stop", "group-start", "group-move")]
-    assert (set(refusals), owner.run_command("standby")) == ({"group-in-maintenance"}, "no-other-node")
+    assert {*refusals, owner.run_command("standby")} == {"group-in-maintenance"}
     edited = replace(config.groups[0], resources=config.groups[0].resources[:2])
     assert owner.hot_restart(replace(config, groups=(edited,))) == "reload-group-in-maintenance"
     fence = engine(sim, 2).plan(sim.node(2).now, Command(CommandVerb.FENCE, "node1", device=True))
