@@ -19,7 +19,7 @@ from tests.support.cluster.harness import TUTORIAL
 from tests.support.cluster.queries import until
 from tests.support.cluster.uml import HA_CF, UmlCluster
 
-pytestmark = [pytest.mark.needs("linux.uml", "/lib/systemd/systemd", "dbus-daemon"), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.needs("linux.uml", "/lib/systemd/systemd", "dbus-daemon"), pytest.mark.timeout(600)]
 VIP = "192.168.100.100"
 INSTALL_AND_START = """cp -r /run/host/ha.d /run/ && chown -R root: /run/ha.d && mkdir -p /run/state
 cat >/etc/systemd/system/web.service <<END

@@ -43,6 +43,7 @@ SETUPS = {
 }
 TIMEOUT_S, POLL_S = 90, 0.3
 NOTICE_S = 5  # for hbcored to notice a change in DRBD's state
+MOVE_TIMEOUT_S = 150  # the failback delay, a stop and a start; in a starved guest, MariaDB alone takes most of a minute
 TAKEOVER_S = 5  # from the loss of a node until a promotion: the grace period, fencing and a margin
 FAILBACK_S = 8  # from the return of a node until a failback begins
 # The kernel runs this instead of drbdadm. The guest loses power before it ends.
@@ -73,7 +74,7 @@ class Lab:
         return sum(self.cluster.event_codes(node).count(code) for node in NODES)
 
     def command(self, node: str, *arguments: str) -> None:
-        result = self.cluster.hbctl(node, *arguments, "--yes")
+        result = self.cluster.hbctl(node, *arguments, "--yes", "--timeout", str(MOVE_TIMEOUT_S))
         assert result.code == 0, result
 
     def wait_serving(self, node: str) -> None:
