@@ -201,9 +201,12 @@ class EffectExecutor:
 
     async def _probe(self, probes: Sequence[SendProbe]) -> None:
         first = probes[0]
-        known = await self._addresses.list_neighbors(first.device, MAX_PROBED_NEIGHBORS) if first.neighbours else []
-        neighbors = {n.ip for n in known}
-        targets = neighbors.union(*(probe.targets for probe in probes))
+        targets = {ip for probe in probes for ip in probe.targets}
+        # The peer and its virtual IPs top the neighbor table, but are the very addresses that may have fallen silent.
+        limit = MAX_PROBED_NEIGHBORS + len(targets)
+        known = await self._addresses.list_neighbors(first.device, limit) if first.neighbours else []
+        neighbors = [n.ip for n in known if n.ip not in targets][:MAX_PROBED_NEIGHBORS]
+        targets.update(neighbors)
         local_ips = self._local_ips().get(first.device, ())
         result = await self._arp.probe(
             first.device, targets, first.source, first.confirm, first.attempts, other_sources=local_ips
@@ -219,5 +222,5 @@ def _to_probe_event(probe: SendProbe, result: ProbeResult, neighbors: Collection
         return ProbeFinished(probe.probe, result.started_ns, result.ended_ns, failed=True)
     targets = set(probe.targets)
     replies = tuple(ProbeReply(ip, a.mac, a.confirmed) for ip in sorted(targets) for a in result.replies[ip])
-    neighbor_replied = any(result.replies[ip] for ip in neighbors if ip not in targets)
+    neighbor_replied = any(result.replies[ip] for ip in neighbors)
     return ProbeFinished(probe.probe, result.started_ns, result.ended_ns, replies, neighbor_replied)

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.support.cluster.audit import Auditor
-from tests.support.cluster.harness import Cluster
+from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import (
     HOST,
     MOVE_CODES,
@@ -32,7 +32,7 @@ from tests.support.cluster.queries import (
 
 CUT_S = 15.0
 PING_OFF_S = 60.0
-CLIENT = "192.168.100.200"
+NODE1_IP, CLIENT, PING_NODE = "192.168.100.1", "192.168.100.200", "192.168.100.254"
 FOREIGN_MAC = "02:68:62:00:00:42"
 
 
@@ -164,12 +164,17 @@ def test_isolated_peer_does_not_take_over(c: Cluster) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.exclusive  # only the daemon's probes renew the lease, and it has no real-time priority
 def test_takeover_succeeds_while_the_connectivity_check_is_suspended(c: Cluster) -> None:
     """The ping node failed for both nodes while they were in contact, so the fault is not local.
 
     The check then blocks no takeover, provided that a host from the kernel's neighbor table still answers.
     """
-    assert c.run("node2", "bash", "-c", f"echo >/dev/udp/{CLIENT}/9").code == 0
+    # The others rank above the client but fall silent. They must not crowd it out of the few neighbors that are probed.
+    assert c.run("node2", "ip", "neigh", "flush", "dev", "eth0").code == 0
+    for ip in (PING_NODE, NODE1_IP, VIP, CLIENT):
+        assert c.run("node2", "bash", "-c", f"echo >/dev/udp/{ip}/9").code == 0
+    until(lambda: c.run("node2", "ip", "neigh", "change", CLIENT, "dev", "eth0", "nud", "stale").code == 0)
     c.set_ping_node(False)
     until(lambda: all("suspended" in protection_gaps(c, node) for node in HOST))
     with assert_no_split_brain(c):
