@@ -193,7 +193,11 @@ class Engine:
         self._shutdown_emitted = False
         for group in groups.values():
             group.election.withdraw_if_unlisted(config.nodes)
-        self._logged_peer_states = {name: peer.state(now_ns) for name, peer in peers.items()}
+        # On a slow host, initdead may have passed before the first daemon is ready. Nobody has logged that yet.
+        self._logged_peer_states = {
+            name: peer.state(now_ns) if resumed or peer.heard_ns else PeerState.NEVER_SEEN
+            for name, peer in peers.items()
+        }
         if config.uses_majority:
             self._restore_votes(votes or {}, now_ns, resumed=resumed)
         self._deadline_ns = now_ns

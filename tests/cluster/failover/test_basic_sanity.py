@@ -245,11 +245,8 @@ def test_single_node_with_absent_peer_starts_reloads_and_stops_cleanly(lab: Lab)
     assert announced and {(sighting.mac, sighting.probe_seq) for sighting in announced} == {
         (c.ready["nodes"]["node1"]["mac"], 0)
     }
-    for line in (
-        f": error: peer-not-seen: {DUMMY} has not been seen",
-        f"taken-over: {IP}: failing over to {LOCAL_NODE} because {DUMMY}",
-    ):
-        until(lambda: line in read_ha_log(c, "node1"))  # noqa: B023  # the log is written asynchronously
+    lines = f": error: peer-not-seen: {DUMMY} ", f": warning: taken-over: {IP}: "
+    until(lambda: all(line in read_ha_log(c, "node1") for line in lines))  # the log is written asynchronously
 
     # Unlike in heartbeat, a reload only reports that ha.cf has changed. A hot restart applies the change and keeps the
     # address.

@@ -9,11 +9,12 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.engine.engine import Engine
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.model.config import SECOND, Address, GroupDef, Resource
-from hbcore.model.effects import StoredState
+from hbcore.model.effects import LogEvent, StoredState
 from hbcore.model.events import GuardStatus, WallClockRead
 from hbcore.model.heartbeat import Connectivity
 from tests.support.engine.two_nodes import NAMES, VIP, TwoNodeSim, boot_both, two_node_config, web_group
@@ -21,6 +22,15 @@ from tests.support.engine.two_nodes import NAMES, VIP, TwoNodeSim, boot_both, tw
 
 def decision_row(sim: TwoNodeSim, number: int) -> str:
     return str(web_group(sim, number).decision)
+
+
+@pytest.mark.parametrize("resumed", [False, True])
+def test_absent_peer_is_logged_once_if_the_daemon_starts_after_initdead(resumed: bool) -> None:
+    config = two_node_config()
+    now_ns = 2 * SECOND + config.timing.initdead_ns
+    engine = Engine(config, NAMES[0], StoredState(), now_ns, pulse_started_ns=SECOND, resumed=resumed)
+    codes = [effect.code for effect in engine.step(now_ns) if isinstance(effect, LogEvent)]
+    assert codes.count("peer-not-seen") == (not resumed)
 
 
 def test_takeover_right_after_a_planned_move_is_not_delayed() -> None:
