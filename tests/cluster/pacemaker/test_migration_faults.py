@@ -150,7 +150,12 @@ def boot_again(c: MigrationCluster, victim: Container) -> None:
     count = len(c.rack.resets)
     is_hbcored_in_control = "hbcored" in list_units(survivor, "active") and not is_frozen(survivor)
     if can_pacemaker_act(survivor) or (is_hbcored_in_control and victim is c.node1):
-        until(lambda: (victim.name, "On") in c.rack.resets[count:], TIMEOUT_S, 0.2)
+        try:
+            until(lambda: (victim.name, "On") in c.rack.resets[count:], TIMEOUT_S, 0.2)
+        except AssertionError as error:
+            report = "crm_mon --one-shot --fence-history=3; journalctl -n 80 -u pacemaker -u corosync -u hbcored"
+            error.add_note(f"{c.rack.resets}\n{survivor.execute(report).stdout}")
+            raise
     c.rack.switch.power_on(victim).result()
     assert_one_manager(c)
 
