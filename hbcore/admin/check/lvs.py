@@ -13,9 +13,12 @@ from pathlib import Path
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import NO_DIRECTOR_FILE, AgentPaths, ResolvedAgent, find_agent
 from hbcore.config.lvs import load
+from hbcore.config.lvs.model import ForwardingMethod
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.daemon.drivers.lvs import PROC_IP_VS
 from hbcore.model.config import ClusterConfig, GroupDef, Problem
+
+PROC_IP_FORWARD = Path("/proc/sys/net/ipv4/ip_forward")
 
 
 def find_problems(config: ClusterConfig, config_dir: Path) -> tuple[Problem, ...]:
@@ -72,7 +75,23 @@ def _check_director_file(file: Path, config_dir: Path, group: GroupDef) -> Itera
             and virtual.endpoint.host not in group_ips
         ):
             findings.warning(virtual.line, "lvs-no-address", ip=virtual.endpoint.host, group=group.display_name)
+    nat_servers = [
+        server
+        for virtual in director.services
+        for server in virtual.real_servers
+        if server.forward is ForwardingMethod.MASQ and ":" not in server.endpoint.host
+    ]
+    # Without forwarding, the kernel drops the servers' replies, but the director's own health checks still pass.
+    if nat_servers and _is_forwarding_disabled():
+        findings.warning(nat_servers[0].line, "lvs-no-forwarding")
     yield from findings.finish()
+
+
+def _is_forwarding_disabled() -> bool:
+    try:
+        return PROC_IP_FORWARD.read_text().strip() == "0"
+    except OSError:
+        return False
 
 
 def is_ip_address(host: str) -> bool:

@@ -628,6 +628,8 @@ LDIRECTORD = {
     "lvs-no-real": "this service has no real servers: add `real=ADDRESS:PORT gate` below it",
     "lvs-no-module": "kernel {release} has no ip_vs module, so this node cannot balance load: install the kernel "
     "modules or, in a container, load ip_vs on the host",
+    "lvs-no-forwarding": "`masq` requires IP forwarding, which is disabled on this host: set `net.ipv4.ip_forward=1` "
+    "in /etc/sysctl.d on each director, and run `sysctl --system`",
     "lvs-only-connect": "no protocol is known for this port, so a server is considered healthy if it accepts a "
     "connection: set one, such as `service=http`",
     "lvs-only-ping": "no port to check is configured, so a server is considered healthy if it answers a ping: set "

@@ -427,3 +427,20 @@ def test_missing_modprobe_is_a_warning(monkeypatch: pytest.MonkeyPatch, tmp_path
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setattr("hbcore.admin.check.lvs.PROC_IP_VS", tmp_path / "ip_vs")
     assert [problem.code for problem in _check_ipvs_module(tmp_path / "ldirectord.cf")] == ["lvs-no-module"]
+
+
+@pytest.mark.parametrize(
+    ("method", "ip_forward", "is_reported"), [("masq", "0", True), ("masq", "1", False), ("gate", "0", False)]
+)
+def test_nat_without_ip_forwarding_is_a_warning(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, method: str, ip_forward: str, is_reported: bool
+) -> None:
+    (tmp_path / "ip_forward").write_text(f"{ip_forward}\n")
+    monkeypatch.setattr("hbcore.admin.check.lvs.PROC_IP_FORWARD", tmp_path / "ip_forward")
+    files = {
+        **BASE,
+        "haresources": f"{BASE['haresources'].split()[0]} 192.168.100.100 ldirectord::ldirectord.cf\n",
+        "ldirectord.cf": f"virtual=192.168.100.100:80\n    real=10.0.0.21:80 {method}\n",
+    }
+    problems = run_preflight(write_config(tmp_path / "config", files)).problems
+    assert ("lvs-no-forwarding" in {problem.code for problem in problems}) is is_reported
