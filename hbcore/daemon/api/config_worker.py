@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
+from collections import defaultdict
 from collections.abc import Callable
 from pathlib import Path
 
@@ -86,6 +87,8 @@ class ConfigWorkerClient:
         self._versions_dir = config_dir / ".versions"  # hbcore.host.storage.config_versions
         # A request may take minutes and calls the other methods on every node, so it must not occupy their slots.
         self._slots, self._request_slots = asyncio.Semaphore(MAX_WORKERS), asyncio.Semaphore(MAX_WORKERS)
+        self._catch_up_locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)  # by peer
+        self._queued_catch_ups: set[str] = set()
         self._runtime = runtime
         self._environment = {
             **os.environ,
@@ -155,10 +158,18 @@ class ConfigWorkerClient:
         """Copy and load the configuration of `node` if it is newer.
 
         Also load a version that both nodes have on disk but that is not in use, which happens if hbctl was interrupted.
+
+        One helper runs per peer, and calls that arrive meanwhile share one further run. An overloaded node loses and
+        regains its peers repeatedly, and a helper for each reconnection would add to the load.
         """
         self._idle_s = 0.0  # a peer reconnects after each step of a rollout
+        if node in self._queued_catch_ups:
+            return
+        self._queued_catch_ups.add(node)
         try:
-            reply = await self._run_worker("catch-up", msgspec.json.encode(node))
+            async with self._catch_up_locks[node]:
+                self._queued_catch_ups.remove(node)
+                reply = await self._run_worker("catch-up", msgspec.json.encode(node))
             result = msgspec.json.decode(reply, type=CatchUpResult)
         except (OSError, TimeoutError, msgspec.MsgspecError):
             return  # the configuration is unchanged, and the status reports the mismatch
