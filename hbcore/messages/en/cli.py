@@ -247,8 +247,7 @@ MESSAGES: dict[str, str] = {
     "change-node-down": "Nothing was written: {node} has just gone down. Try again.",
     "config-edits-pending": "the configuration has manual edits that are not loaded yet; this change will load them "
     "too",
-    "config-load-resumed": "completing an interrupted configuration change: hbctl wrote it to all nodes, but exited "
-    "before loading it",
+    "config-load-resumed": "loading a configuration change that hbctl has written to all nodes, but has not loaded",
     "config-sync-failed": "cannot apply the newer configuration from {node}: {error}",
     "config-diverged": "configuration conflicts with that of {node}: both were changed independently. Run `hbctl "
     "config copy` on the node with the correct one, then `hbctl system reload` on both",
