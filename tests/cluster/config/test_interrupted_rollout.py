@@ -1,8 +1,7 @@
 """Power loss or SIGKILL during a configuration change: the nodes must converge on one version.
 
-A change that hbctl reported as successful must be in the files afterward. Each round picks its fault time at random,
-seeded with the round number. tests/integration/host/storage/test_config_versions.py interrupts each individual write
-step.
+A change that hbctl reported as successful must be in the files afterward. The fault comes later in each round, and
+tests/integration/host/storage/test_config_versions.py interrupts each individual write step.
 """
 
 from __future__ import annotations
@@ -19,7 +18,6 @@ from tests.support.cluster.harness import Cluster, LabError, RunResult
 from tests.support.cluster.queries import HOST, start_hbcored, until, wait_events_shared
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
 
-MAX_CHANGE_S = 5.0  # how long a change can take on the test host
 GROUP = "192.168.100.101"
 
 
@@ -48,12 +46,18 @@ def test_interrupted_change_is_applied_on_both_nodes_or_neither(tmp_path: Path, 
     applied, rounds = 0, 20 if soak else 10
     with Cluster(config=config) as c, ThreadPoolExecutor(1) as pool:
         c.start()
+        wait_events_shared(c)
+        started_at = time.monotonic()
+        assert _change(c, ["add", GROUP]).code == 0
+        change_s = time.monotonic() - started_at  # the faults must span a whole change, however fast this host is
+        print(f"an uninterrupted change takes {change_s:.1f} s")
         for number in range(rounds):
             wait_events_shared(c)
             until(lambda: _is_converged(c), 60)
             before = GROUP in _read_haresources(c)[0]
             rng = random.Random(number)
-            victim, power, wait_s = rng.choice(list(HOST)), rng.random() < 0.5, rng.uniform(0, MAX_CHANGE_S)
+            victim, power = rng.choice(list(HOST)), rng.random() < 0.5
+            wait_s = 1.2 * change_s * (number + rng.random()) / rounds
             future = pool.submit(_change, c, ["delete" if before else "add", GROUP])
             time.sleep(wait_s)
             if power:
