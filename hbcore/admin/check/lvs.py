@@ -16,6 +16,8 @@ from hbcore.config.lvs import load
 from hbcore.config.lvs.model import ForwardingMethod
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.daemon.drivers.lvs import PROC_IP_VS
+from hbcore.host.procfs import read_text
+from hbcore.host.vip_placement import is_ipv6
 from hbcore.model.config import ClusterConfig, GroupDef, Problem
 
 PROC_IP_FORWARD = Path("/proc/sys/net/ipv4/ip_forward")
@@ -79,19 +81,12 @@ def _check_director_file(file: Path, config_dir: Path, group: GroupDef) -> Itera
         server
         for virtual in director.services
         for server in virtual.real_servers
-        if server.forward is ForwardingMethod.MASQ and ":" not in server.endpoint.host
+        if server.forward is ForwardingMethod.MASQ and not is_ipv6(server.endpoint.host)
     ]
     # Without forwarding, the kernel drops the servers' replies, but the director's own health checks still pass.
-    if nat_servers and _is_forwarding_disabled():
+    if nat_servers and read_text(PROC_IP_FORWARD).strip() == "0":
         findings.warning(nat_servers[0].line, "lvs-no-forwarding")
     yield from findings.finish()
-
-
-def _is_forwarding_disabled() -> bool:
-    try:
-        return PROC_IP_FORWARD.read_text().strip() == "0"
-    except OSError:
-        return False
 
 
 def is_ip_address(host: str) -> bool:
