@@ -202,7 +202,7 @@ class EffectExecutor:
     async def _probe(self, probes: Sequence[SendProbe]) -> None:
         first = probes[0]
         targets = {ip for probe in probes for ip in probe.targets}
-        # The peer and its virtual IPs top the neighbor table, but are the very addresses that may have fallen silent.
+        # Exclude the probe targets from the limit: they rank first in the neighbor table, but may be unreachable.
         limit = MAX_PROBED_NEIGHBORS + len(targets)
         known = await self._addresses.list_neighbors(first.device, limit) if first.neighbours else []
         neighbors = [n.ip for n in known if n.ip not in targets][:MAX_PROBED_NEIGHBORS]

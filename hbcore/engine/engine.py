@@ -193,7 +193,7 @@ class Engine:
         self._shutdown_emitted = False
         for group in groups.values():
             group.election.withdraw_if_unlisted(config.nodes)
-        # On a slow host, initdead may have passed before the first daemon is ready. Nobody has logged that yet.
+        # On a slow host, initdead may have passed before the first daemon is ready, and must still be logged.
         self._logged_peer_states = {
             name: peer.state(now_ns) if resumed or peer.heard_ns else PeerState.NEVER_SEEN
             for name, peer in peers.items()

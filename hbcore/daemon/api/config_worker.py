@@ -159,8 +159,8 @@ class ConfigWorkerClient:
 
         Also load a version that both nodes have on disk but that is not in use, which happens if hbctl was interrupted.
 
-        One helper runs per peer, and calls that arrive meanwhile share one further run. An overloaded node loses and
-        regains its peers repeatedly, and a helper for each reconnection would add to the load.
+        At most one helper process runs per peer. Concurrent calls are coalesced into one follow-up run, because an
+        overloaded node reconnects to its peers repeatedly and a process for each reconnection would add to the load.
         """
         self._idle_s = 0.0  # a peer reconnects after each step of a rollout
         if node in self._queued_catch_ups:
