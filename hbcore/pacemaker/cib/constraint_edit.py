@@ -31,7 +31,7 @@ REFERENCE_ATTRS = {  # By tag, the attributes that name a resource or group. Oth
     **dict.fromkeys(REFERENCE_TAGS, ("id",)),
     "acl_permission": ("reference",),
 }
-CONSTRAINT_REF_ATTRS = ("rsc", "with-rsc", "first", "then")
+CONSTRAINT_REF_ATTRS = ("rsc", "with-rsc", "then", "first")  # the constrained resource comes first
 _SIMPLE_ATTRS = {  # by tag: the constrained resource, the other side, and the roles of both
     "rsc_order": ("then", "first", "then-action", "first-action"),
     "rsc_colocation": ("rsc", "with-rsc", "rsc-role", "with-rsc-role"),

@@ -38,6 +38,15 @@ def set_promotion_scores(c: FileCluster) -> None:
 
 
 @SCHEMAS
+def test_complex_ordering_is_listed_under_the_group_that_waits(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, schema: str
+) -> None:
+    c = FileCluster(tmp_path, monkeypatch, schema, PROMOTABLE + WEB)
+    c.add_constraint('<rsc_order id="o" first="db-clone" then="web" symmetrical="false"/>')
+    assert [(item.group, item.other) for item in c.query(ListConstraints())] == [("web", "db-clone")]
+
+
+@SCHEMAS
 def test_group_follows_the_promoted_instance(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, schema: str) -> None:
     c = FileCluster(tmp_path, monkeypatch, schema, PROMOTABLE + WEB)
     set_promotion_scores(c)
