@@ -158,7 +158,7 @@ def format_groups(status: ClusterStatus, groups: Sequence[GroupStatus], colorize
         (
             group.display_name,
             StateLabel(group.state),
-            ",".join(group.nodes),
+            ",".join(_label_nodes(group)),
             _format_addresses(group),
             StateLabel(get_check_state(status, group)),
             _format_age(group.since, status) if group.state == "started" else "",
@@ -167,6 +167,12 @@ def format_groups(status: ClusterStatus, groups: Sequence[GroupStatus], colorize
     ]
     titles = _("GROUP"), _("STATE"), _("NODE"), _("VIP"), _("CHECK"), _("UPTIME")
     return _format_noted_table(titles, rows, (_list_group_notes(status, group) for group in groups), colorize)
+
+
+def _label_nodes(group: GroupStatus) -> list[str]:
+    """Return the group's nodes. A clone is started if any instance is, so those in another state are marked."""
+    states = {instance.node: instance.state for instance in group.placements if instance.state != "started"}
+    return [f"{node}({_(states[node])})" if node in states else node for node in group.nodes]
 
 
 def _format_addresses(group: GroupStatus) -> str:
@@ -479,7 +485,7 @@ def _build_override_row(override: LocationOverride, status: ClusterStatus) -> Ro
 
 
 def _build_group_row(group: GroupStatus, status: ClusterStatus) -> Row:
-    location = format_message("show-on", node=", ".join(group.nodes)) if group.nodes else ""
+    location = format_message("show-on", node=", ".join(_label_nodes(group))) if group.nodes else ""
     age = _format_age(group.since, status)
     return group.display_name, StateLabel(group.state), location, age, _format_preference(group)
 

@@ -243,6 +243,13 @@ def test_restart_of_one_member_or_instance_previews_only_that(c: SteppedCluster)
     assert list_effects(plan) == {("move", "dbs", "c", "c")}
 
 
+def test_status_marks_the_instance_on_an_unfenced_lost_node(c: SteppedCluster) -> None:
+    c.start(DB)
+    c.run("crm_attribute --name stonith-enabled --update true")
+    c.run(f"crm_simulate --xml-file {c.path} --node-fail c --save-output {c.path}")
+    assert "a,b,c(unknown)" in str(format_status(c.read_status(), Colorizer(io.StringIO()), 0.0))
+
+
 def test_restart_is_refused_while_an_instance_is_on_an_unfenced_lost_node(c: SteppedCluster) -> None:
     c.start(DB)
     c.run("crm_attribute --name stonith-enabled --update true")
