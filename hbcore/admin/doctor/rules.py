@@ -165,7 +165,7 @@ def has_problems(findings: Iterable[DoctorFinding]) -> bool:
 
 def _diagnose_config(facts: NodeFacts, peer: NodeFacts | None) -> Iterator[DoctorFinding]:
     for problem in facts.problems:
-        fix = PROBLEM_FIXES.get(problem.code, "edit")
+        fix = PROBLEM_FIXES.get(problem.code, "")  # the text of any other problem includes its fix
         if peer is not None and problem.code.startswith(MISSING_AGENT_CODES) and not _lacks_same_agent(peer, problem):
             fix = "install-like-peer"
         args = {
@@ -179,7 +179,7 @@ def _diagnose_config(facts: NodeFacts, peer: NodeFacts | None) -> Iterator[Docto
             facts.node,
             Severity(problem.severity),
             problem.code,
-            "" if problem.code.startswith("drbd-") else f"fix-{fix}",  # these are not fixed at their location
+            fix and f"fix-{fix}",
             args,
             f"{problem.location}: {problem.text}",
         )

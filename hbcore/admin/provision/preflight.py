@@ -24,7 +24,6 @@ from hbcore.model.config import ClusterConfig, Media, Severity
 
 # hbcored only warns about these, because an interface may appear later. A new node must have it now.
 MISSING_INTERFACE_CODES = ("device-missing", "vip-device-missing", "vip-no-subnet")
-FIXES_BY_EDITING = ("fix-edit", "fix-device")  # they name a file that does not exist yet
 
 
 def check_hosts(
@@ -79,11 +78,11 @@ def _keep_relevant_facts(node: ExaminedNode, config: ClusterConfig) -> ExaminedN
 def _adapt_finding(finding: DoctorFinding) -> DoctorFinding:
     if finding.code.startswith(MISSING_INTERFACE_CODES):
         finding = replace(finding, severity=Severity.ERROR)
-    if finding.code.startswith(rules.MISSING_AGENT_CODES) and finding.fix in FIXES_BY_EDITING:
+    if finding.code.startswith(rules.MISSING_AGENT_CODES) and not finding.fix:
         return replace(finding, fix="fix-setup-install")
     if finding.fix == "fix-port-blocked":  # `hbctl system firewall` needs the configuration
         return replace(finding, fix="fix-setup-firewall")
-    return replace(finding, fix="") if finding.fix in FIXES_BY_EDITING else finding
+    return replace(finding, fix="") if finding.fix == "fix-device" else finding  # its file does not exist yet
 
 
 def check_unicast_targets(

@@ -62,7 +62,6 @@ MESSAGES: dict[str, str] = {
     "ports were not compared",
     "dr-unchecked-firewall": "cannot read the firewall rules to check whether they allow heartbeats",
     # Fixes
-    "fix-edit": "edit {location}, then: hbctl check {config}",
     "fix-device": "none needed if the interface comes up later (`ip link` lists interfaces); otherwise edit {location}",
     "fix-init": "copy it from another node, or create a new configuration: hbctl config init {config} --peer NAME",
     "fix-root": "run again as root",

@@ -170,7 +170,7 @@ def test_agents_are_listed_and_described_without_a_daemon(tmp_path: Path) -> Non
 
 def fix_text(facts: NodeFacts, code: str) -> str:
     (match,) = [finding for finding in rules.diagnose_node(facts) if finding.code == code]
-    return format_message(match.fix, **match.args)
+    return match.format_fix()
 
 
 def node_facts(**changed: object) -> NodeFacts:
@@ -190,7 +190,7 @@ def test_fixes_for_config_problems_give_the_command_to_run() -> None:
 
     assert "hbctl config init /srv/ha.d --peer NAME" in fix_text(problem("file-missing"), "file-missing")
     assert "as root" in fix_text(problem("file-unreadable"), "file-unreadable")
-    assert fix_text(problem("option-unknown"), "option-unknown") == "edit /srv/ha.d/ha.cf, then: hbctl check /srv/ha.d"
+    assert fix_text(problem("script-not-executable"), "script-not-executable") == ""  # editing would not fix it
 
 
 def test_suggested_etc_hosts_address_is_reachable_by_peers() -> None:

@@ -360,7 +360,7 @@ def test_fix_for_missing_script_names_the_peer_that_has_it() -> None:
     (finding,) = diagnose_node(with_changes(PEER, problems=missing), HEALTHY)
     assert finding.code == "script-missing-near" and "node1 has it" in format_message(finding.fix, **finding.args)
     (finding,) = diagnose_node(with_changes(PEER, problems=missing), with_changes(HEALTHY, problems=missing))
-    assert "edit /etc/ha.d/haresources:1" in format_message(finding.fix, **finding.args)
+    assert not finding.fix
 
 
 def test_findings_are_sorted_by_severity_and_notes_are_not_problems() -> None:
