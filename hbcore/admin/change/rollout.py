@@ -41,7 +41,6 @@ from hbcore.api.schema import (
 )
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.engine.operator.config_forecast import ProposedGroups
-from hbcore.host.process import instance_lock
 from hbcore.messages.coded_text import coded, join_reasons, join_sentences
 from hbcore.model.config import SECOND
 from hbcore.paths import get_config_dir, get_runtime_dir
@@ -59,6 +58,7 @@ INACTIVE_STATES = ("stopped", "failed")  # a group is stopped after a failed sta
 RETRYABLE_ERRORS = (
     "no-daemon",
     "no-remote-daemon",
+    "no-response",
     "tunnel-no-heartbeat",
     "tunnel-unreachable",
     "lost",
@@ -115,31 +115,16 @@ class Rollout:
 
     @classmethod
     def from_config_dir(cls, config_dir: Path) -> Rollout | None:
-        """Return a rollout for the local daemon, or None if it is not running or uses another directory.
-
-        hbcored has no control socket while it starts or reloads. This waits for it, because a change that is written
-        as if hbcored were stopped reaches no other node.
-
-        Raises:
-            ControlError: hbcored is running, but does not respond.
-        """
+        """Return a rollout for the local daemon, or None if it is not running or uses another directory."""
         runtime_dir = get_runtime_dir()
         if config_dir.resolve() != get_config_dir().resolve():
             return None
-        deadline = time.monotonic() + RELOAD_TIMEOUT_S
-        while time.monotonic() < deadline:
-            try:
-                return cls(runtime_dir, local_daemon.get_status())
-            except ControlError as error:
-                if error.code != "no-daemon":
-                    raise
-            try:
-                if not instance_lock.find_holder(runtime_dir):
-                    return None
-            except PermissionError:  # such a user cannot write the configuration either
+        try:
+            return cls(runtime_dir, local_daemon.get_status())
+        except ControlError as error:
+            if error.code == "no-daemon":
                 return None
-            time.sleep(POLL_INTERVAL_S)
-        raise ControlError("no-response", target="hbcored", seconds=RELOAD_TIMEOUT_S)
+            raise
 
     def display_name(self, group: str) -> str:
         """Return the display name of the group with the ID `group`, or the ID if the daemon does not know it."""

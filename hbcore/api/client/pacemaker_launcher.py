@@ -5,7 +5,6 @@ The backend process has only the privileges of the client that started it, serve
 
 from __future__ import annotations
 
-import fcntl
 import os
 import shutil
 import socket
@@ -13,6 +12,7 @@ import subprocess
 from pathlib import Path
 
 from hbcore import python_argv
+from hbcore.api.file_lock import is_locked
 from hbcore.api.server.listener import SOCKET_NAME
 from hbcore.paths import DEFAULT_RUNTIME_DIR, LOCK_FILE, PACEMAKER_LOCK_FILE, get_config_dir, get_runtime_dir
 
@@ -50,7 +50,7 @@ def is_pacemaker_host() -> bool:
         return False
     sockets, has_ha_cf = _list_unix_sockets(), os.path.exists(get_config_dir() / "ha.cf")
     try:
-        if _is_locked(get_runtime_dir() / LOCK_FILE):
+        if is_locked(get_runtime_dir() / LOCK_FILE):
             return False
     except PermissionError:  # the control socket alone proves nothing, because the Pacemaker backend uses it too
         if has_ha_cf and str(get_runtime_dir() / SOCKET_NAME) in sockets:
@@ -61,7 +61,7 @@ def is_pacemaker_host() -> bool:
 
 def is_service_running() -> bool:
     """True if the service hbtui-pacemaker runs on this host. Raises PermissionError unless the caller is root."""
-    return _is_locked(get_runtime_dir() / PACEMAKER_LOCK_FILE)
+    return is_locked(get_runtime_dir() / PACEMAKER_LOCK_FILE)
 
 
 def _list_unix_sockets() -> set[str]:
@@ -74,15 +74,3 @@ def _list_unix_sockets() -> set[str]:
     except OSError:
         return set()
     return {os.fsdecode(name) for line in lines for name in line.split(maxsplit=7)[7:]}
-
-
-def _is_locked(path: Path) -> bool:
-    """True if a process holds an exclusive lock on the file. Raises PermissionError if the caller may not read it."""
-    try:
-        with path.open("rb") as file:
-            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-    except PermissionError:
-        raise
-    except OSError as error:
-        return isinstance(error, BlockingIOError)
-    return False

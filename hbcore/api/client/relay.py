@@ -6,14 +6,13 @@ The "hello" exchange that lowers the role is completed before any of the client'
 from __future__ import annotations
 
 import errno
-import os
 import socket
+import time
 from pathlib import Path
 
 import msgspec
 
-from hbcore.api.client.pacemaker_launcher import launch_pacemaker_backend
-from hbcore.api.client.transport import NO_DAEMON_ERRNOS, translate_connect_error
+from hbcore.api.client.transport import RETRY_INTERVAL_S, translate_connect_error, try_connect
 from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import MAX_TEXT_BYTES, MalformedMessageError, decode, decode_envelope
 from hbcore.api.schema import HelloParams, RpcError, RpcRequest, RpcResponse, ServerHello
@@ -30,18 +29,11 @@ def open_control_socket(path: Path, params: HelloParams) -> tuple[socket.socket,
     Raises:
         ControlError: The connection failed, timed out or was refused.
     """
-    sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+    started_at = time.monotonic()
+    while (sock := try_connect(path, started_at)) is None:
+        time.sleep(RETRY_INTERVAL_S)
     sock.settimeout(_HELLO_TIMEOUT_S)
     try:
-        try:
-            sock.connect(os.fspath(path))
-        except OSError as error:
-            backend_sock = launch_pacemaker_backend(path) if error.errno in NO_DAEMON_ERRNOS else None
-            if backend_sock is None:
-                raise
-            sock.close()
-            sock = backend_sock
-            sock.settimeout(_HELLO_TIMEOUT_S)
         _decode_hello(_read_line(sock))
         request = RpcRequest(method="hello", id=0, params=msgspec.Raw(msgspec.json.encode(params)))
         sock.sendall(msgspec.json.encode(request) + b"\n")

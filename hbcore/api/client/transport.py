@@ -9,6 +9,8 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
+import socket
+import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Protocol
@@ -17,10 +19,16 @@ from msgspec import Struct
 
 from hbcore.api.client.pacemaker_launcher import launch_pacemaker_backend
 from hbcore.api.errors import ControlError
+from hbcore.api.file_lock import is_known_locked
 from hbcore.api.sanitize import sanitize_text
+from hbcore.api.server.listener import SOCKET_NAME
+from hbcore.messages.coded_text import coded
+from hbcore.paths import LOCK_FILE
 
 MAX_REPLY_BYTES = 16 << 20  # per line; a status with 2,000 resources takes 0.3 MiB
 NO_DAEMON_ERRNOS = (errno.ENOENT, errno.ECONNREFUSED, errno.ENOTDIR, errno.ECONNRESET, errno.EPIPE)
+READY_TIMEOUT_S = 7.0  # less than the 10 s that a remote client, or NRPE by default, waits for a reply
+RETRY_INTERVAL_S = 0.05
 
 SSH_CONNECT_TIMEOUT_S = 5.0
 SSH_KEEPALIVE_S = 5
@@ -74,13 +82,10 @@ class UnixSocketTransport:
         self._writer: asyncio.StreamWriter | None = None
 
     async def open(self) -> asyncio.StreamReader:
-        try:
-            reader, self._writer = await asyncio.open_unix_connection(os.fspath(self._path), limit=MAX_REPLY_BYTES)
-        except OSError as error:
-            backend_sock = launch_pacemaker_backend(self._path) if error.errno in NO_DAEMON_ERRNOS else None
-            if backend_sock is None:
-                raise translate_connect_error(self._path, error) from None
-            reader, self._writer = await asyncio.open_unix_connection(sock=backend_sock, limit=MAX_REPLY_BYTES)
+        started_at = time.monotonic()
+        while (sock := try_connect(self._path, started_at)) is None:  # noqa: ASYNC110  # nothing signals a new socket
+            await asyncio.sleep(RETRY_INTERVAL_S)
+        reader, self._writer = await asyncio.open_unix_connection(sock=sock, limit=MAX_REPLY_BYTES)
         return reader
 
     def write(self, data: bytes) -> None:
@@ -96,6 +101,42 @@ class UnixSocketTransport:
 
     async def wait_closed(self) -> None:
         await asyncio.sleep(0)
+
+
+def try_connect(path: Path, started_at: float) -> socket.socket | None:
+    """Connect to a control socket without blocking, or start a Pacemaker backend in its place.
+
+    hbcored has no control socket while it starts or reloads. A client must not conclude that it is stopped: it would
+    raise a false alarm, or write a configuration change that reaches no other node.
+
+    Args:
+        path: The socket.
+        started_at: The monotonic time of the first attempt.
+
+    Returns:
+        The connected socket, or None if the caller should try again after `RETRY_INTERVAL_S`.
+
+    Raises:
+        ControlError: The connection failed, or hbcored has not accepted it within `READY_TIMEOUT_S` (no-response).
+    """
+    sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+    sock.setblocking(False)
+    try:
+        sock.connect(os.fspath(path))
+        return sock
+    except BlockingIOError:  # the listen backlog is full
+        sock.close()
+    except OSError as error:
+        sock.close()
+        if error.errno not in NO_DAEMON_ERRNOS:
+            raise translate_connect_error(path, error) from None
+        if path.name != SOCKET_NAME or not is_known_locked(path.with_name(LOCK_FILE)):
+            if (backend_sock := launch_pacemaker_backend(path)) is None:
+                raise translate_connect_error(path, error) from None
+            return backend_sock
+    if time.monotonic() - started_at > READY_TIMEOUT_S:
+        raise ControlError("no-response", coded("daemon-not-ready", seconds=READY_TIMEOUT_S))
+    return None
 
 
 def translate_connect_error(path: Path, error: OSError) -> ControlError:

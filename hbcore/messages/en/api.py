@@ -52,6 +52,8 @@ MESSAGES: dict[str, str] = {
     "socket-error": "Cannot connect to {path}: {error}.",
     "no-response": "{target} accepted the connection but did not respond within {seconds:g} s. hbcored may be "
     "suspended or hung.",
+    "daemon-not-ready": "hbcored is running, but has not accepted a connection within {seconds:g} s. It may be "
+    "starting or reloading. Try again, or see `journalctl -u hbcored`.",
     "no-remote-daemon": "hbcored is not running on {target}. Run `systemctl start hbcored` there.",
     "not-a-daemon": "The response from {target} does not come from hbcored.",
     "api-mismatch": "{target} runs hbcore {version} with control API {remote_api}, but this program requires API "
