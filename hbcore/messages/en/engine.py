@@ -93,7 +93,8 @@ MESSAGES: dict[str, str] = {
     "status-unknown": "{group}: state of {resource} is unknown: {detail}",
     "address-gone": "{group}: {ip} was removed externally; adding it again",
     "vip-conflict": "{group}: IP address conflict: another host (MAC {mac}) also uses {ip}, so clients may reach the "
-    "wrong host. Change its address or, if it is a router, disable proxy ARP",
+    "wrong host. If it is a cluster node, check what runs there. Otherwise change its address or, on a router, disable "
+    "proxy ARP",
     "vip-conflict-director": "{group}: another host (MAC {mac}) also answers for {ip}, so clients may bypass the load "
     "balancer. If it is a real server, run `hbctl lb setup-backend {address}` on it. Otherwise change its address",
     "peer-answers": "{group}: stopping on {node} to avoid an IP address conflict: {peer} released the group but still "
