@@ -16,12 +16,13 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import HBCORED, HOST, repair, reset_cluster
+from tests.support.cluster.queries import HBCORED, HOST, repair, reset_cluster, until
 from tests.support.paths import ROOT
 
 PAGE = ROOT / "docs/guide/troubleshooting.md"
@@ -333,6 +334,8 @@ def restore_cluster(cluster: Cluster, fault: Fault, config: Path) -> None:
         for node in HOST:
             run_shell(cluster, node, relaunch())
         reset_cluster(cluster)
+    with suppress(AssertionError):  # some alarms outlast their cause, and would appear under the next fault
+        until(lambda: not any(cluster.status(node)["alarms"] for node in HOST), DIAGNOSIS_TIMEOUT_S)
 
 
 def format_cause_sources(row: Diagnosis) -> str:
