@@ -79,7 +79,9 @@ class LineView(ScrollView, can_focus=True):
 
     def refresh_view_line(self, line: int) -> None:
         """Repaint one line, counted from the top of the visible area."""
-        if 0 <= line < self.size.height:
+        if not self.size:  # a hidden pane has no size, but Textual reuses its cached lines when it is shown again
+            self.refresh()
+        elif 0 <= line < self.size.height:
             self.refresh(Region(0, line, self.size.width, 1))
 
     def resolve_style(self, tone: str, cursor: bool = False) -> RichStyle:

@@ -356,3 +356,18 @@ async def test_event_burst_is_coalesced_into_few_repaints() -> None:
             tui.cluster.emit_event("other", "burst")
         await tui.until(lambda: len(tui.app.model.store.events) >= 200 and painted > 0)
         assert painted <= 5 + (time.monotonic() - start) / FRAME_INTERVAL_S
+
+
+@pytest.mark.parametrize(("leave", "back"), [("2", "1"), ("r", "escape")])
+async def test_node_that_failed_while_the_overview_was_hidden_is_shown_as_failed(leave: str, back: str) -> None:
+    status = shop_status(3, 8)
+    async with running_tui(NARROW, status) as tui:
+        await tui.select(f"group:{WEB}")  # a table that takes the focus is repainted anyway
+        await tui.shows("✔ node1  ")
+        await tui.press(leave)
+        await tui.until(lambda: "✔ node1  " not in tui.text)
+        tui.cluster.current_status = lose_first_node(status)
+        tui.cluster.publish()
+        await tui.shows("CRITICAL")
+        await tui.press(back)
+        await tui.shows("✖ node1  ")
