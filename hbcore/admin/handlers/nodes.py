@@ -178,7 +178,8 @@ def _build_edit(request: NodeRequest, before: FileContents) -> NodeEdit:
         group.name for group in haresources.parse(decode_file(before, "haresources"))[0] if group.node == drop
     ]
     if preferring_groups and not add:
-        raise ControlError("node-remove-preferred", node=drop, group=preferring_groups[0])
+        name = preferring_groups[0]
+        raise ControlError("node-remove-preferred", node=drop, group=parse_draft(before).display_names.get(name, name))
     ucast = () if isinstance(request, RemoveNode) else tuple(" ".join(pair) for pair in request.ucast)
     targets = {link.target for link in ha_cf.parse(decode_file(before, "ha.cf"))[0].links if link.is_unicast}
     if add and targets and not ucast:
