@@ -40,6 +40,7 @@ from hbcore.api.client.public import (
     resolve_node_target,
 )
 from hbcore.api.schema import NodeStatus, Role
+from hbcore.messages.coded_text import coded
 from hbtui.data.store import STALE_AFTER_S, StatusSource
 from hbtui.state.model import TOOL_NAME, AppModel
 
@@ -316,7 +317,8 @@ class StatusFeed:
         if trusted == key.fingerprint:
             return "once"
         if trusted is not None:
-            raise ControlError("host-key-changed", name=key.host, fingerprint=key.fingerprint)
+            fix = coded("host-key-fix-restart")  # the old key is in no file
+            raise ControlError("host-key-changed", name=key.host, fingerprint=key.fingerprint, fix=fix)
         if node not in ("", self._prompt_node):
             raise ControlError("host-key-untrusted", name=key.host)
         answer = await self._prompt_host_key(replace(key, node=node))

@@ -15,6 +15,7 @@ import fnmatch
 import logging
 import os
 import queue
+import shlex
 import socket
 import subprocess
 import threading
@@ -37,6 +38,7 @@ from hbcore.api.client.transport import (
     translate_ssh_exit,
 )
 from hbcore.api.errors import ControlError
+from hbcore.messages.coded_text import coded
 
 AUTH_TIMEOUT_S = 15.0
 PROMPT_TIMEOUT_S = 110.0  # sshd's LoginGraceTime is 120 s
@@ -199,7 +201,8 @@ class ParamikoTransport:
             )
         except paramiko.BadHostKeyException as error:
             name = settings.host_key_name if port == 22 else f"[{settings.host_key_name}]:{port}"
-            raise ControlError("host-key-changed", name=name, fingerprint=error.key.fingerprint) from None
+            fix = coded("host-key-fix-remove", command=_format_key_removal(name, settings))
+            raise ControlError("host-key-changed", name=name, fingerprint=error.key.fingerprint, fix=fix) from None
         except paramiko.AuthenticationException:
             raise _make_auth_error(settings, auth) from None
         finally:
@@ -351,6 +354,16 @@ def _find_known_name(names: Sequence[str], settings: SshSettings) -> str:
     return next(
         (name for name in names if known.lookup(name if settings.port == 22 else f"[{name}]:{settings.port}")), ""
     )
+
+
+def _format_key_removal(name: str, settings: SshSettings) -> str:
+    """Return a shell command that removes a host from every known_hosts file that lists it."""
+    commands = []
+    for path in (*settings.known_hosts, hbtui_known_hosts_path()):
+        with contextlib.suppress(OSError):
+            if paramiko.HostKeys(str(path)).lookup(name):
+                commands.append(shlex.join(["ssh-keygen", "-f", str(path), "-R", name]))
+    return " && ".join(commands)
 
 
 def _matches_known_hosts_pattern(settings: SshSettings, name: str) -> bool:

@@ -85,7 +85,9 @@ MESSAGES: dict[str, str] = {
     "host-key-untrusted": "The host key of {name} is not in known_hosts. Press Ctrl+R to review it.",
     "host-key-refused": "The host key of {name} was not accepted.",
     "host-key-changed": "The host key of {name} has CHANGED to {fingerprint}: someone may be intercepting the "
-    "connection. If the node was reinstalled, run: ssh-keygen -R '{name}'",
+    "connection. If the node was reinstalled, {fix}",
+    "host-key-fix-remove": "run: {command}",
+    "host-key-fix-restart": "restart hbtui.",
     "host-key-not-saved": "Cannot save the host key to {path}: {error}.",
     "too-many-jumps": "The route to {host} has more than {max} jump hosts.",
     "no-remote-hbctl": "Cannot run hbctl on {target} ({output}). Install it, or set HBCORE_REMOTE to its path.",

@@ -221,8 +221,26 @@ async def test_changed_host_key_is_never_accepted(place: SshNode, way: str) -> N
             pass
     if way == "paramiko":
         assert error.value.code == "host-key-changed"
-        assert f"ssh-keygen -R '[127.0.0.1]:{place.port}'" in str(error.value)
+        assert f"ssh-keygen -f {place.known_hosts} -R '[127.0.0.1]:{place.port}'" in str(error.value)
         assert _fingerprint(place) in str(error.value)
+
+
+async def test_suggested_command_removes_changed_key_that_hbtui_saved(place: SshNode) -> None:
+    _keygen(place.dir / "other")
+    place.trust_host_key(place.dir / "other.pub")
+    saved = place.dir / "state" / "hbtui" / "known_hosts"
+    saved.parent.mkdir(parents=True, exist_ok=True)
+    place.known_hosts.rename(saved)
+    with pytest.raises(ControlError) as error:
+        async with connect("node1"):
+            pass
+    command = str(error.value).partition("run: ")[2]
+    assert str(saved) in command  # ssh-keygen would otherwise edit ~/.ssh/known_hosts
+    subprocess.run(["sh", "-c", command], check=True, capture_output=True)
+    with pytest.raises(ControlError) as error:
+        async with connect("node1"):
+            pass
+    assert error.value.code == "host-key-unknown"
 
 
 async def test_ssh_agent_key_is_used_and_named_when_rejected(place: SshNode, monkeypatch: pytest.MonkeyPatch) -> None:
