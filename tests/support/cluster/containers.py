@@ -73,6 +73,7 @@ rm -rf /etc/systemd/system /etc/rc?.d /lib/systemd/system/*.wants /lib/systemd/s
 rm -rf /etc/ha.d /etc/corosync /var/lib/hbcore /etc/ssh/ssh_host_* /etc/ssh/sshd_config.d /root/.ssh /var/log/journal
 sed -i '/^haclient:/d; /^haviewer:/d' /etc/group /etc/gshadow
 chmod o+x /root  # it may hold the Python interpreter
+rm -f /root/.bashrc  # sshd runs it for every command; pyenv, for example, then waits for a lock after a power loss
 rm -f /etc/apache2/mods-enabled/php*
 mkdir -p /etc/systemd/system/multi-user.target.wants
 for unit in dbus.socket ssh.service apache2.service; do
