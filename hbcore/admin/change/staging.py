@@ -141,7 +141,10 @@ def validate_files(
     if running_digest and current.config is not None and f"{current.config.digest():08x}" != running_digest:
         findings.append(
             ConfigFinding(
-                severity="warning", code="config-edits-pending", text=coded("config-edits-pending"), location="ha.cf"
+                severity="warning",
+                code="config-edits-pending",
+                text=coded("config-edits-pending"),
+                location=str(config_dir),
             )
         )
     config_digest = f"{result.config.digest():08x}" if result.config else ""

@@ -1083,7 +1083,8 @@ def _add_director_alarms(node: str, director: LvsDirector, alarm: Callable[..., 
 def _locate_config_mismatch(state: EngineState) -> str:
     """Return where the configuration differs from a peer's, for use in a message.
 
-    That is the FILE:LINE of each group that a peer defines differently, or else "haresources" or "ha.cf".
+    That is the FILE:LINE of each group that a peer defines differently, or "haresources" if a peer has more groups.
+    Otherwise only the digests differ, which does not tell ha.cf from hbcore.yaml.
     """
     lines = [
         f"{g.definition.location.file}:{g.definition.location.line}"
@@ -1092,7 +1093,7 @@ def _locate_config_mismatch(state: EngineState) -> str:
     ]
     local_ids = {group.wire_id for group in state.groups.values()}
     peer_has_more = any(not local_ids.issuperset(peer.group_reports) for peer in state.peers.values())
-    return abbreviate_names(lines) or ("haresources" if peer_has_more else "ha.cf")
+    return abbreviate_names(lines) or ("haresources" if peer_has_more else coded("config-settings-files"))
 
 
 def _format_duration(value_ns: int) -> str:

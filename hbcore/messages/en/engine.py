@@ -425,6 +425,7 @@ MESSAGES: dict[str, str] = {
     "alarm-disabled-running": "{group}: disabled, but still running on {node}: {resources}. To apply the change, run "
     "`hbctl group stop {group}`, then `hbctl group start {group}`",
     "alarm-unmanaged": "hbcored on {node} died. Its services are still running but are unmanaged: start hbcored there",
+    "config-settings-files": "ha.cf or hbcore.yaml",
     "alarm-config": "configuration of {node} differs ({differences}). Until it matches, failover uses each group's "
     "last common settings, and new groups do not start. If a node has not reloaded yet, run `hbctl system reload` on "
     "it. Otherwise run `hbctl config copy` on the node with the correct configuration, then `hbctl system reload` on "

@@ -36,7 +36,7 @@ def test_config_mismatch_alarm_names_the_file_that_differs() -> None:
     report = replace(event.heartbeat.report, config_digest=1)
     (group_report,) = report.groups
     extra_report = replace(group_report, group=group_report.group + 1)
-    for groups, file in (((group_report,), "ha.cf"), ((group_report, extra_report), "haresources")):
+    for groups, file in (((group_report,), "ha.cf or hbcore.yaml"), ((group_report, extra_report), "haresources")):
         node.step(
             replace(event, heartbeat=replace(event.heartbeat, report=replace(report, groups=groups)), at_ns=node.now)
         )
