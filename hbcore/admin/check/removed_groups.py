@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from hbcore.admin import local_daemon
 from hbcore.api.client.public import ControlError
+from hbcore.api.schema import ClusterStatus
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.model.config import ClusterConfig, Problem
 
@@ -18,6 +19,13 @@ def check_removed_groups(config: ClusterConfig) -> tuple[Problem, ...]:
     try:
         status = local_daemon.get_status(timeout_s=STATUS_TIMEOUT_S)
     except ControlError:
+        return ()
+    return find_removed_groups(config, status)
+
+
+def find_removed_groups(config: ClusterConfig, status: ClusterStatus) -> tuple[Problem, ...]:
+    """Return a warning for each group that hbcored runs on the status's node, but that `config` lacks."""
+    if status.is_pacemaker:  # its groups do not come from haresources
         return ()
     findings = ProblemReport("haresources")
     configured = {group.name: group for group in config.groups}
