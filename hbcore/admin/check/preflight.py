@@ -26,7 +26,7 @@ from msgspec.structs import replace
 from hbcore.admin.check import fence_agents, mounts, promotable, secrets, unicast
 from hbcore.agents import metadata, ocf
 from hbcore.agents.exit_status import AgentClass
-from hbcore.agents.lookup import UNIT_DIRS, AgentPaths, MissingAgent, ResolvedAgent, find_agent
+from hbcore.agents.lookup import NO_DIRECTOR_FILE, UNIT_DIRS, AgentPaths, MissingAgent, ResolvedAgent, find_agent
 from hbcore.config.load import load_config
 from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.config.syntax.values import format_time
@@ -352,7 +352,7 @@ def _check_start_timeout(agent: ResolvedAgent, resource: Resource, group: GroupD
 def _check_permissions(path: Path, line: int, findings: ProblemReport) -> None:
     """Warn if an agent is world-writable, because it runs as root."""
     with contextlib.suppress(OSError):
-        if path.stat().st_mode & stat.S_IWOTH:
+        if path != NO_DIRECTOR_FILE and path.stat().st_mode & stat.S_IWOTH:
             findings.warning(line, "script-world-writable", path=path)
 
 

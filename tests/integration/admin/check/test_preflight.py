@@ -444,3 +444,9 @@ def test_nat_without_ip_forwarding_is_a_warning(
     }
     problems = run_preflight(write_config(tmp_path / "config", files)).problems
     assert ("lvs-no-forwarding" in {problem.code for problem in problems}) is is_reported
+
+
+def test_sync_daemon_swap_causes_no_permission_warning(tmp_path: Path) -> None:
+    files = {**BASE, "haresources": f"{BASE['haresources'].split()[0]} 192.168.100.100 LVSSyncDaemonSwap::master\n"}
+    codes = {problem.code for problem in run_preflight(write_config(tmp_path / "config", files)).problems}
+    assert "script-world-writable" not in codes
