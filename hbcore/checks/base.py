@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import ssl
+from contextlib import suppress
 
 import regex
 from msgspec import Struct
@@ -12,6 +13,7 @@ from hbcore.api.sanitize import sanitize_text
 
 MAX_BODY_BYTES = 256 * 1024
 REGEX_TIMEOUT_S = 0.05
+REGEX_ATTEMPTS = 2  # a pause of a virtual machine can count as CPU time, and time out even a trivial search
 MAX_QUOTED_CHARS = 200  # the maximum length of server output in a message
 
 
@@ -96,13 +98,15 @@ def matches_expected(check: HealthCheck, text: bytes) -> bool:
     """True if `check.receive` is empty or matches anywhere in `text`.
 
     Raises:
-        CheckFailedError: The search exceeded REGEX_TIMEOUT_S. Without that limit, a crafted response could block
+        CheckFailedError: Every attempt exceeded REGEX_TIMEOUT_S. Without that limit, a crafted response could block
             the event loop, and with it all other checks.
     """
-    try:
-        return not check.receive or regex.search(os.fsencode(check.receive), text, timeout=REGEX_TIMEOUT_S) is not None
-    except TimeoutError:
-        raise CheckFailedError("server-match-timeout", pattern=check.receive) from None
+    if not check.receive:
+        return True
+    for _ in range(REGEX_ATTEMPTS):
+        with suppress(TimeoutError):
+            return regex.search(os.fsencode(check.receive), text, timeout=REGEX_TIMEOUT_S) is not None
+    raise CheckFailedError("server-match-timeout", pattern=check.receive)
 
 
 def sanitize_reply(text: bytes | str) -> str:

@@ -12,10 +12,11 @@ import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
-from unittest.mock import Mock
+from unittest.mock import DEFAULT, Mock
 
 import msgspec
 import pytest
+import regex
 from msgspec.structs import replace
 
 from hbcore.checks.base import CheckFailedError, HealthCheck, evaluate_body, make_result
@@ -120,6 +121,11 @@ def test_expensive_receive_pattern_is_aborted() -> None:
     with pytest.raises(CheckFailedError) as caught:
         evaluate_body(replace(check(1), receive="Test.*Page"), b"Test" * 65536)
     assert caught.value.result.code == "server-match-timeout"
+
+
+def test_pause_during_receive_match_does_not_fail_the_check(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(regex, "search", Mock(wraps=regex.search, side_effect=[TimeoutError, DEFAULT]))
+    assert evaluate_body(replace(check(1), receive="Test Page"), b"Test Page").ok
 
 
 def test_result_with_undecodable_server_text_is_serializable() -> None:
