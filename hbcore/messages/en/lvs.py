@@ -35,6 +35,7 @@ MESSAGES: dict[str, str] = {
     "without --servers, then use `hbctl lb add` and `hbctl lb remove`.",
     "lvs-none": "No group has a load balancer (ldirectord::ldirectord.cf in haresources).",
     "lvs-active": "{node}: active ({file})",
+    "lvs-state-unknown": "{node}: state unknown ({file})",
     "lvs-standby": "{node}: standby, health checks only ({file})",
     "lvs-no-file": "{path} does not exist. Other load balancer configuration files must be edited manually.",
     "lvs-no-server": "{path} has no real server {server} (available: {known}).",

@@ -30,7 +30,9 @@ MESSAGES: dict[str, str] = {
     # unsuitable hosts
     "setup-on-node": "{node}: {text}",
     "setup-not-root": "Root privileges are required on {node}. Connect as root, or add --sudo.",
-    "setup-pacemaker": "Pacemaker manages {node}. Use pcs or crmsh to set up the nodes of a Pacemaker cluster.",
+    "setup-pacemaker": "Pacemaker manages {node}. Use pcs or crmsh to set up the nodes of a Pacemaker cluster. "
+    "If Pacemaker is installed but unused, run `systemctl disable --now pacemaker corosync` on {node}, and rename "
+    "/etc/corosync/corosync.conf.",
     "setup-bad-name": "The host name {node} cannot be a node name. Give that host a unique one: hostnamectl "
     "set-hostname NAME.",
     "setup-same-name": "Two of the hosts are named {node}. Name each host once, or rename one: hostnamectl "
