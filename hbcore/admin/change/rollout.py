@@ -112,6 +112,7 @@ class Rollout:
                     self.groups_by_resource.setdefault(resource.name, set()).add(group.name)
         self._runtime_dir = runtime_dir
         self._earlier_events: list[ClusterEvent] = []  # those from before the reload
+        self._has_reloaded = False
 
     @classmethod
     def from_config_dir(cls, config_dir: Path) -> Rollout | None:
@@ -448,6 +449,7 @@ class Rollout:
 
         with contextlib.suppress(ControlError):  # the local daemon is reloading already
             self._earlier_events = local_daemon.call(lambda client: client.get_events(limit=RECENT_EVENTS))
+        self._has_reloaded = True
         if simultaneous:
             self._reload_simultaneously(is_loaded)
             return
@@ -525,7 +527,7 @@ class Rollout:
                     raise ControlError("change-weak-key", node=node)
                 return await request(client)
 
-        deadline = time.monotonic() + REQUEST_TIMEOUT_S
+        started_at = time.monotonic()
         while True:
             try:
                 return asyncio.run(connect_and_call())
@@ -533,7 +535,9 @@ class Rollout:
                 if error.code not in RETRYABLE_ERRORS:
                     raise
                 self._raise_if_down(node)
-                if time.monotonic() > deadline:
+                # A reload restarts the local tunnel process, which can take long to listen again on a busy host.
+                is_tunnel_starting = self._has_reloaded and error.code == "no-daemon"
+                if time.monotonic() - started_at > (RELOAD_TIMEOUT_S if is_tunnel_starting else REQUEST_TIMEOUT_S):
                     raise
             time.sleep(POLL_INTERVAL_S)
 
