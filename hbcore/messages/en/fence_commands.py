@@ -64,6 +64,10 @@ MESSAGES: dict[str, str] = {
     "fence-device-exists": "{node} already has a fence device ({agent}) with other settings. Add --replace to replace "
     "it, --fallback to try the new one if it fails, or --together if both must switch off.",
     "fence-agent-invalid": "That is not a fence agent. Use a name such as {example}.",
+    "fence-storage-in-use": "{owner} runs {group}, and would lose write access to the disks once {node} reserves them. "
+    "Stop the group or move it to {node}, or add the device for {owner} first.",
+    "fence-storage-no-key": "no storage fence device for {nodes}. A node without one registers no key, and cannot "
+    "write to the reserved disks",
     "fence-agent-watchdog": "A watchdog is set for the whole cluster: run `hbctl config set watchdog /dev/watchdog`. "
     "It replaces fence devices only with three or more nodes.",
     "fence-agent-manual": "Manual fencing needs no device. When a node is lost, verify that it is powered off, and run "
