@@ -12,13 +12,15 @@ changes the firewall.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from ipaddress import ip_address
 
-from hbcore.host.firewall.inspect_nftables import SimulatedPacket
+from hbcore.host.firewall.inspect_nftables import SimulatedPacket, find_dropping_chain
 from hbcore.links.sockets import get_broadcast_address
 from hbcore.model.config import ClusterConfig, Media
 
+DEFAULT_CHAIN = "inet filter input"  # as in Debian's /etc/nftables.conf
+IPTABLES_CHAINS = (" INPUT", " PREROUTING")  # iptables may fail to read a rule that nft has added to them
 IPV6_MEDIA = (Media.MCAST6, Media.UCAST6)
 NDP_TYPES = ("neighbour-solicitation", "neighbour-advertisement")  # RFC 4861
 MLD_QUERY = "130"  # RFC 3810; iptables has no name for it
@@ -49,8 +51,23 @@ def list_required_packets(config: ClusterConfig, local_ips: set[str]) -> list[Si
     return list(dict.fromkeys(heartbeats + connections))
 
 
-def format_nftables(packets: Sequence[SimulatedPacket]) -> list[str]:
-    """Return nft commands. They insert the rules, so that these precede any rule that drops."""
+def format_nftables(packets: Sequence[SimulatedPacket], ruleset: Sequence[dict[str, object]] = ()) -> list[str]:
+    """Return nft commands. They insert the rules, so that these precede any rule that drops.
+
+    An accept does not override a drop in another base chain (nft(8)), so the rules go into the chains of `ruleset` that
+    drop one of the packets. If none does, they go into `DEFAULT_CHAIN`.
+    """
+    dropping = dict.fromkeys(drop.chain for packet in packets if (drop := find_dropping_chain(ruleset, packet)))
+    chains = [chain for chain in dropping if chain.startswith("inet ") or not chain.endswith(IPTABLES_CHAINS)]
+    commands = []
+    for chain in chains or [DEFAULT_CHAIN]:
+        family = chain.partition(" ")[0]
+        matching = [packet for packet in packets if family in ("inet", "ip6" if packet.ipv6 else "ip")]
+        commands += [f"nft insert rule {chain} iifname {rule} accept" for rule in _list_nftables_matches(matching)]
+    return commands
+
+
+def _list_nftables_matches(packets: Sequence[SimulatedPacket]) -> list[str]:
     rules = []
     for packet in packets:
         match = (
@@ -64,7 +81,7 @@ def format_nftables(packets: Sequence[SimulatedPacket]) -> list[str]:
         for device in _list_ipv6_devices(packets)
     ]
     rules += [f'"{device}" icmpv6 type mld-listener-query' for device in _list_multicast_devices(packets, ipv6=True)]
-    return [f"nft insert rule inet filter input iifname {rule} accept" for rule in dict.fromkeys(rules)]
+    return list(dict.fromkeys(rules))
 
 
 def format_iptables(packets: Sequence[SimulatedPacket]) -> list[str]:
@@ -121,9 +138,11 @@ def _list_ipv6_devices(packets: Sequence[SimulatedPacket]) -> list[str]:
     return list(dict.fromkeys(packet.device for packet in packets if packet.ipv6))
 
 
-RULE_FORMATTERS: dict[str, Callable[[Sequence[SimulatedPacket]], list[str]]] = {
-    "nftables": format_nftables,
-    "iptables": format_iptables,
-    "firewalld": format_firewalld,
-    "ufw": format_ufw,
-}
+def format_rules(packets: Sequence[SimulatedPacket], ruleset: Sequence[dict[str, object]] = ()) -> dict[str, list[str]]:
+    """Return the commands for each firewall, by its name. `ruleset` is this host's, from `read_ruleset`."""
+    return {
+        "nftables": format_nftables(packets, ruleset),
+        "iptables": format_iptables(packets),
+        "firewalld": format_firewalld(packets),
+        "ufw": format_ufw(packets),
+    }

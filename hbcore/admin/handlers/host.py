@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import time
 from collections.abc import Sequence
@@ -43,6 +44,7 @@ from hbcore.api.requests.host import (
 from hbcore.api.schema import ApplyResult, DraftResult
 from hbcore.api.server.auth import GROUP_ROLES, lookup_gid
 from hbcore.config.load import parse_draft
+from hbcore.host.firewall.inspect_nftables import read_ruleset
 from hbcore.host.net.procfs_net import list_local_addresses
 from hbcore.host.services import is_enabled_at_boot
 from hbcore.paths import get_runtime_dir
@@ -80,7 +82,7 @@ def read_clock(request: ReadClock, context: AdminContext) -> ClockReply:
 def list_firewall_rules(request: ListFirewallRules, context: AdminContext) -> dict[str, list[str]]:
     config, _, _ = load_valid_config(context.config_dir, "firewall")
     packets = firewall.list_required_packets(config, list_local_addresses())
-    return {name: format_rules(packets) for name, format_rules in firewall.RULE_FORMATTERS.items()}
+    return firewall.format_rules(packets, asyncio.run(read_ruleset()) or ())
 
 
 @answer_query.register

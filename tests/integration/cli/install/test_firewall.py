@@ -150,20 +150,12 @@ def test_firewalld_rich_rules_follow_the_grammar() -> None:
 
 
 def test_rules_allow_only_what_the_link_type_needs() -> None:
-    rules = " ".join(
-        line
-        for formatter in firewall.RULE_FORMATTERS.values()
-        for line in formatter(required_packets(ucast("10.0.0.2")))
-    )
+    rules = str(firewall.format_rules(required_packets(ucast("10.0.0.2"))))
     assert "10.0.0.2" in rules and "igmp" not in rules and "icmp" not in rules and "ip6" not in rules
-    rules = " ".join(
-        line
-        for formatter in firewall.RULE_FORMATTERS.values()
-        for line in formatter(required_packets(ucast6("fd00::2")))
-    )
+    rules = str(firewall.format_rules(required_packets(ucast6("fd00::2"))))
     assert "fd00::2" in rules and "mld" not in rules and "130" not in rules and "igmp" not in rules
     assert required_packets(ucast("10.0.0.1"), own=["10.0.0.1"]) == required_packets(SERIAL_LINK) == []
-    assert [line for formatter in firewall.RULE_FORMATTERS.values() for line in formatter([])] == []
+    assert not any(firewall.format_rules([]).values())
 
 
 # -- packet filtering --------------------------------------------------------------------------------------------------
@@ -244,6 +236,20 @@ def test_nftables_rules_admit_heartbeats_of_each_link_type_and_nothing_else() ->
         assert heartbeat_passes(a, b, node1, node2)
         assert not select.select([other], [], [], 0.05)[0]
         other.close()
+
+
+@pytest.mark.needs("nft")
+@in_namespace
+def test_nftables_rules_go_into_the_chain_that_drops() -> None:
+    chain = "chain inbound { type filter hook input priority 0; policy drop; }"
+    for a, b, node1, node2, packets in each_link_type():
+        with b:
+            for family in ("ip", "ip6"):
+                subprocess.run(["nft", f"table {family} site {{ {chain}; }}"], check=True)
+            ruleset = json.loads(subprocess.check_output(["nft", "-j", "list", "ruleset"]))["nftables"]
+        assert not heartbeat_passes(a, b, node1, node2)
+        run_commands(b, firewall.format_nftables(packets, ruleset))
+        assert heartbeat_passes(a, b, node1, node2)
 
 
 def check_iptables_rules(kind: str) -> None:
