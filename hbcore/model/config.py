@@ -615,6 +615,11 @@ class ClusterConfig(Struct, frozen=True):
     accepted_risks: tuple[AcceptedRisk, ...] = ()  # for display only; the daemon does not pass them to the engine
 
     @property
+    def storage_fenced_nodes(self) -> set[str]:
+        """The nodes that register a SCSI reservation key."""
+        return {device.node for device in self.fencing if device.is_storage_fence}
+
+    @property
     def display_names(self) -> dict[str, str]:
         """The display name of each group, by ID."""
         return {group.name: group.display_name for group in self.groups}

@@ -388,11 +388,13 @@ def prepare(
     Raises:
         ControlError: A node cannot take part or has a different configuration, a resource still runs under another
             group, a changed group is in maintenance, or there is no quorum (`Rollout.require_quorum`). Or the running
-            nodes cannot switch to the new settings (`Transition.require_safe`).
+            nodes cannot switch to the new settings (`Transition.require_safe`), or one would lose access to its disks.
     """
     edits_ha_cf = node_change is not None or ha_cf is not None
     has_changes = edits_ha_cf or any(before[name] != after[name] for name in VERSIONED_FILES)
     rollout = Rollout.from_config_dir(config_dir) if has_changes and not local_only else None
+    if rollout is not None and not parse_draft(before).storage_fenced_nodes:
+        _require_no_lockout(rollout, parse_draft(after).storage_fenced_nodes)
     running_digest = rollout.config_digest if rollout else ""
     validations = {rollout.local_node if rollout else "": validate_files(config_dir, after, running_digest)}
     if rollout is not None:
@@ -424,6 +426,16 @@ def prepare(
     if rollout is None or node_change is not None or draft.has_errors:
         return draft
     return msgspec.structs.replace(draft, transition=_plan_transition(draft, rollout))
+
+
+def _require_no_lockout(rollout: Rollout, reserving_nodes: set[str]) -> None:
+    """Refuse the first SCSI reservation if it could come from another node than the owner of an exclusive group.
+
+    From then on, the owner's writes would fail until it has registered a key of its own.
+    """
+    for group in rollout.groups.values():
+        if group.exclusive and group.node and (others := reserving_nodes - {group.node}):
+            raise ControlError("fence-storage-in-use", node=min(others), owner=group.node, group=group.display_name)
 
 
 def _plan_transition(draft: Changeset, rollout: Rollout) -> Transition | None:

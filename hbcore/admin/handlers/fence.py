@@ -49,7 +49,7 @@ from hbcore.config.parsers.fence_devices import AGENT_NAME, TOGETHER
 from hbcore.config.parsers.params import FILE_SUFFIX
 from hbcore.daemon.drivers.fencing import EXIT_OFF, batch_devices, resolve_secret_paths, run_fence_agent
 from hbcore.messages.coded_text import coded, join_sentences
-from hbcore.model.config import SECOND, STORAGE_FENCE_AGENTS, ClusterConfig, FenceDevice
+from hbcore.model.config import SECOND, ClusterConfig, FenceDevice
 from hbcore.redact import KNOWN_SECRETS, MASK, is_secret_name
 
 CHECK_TIMEOUT_S = 120.0  # for all checks on one node; below the API's timeout for a request
@@ -117,7 +117,7 @@ def _describe_protection(config: ClusterConfig) -> Iterator[ConfigFinding]:
     for method, nodes in sorted(nodes_by_method.items()):
         is_protected, code = method in ("device", "watchdog"), f"fence-method-{method}"
         yield make_finding("note" if is_protected else "warning", code, nodes=", ".join(nodes), node=nodes[0])
-    registered = {device.node for device in config.fencing if device.is_storage_fence}
+    registered = config.storage_fenced_nodes
     if registered and (locked_out := [node for node in config.resource_nodes if node not in registered]):
         yield make_finding("warning", "fence-storage-no-key", nodes=", ".join(locked_out))
     if config.fencing and not any(group.exclusive for group in config.groups):
@@ -140,8 +140,6 @@ def plan_add(request: AddFenceDevice, context: AdminContext) -> ChangePlan:
     device = _build_device(request, node, editor, existing)
     if entries == [device] or (device in existing and not request.replace):
         return _plan_with_protection(editor)
-    if request.agent in STORAGE_FENCE_AGENTS and not any(other.is_storage_fence for other in editor.config.fencing):
-        _require_no_other_writer(node, context)
     fence_metadata.require_valid_device(node, device)
     if not entries or request.replace:
         editor.yaml = yaml_edit.set_data(editor.yaml, path, device)
@@ -162,14 +160,6 @@ def plan_add(request: AddFenceDevice, context: AdminContext) -> ChangePlan:
         return _add_check_results(result, node, context)
 
     return ChangePlan(plan.preview, apply)
-
-
-def _require_no_other_writer(node: str, context: AdminContext) -> None:
-    """Refuse the first reservation while another node runs an exclusive group: without a key, its writes would fail."""
-    rollout = Rollout.from_config_dir(context.config_dir)
-    for group in rollout.status.groups if rollout else ():
-        if group.exclusive and group.node not in (None, node):
-            raise ControlError("fence-storage-in-use", node=node, owner=group.node, group=group.title or group.name)
 
 
 def _plan_with_protection(editor: GroupFileEditor) -> ChangePlan:

@@ -7,25 +7,31 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from hbcore.admin.change import changeset
 from hbcore.admin.change.rollout import Rollout
-from hbcore.admin.dispatch import AdminContext, preview_change, run_query
-from hbcore.api.requests.fence import AddFenceDevice, ListFenceDevices
+from hbcore.admin.dispatch import AdminContext, run_query
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.fence import ListFenceDevices
 from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.tui.memory_cluster import healthy_status
 
 FILES = {**BASE, "ha.cf": "bcast eth0\nnode node1 node2\n", "haresources": "node1 192.168.100.100\n"}
 
 
+@pytest.mark.parametrize("nodes", [["node1"], ["node1", "node2"]])
 def test_first_reservation_is_refused_while_another_node_runs_an_exclusive_group(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, nodes: list[str]
 ) -> None:
     status = healthy_status()
     rollout = Rollout(tmp_path, replace(status, groups=[replace(status.groups[0], exclusive=True, node="node2")]))
     monkeypatch.setattr(Rollout, "from_config_dir", lambda _: rollout)
-    request = AddFenceDevice(node="node1", agent="fence_scsi", params={"devices": b"/dev/sda"})
-    refusal = preview_change(request, AdminContext(config_dir=write_config(tmp_path, FILES))).refusal
-    assert refusal is not None
-    assert refusal.code == "fence-storage-in-use"
+    context = AdminContext(config_dir=write_config(tmp_path, FILES))
+    devices = "".join(f"  {node}: {{agent: fence_scsi, devices: /dev/sda}}\n" for node in nodes)
+    before = context.read_files()
+    after = {**before, "hbcore.yaml": f"schema: 1\nfencing:\n{devices}".encode()}
+    with pytest.raises(ControlError) as raised:
+        changeset.prepare(context.config_dir, context.store, before, after)
+    assert raised.value.code == "fence-storage-in-use"
 
 
 def test_node_without_storage_fence_device_is_reported(tmp_path: Path) -> None:
