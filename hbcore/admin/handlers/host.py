@@ -82,7 +82,8 @@ def read_clock(request: ReadClock, context: AdminContext) -> ClockReply:
 def list_firewall_rules(request: ListFirewallRules, context: AdminContext) -> dict[str, list[str]]:
     config, _, _ = load_valid_config(context.config_dir, "firewall")
     packets = firewall.list_required_packets(config, list_local_addresses())
-    return firewall.format_rules(packets, asyncio.run(read_ruleset()) or ())
+    ruleset = asyncio.run(read_ruleset())
+    return firewall.format_rules(packets, ruleset or ())
 
 
 @answer_query.register
