@@ -112,7 +112,7 @@ class Rollout:
                     self.groups_by_resource.setdefault(resource.name, set()).add(group.name)
         self._runtime_dir = runtime_dir
         self._earlier_events: list[ClusterEvent] = []  # those from before the reload
-        self._has_reloaded = False
+        self._peer_timeout_s = REQUEST_TIMEOUT_S
 
     @classmethod
     def from_config_dir(cls, config_dir: Path) -> Rollout | None:
@@ -449,7 +449,8 @@ class Rollout:
 
         with contextlib.suppress(ControlError):  # the local daemon is reloading already
             self._earlier_events = local_daemon.call(lambda client: client.get_events(limit=RECENT_EVENTS))
-        self._has_reloaded = True
+        # A reload restarts the tunnel processes. They have a low priority, and are slow to return on a busy host.
+        self._peer_timeout_s = RELOAD_TIMEOUT_S
         if simultaneous:
             self._reload_simultaneously(is_loaded)
             return
@@ -510,7 +511,7 @@ class Rollout:
         return settings.digest if settings else ""
 
     def _call_peer(self, node: str, request: Callable[[ApiClient], Awaitable[T]]) -> T:
-        """Make an API call on a peer, retrying for up to REQUEST_TIMEOUT_S after connection errors.
+        """Make an API call on a peer, retrying for a limited time after connection errors.
 
         A daemon is briefly unreachable while it reloads. Because of the retries, `request` must be idempotent.
 
@@ -527,7 +528,7 @@ class Rollout:
                     raise ControlError("change-weak-key", node=node)
                 return await request(client)
 
-        started_at = time.monotonic()
+        deadline = time.monotonic() + self._peer_timeout_s
         while True:
             try:
                 return asyncio.run(connect_and_call())
@@ -535,9 +536,7 @@ class Rollout:
                 if error.code not in RETRYABLE_ERRORS:
                     raise
                 self._raise_if_down(node)
-                # A reload restarts the local tunnel process, which can take long to listen again on a busy host.
-                is_tunnel_starting = self._has_reloaded and error.code == "no-daemon"
-                if time.monotonic() - started_at > (RELOAD_TIMEOUT_S if is_tunnel_starting else REQUEST_TIMEOUT_S):
+                if time.monotonic() > deadline:
                     raise
             time.sleep(POLL_INTERVAL_S)
 
