@@ -149,8 +149,9 @@ def test_start_overrides_duplicate_target_roles(c: SampleCluster) -> None:
 def test_promotion_with_an_old_schema_works_after_the_advised_upgrade(c: SampleCluster) -> None:
     c.run("""cibadmin --modify --xml-text '<op id="db-monitor-promoted" role="Master"/>'""")
     c.run("""cibadmin --modify --xml-text '<cib validate-with="pacemaker-3.0"/>'""")
-    refusal, advice = str(hbctl(c, "group promote data node2", 1)), "cibadmin --upgrade --force"
-    assert "pcmk-old-schema" in refusal and advice in refusal
-    c.run(advice)
+    if c.run("crm_mon --version").startswith("Pacemaker 2."):  # in Pacemaker 3, crm_resource needs no upgrade
+        refusal, advice = str(hbctl(c, "group promote data node2", 1)), "cibadmin --upgrade --force"
+        assert "pcmk-old-schema" in refusal and advice in refusal
+        c.run(advice)
     hbctl(c, "group promote data node2")
     assert c.locate("db", "Promoted") == ["node2"]
