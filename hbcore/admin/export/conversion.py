@@ -17,6 +17,9 @@ from hbcore.pacemaker.cib.primitives import PrimitiveSpec
 from hbcore.redact import find_secrets
 
 SCHEMA = "pacemaker-3.7"  # that of Pacemaker 2.1.0
+# The first DC sets the real value, but loses it if it adopts the CIB of a joining node. For a CIB without any, crm_diff
+# writes patches in a legacy format, which the cluster rejects.
+FEATURE_SET = "3.10.0"  # not newer than that of Pacemaker 2.1.0
 SECRET_PLACEHOLDER = "lrm://"  # Pacemaker reads such a value from a file; see cibsecret(8)
 MAX_SECRET_BYTES = 254  # Pacemaker truncates a longer one (lib/common/cib_secrets.c)
 _RESERVED_VALUES = (SECRET_PLACEHOLDER, "#default")
@@ -50,7 +53,8 @@ class Conversion:
 
     def __init__(self, source: ExportSource, handover: Handover | None) -> None:
         self.source, self.config, self.handover = source, source.config, handover
-        self.cib = Element("cib", {"validate-with": SCHEMA, "admin_epoch": "0", "epoch": "1", "num_updates": "0"})
+        versions = {"crm_feature_set": FEATURE_SET, "validate-with": SCHEMA}
+        self.cib = Element("cib", versions, admin_epoch="0", epoch="1", num_updates="0")
         self.configuration = SubElement(self.cib, "configuration")
         self.crm_config, self.nodes, self.resources, self.constraints = (
             SubElement(self.configuration, tag) for tag in ("crm_config", "nodes", "resources", "constraints")

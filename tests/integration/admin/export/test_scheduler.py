@@ -29,6 +29,7 @@ from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.checker import InvariantChecker
 from hbcore.sim.invariants.majority import MajorityChecker
 from tests.support.config.export import export, render_fencing, write_cluster
+from tests.support.pacemaker.file_cluster import CibFile
 from tests.support.paths import ROOT
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("crm_verify", "crm_simulate", "corosync")]
@@ -273,3 +274,11 @@ def test_ping_clone_has_no_missing_instance_for_a_witness(tmp_path: Path) -> Non
     report = parse_xml(run_tool("crm_mon", "--output-as=xml", "--inactive", cib=scheduler.cib))
     assert report is not None
     assert [item.get("active") for item in report.iterfind("resources/clone/resource")] == ["true", "true"]
+
+
+def test_exported_cib_can_be_committed_as_it_is(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """What the first DC writes to the CIB is lost if it then adopts the copy of a joining node."""
+    path = CibFile(tmp_path, monkeypatch).path
+    path.write_text(export(write_cluster(tmp_path, SAME_NODE, fenced(2))).files["cib.xml"].text)
+    migration_cib.set_properties(migration_cib.parse(path.read_text()), {"dc-deadtime": "7s"})
+    assert migration_cib.get_property(migration_cib.parse(path.read_text()), "dc-deadtime") == "7s"
