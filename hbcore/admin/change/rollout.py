@@ -537,6 +537,8 @@ class Rollout:
                     raise
                 self._raise_if_down(node)
                 if time.monotonic() > deadline:
+                    if error.code == "no-daemon":  # its text would blame the local daemon
+                        raise ControlError("tunnel-not-ready", node=node) from None
                     raise
             time.sleep(POLL_INTERVAL_S)
 

@@ -69,6 +69,7 @@ MESSAGES: dict[str, str] = {
         "hbcored on {node} is unreachable ({reason}). Run `hbctl system firewall` to see the required rules."
     ),
     "tunnel-lost": "The management tunnel to {node} is down.",
+    "tunnel-not-ready": "The management tunnel to {node} accepts no connections. Run `hbctl status` on both nodes.",
     "tunnel-no-socket": "No connection to {node}: no management tunnel listens on {path}. Give hbtui a target for each "
     "node.",
     "tunnel-listen-failed": "The management tunnel cannot listen on TCP port {port} on {device} ({error}), so other "

@@ -21,6 +21,7 @@ def test_missing_tunnel_socket_gets_the_reload_timeout_after_a_reload(
     rollout = Rollout(tmp_path, healthy_status())
     rollout.reload(dict.fromkeys(rollout.nodes, ""))  # without a daemon, every node's digest is ""
     started_at = time.monotonic()
-    with pytest.raises(ControlError):
+    with pytest.raises(ControlError) as raised:
         rollout.fetch_status(rollout.peers[0])
     assert time.monotonic() - started_at >= 0.5
+    assert raised.value.code == "tunnel-not-ready"
