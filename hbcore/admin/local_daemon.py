@@ -37,4 +37,9 @@ def call(request: Callable[[ApiClient], Awaitable[T]], *, tool: str = "hbctl", t
 
 def get_status(*, tool: str = "hbctl", timeout_s: float = TIMEOUT_S) -> ClusterStatus:
     """Return the cluster status from the local daemon. Raises ControlError like `call`."""
-    return call(ApiClient.get_status, tool=tool, timeout_s=timeout_s)
+    try:
+        return call(ApiClient.get_status, tool=tool, timeout_s=timeout_s)
+    except ControlError as error:
+        if error.code != "lost":
+            raise
+    return call(ApiClient.get_status, tool=tool, timeout_s=timeout_s)  # a reload disconnects all clients

@@ -21,7 +21,13 @@ from hbcore.api.client import target as targets
 from hbcore.api.client.status_decoder import StatusDecoder
 from hbcore.api.client.target import ConnectionTarget
 from hbcore.api.client.translate import translate
-from hbcore.api.client.transport import ApiTransport, HostKeyPrompt, UnixSocketTransport
+from hbcore.api.client.transport import (
+    RETRY_INTERVAL_S,
+    ApiTransport,
+    HostKeyPrompt,
+    UnixSocketTransport,
+    should_reconnect,
+)
 from hbcore.api.errors import ControlError
 from hbcore.api.methods import METHODS
 from hbcore.api.requests.base import AdminRequest, ChangeRequest, QueryRequest
@@ -455,17 +461,25 @@ async def connect(
         ControlError: The target is invalid, or the connection failed or was refused.
     """
     resolved = target if isinstance(target, ConnectionTarget) else targets.parse_target(target)
-    transport = _create_transport(resolved, role, host_key_prompt, direct=direct)
-    client = ApiClient(transport, str(resolved))
-    try:
-        # Over SSH, `hbctl stdio` reports the origin. This host's own SSH_CONNECTION would be misleading there.
-        ssh = os.environ.get("SSH_CONNECTION", "") if resolved.is_local else ""
-        timeout_s = SUDO_TIMEOUT_S if resolved.is_local and resolved.sudo else CONFIG_TIMEOUT_S if direct else None
-        await client.start(HelloParams(tool=tool, role=role, ssh=ssh), timeout_s)
-        yield client
-    finally:
-        client.close()
-        await transport.wait_closed()
+    # Over SSH, `hbctl stdio` reports the origin. This host's own SSH_CONNECTION would be misleading there.
+    ssh = os.environ.get("SSH_CONNECTION", "") if resolved.is_local else ""
+    timeout_s = SUDO_TIMEOUT_S if resolved.is_local and resolved.sudo else CONFIG_TIMEOUT_S if direct else None
+    started_at = time.monotonic()
+    while True:
+        transport = _create_transport(resolved, role, host_key_prompt, direct=direct)
+        client = ApiClient(transport, str(resolved))
+        try:
+            await client.start(HelloParams(tool=tool, role=role, ssh=ssh), timeout_s)
+        except ControlError as error:
+            if not (isinstance(transport, UnixSocketTransport) and should_reconnect(transport.path, error, started_at)):
+                raise
+        else:
+            yield client
+            return
+        finally:
+            client.close()
+            await transport.wait_closed()
+        await asyncio.sleep(RETRY_INTERVAL_S)
 
 
 def _create_transport(

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from hbcore.api.client.transport import RETRY_INTERVAL_S, translate_connect_error, try_connect
+from hbcore.api.client.transport import RETRY_INTERVAL_S, should_reconnect, translate_connect_error, try_connect
 from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import MAX_TEXT_BYTES, MalformedMessageError, decode, decode_envelope
 from hbcore.api.schema import HelloParams, RpcError, RpcRequest, RpcResponse, ServerHello
@@ -30,8 +30,18 @@ def open_control_socket(path: Path, params: HelloParams) -> tuple[socket.socket,
         ControlError: The connection failed, timed out or was refused.
     """
     started_at = time.monotonic()
-    while (sock := try_connect(path, started_at)) is None:
+    while True:
+        if (sock := try_connect(path, started_at)) is not None:
+            try:
+                return sock, _exchange_hello(sock, path, params)
+            except ControlError as error:
+                if not should_reconnect(path, error, started_at):
+                    raise
         time.sleep(RETRY_INTERVAL_S)
+
+
+def _exchange_hello(sock: socket.socket, path: Path, params: HelloParams) -> ServerHello:
+    """Send "hello" and return the response. On failure, close the socket and raise ControlError."""
     sock.settimeout(_HELLO_TIMEOUT_S)
     try:
         _decode_hello(_read_line(sock))
@@ -46,7 +56,7 @@ def open_control_socket(path: Path, params: HelloParams) -> tuple[socket.socket,
             raise translate_connect_error(path, error) from None
         raise
     sock.settimeout(None)
-    return sock, hello
+    return hello
 
 
 def encode_refusal(error: ControlError) -> bytes:

@@ -29,6 +29,7 @@ MAX_REPLY_BYTES = 16 << 20  # per line; a status with 2,000 resources takes 0.3 
 NO_DAEMON_ERRNOS = (errno.ENOENT, errno.ECONNREFUSED, errno.ENOTDIR, errno.ECONNRESET, errno.EPIPE)
 READY_TIMEOUT_S = 7.0  # less than the 10 s that a remote client, or NRPE by default, waits for a reply
 RETRY_INTERVAL_S = 0.05
+DISCONNECT_CODES = ("lost", "no-daemon", "no-remote-daemon")  # how a connection that closes during "hello" is reported
 
 SSH_CONNECT_TIMEOUT_S = 5.0
 SSH_KEEPALIVE_S = 5
@@ -78,12 +79,12 @@ class UnixSocketTransport:
     """A transport to a local socket, or to a new Pacemaker backend if no daemon is listening."""
 
     def __init__(self, path: Path) -> None:
-        self._path = path
+        self.path = path
         self._writer: asyncio.StreamWriter | None = None
 
     async def open(self) -> asyncio.StreamReader:
         started_at = time.monotonic()
-        while (sock := try_connect(self._path, started_at)) is None:  # noqa: ASYNC110  # nothing signals a new socket
+        while (sock := try_connect(self.path, started_at)) is None:  # noqa: ASYNC110  # nothing signals a new socket
             await asyncio.sleep(RETRY_INTERVAL_S)
         reader, self._writer = await asyncio.open_unix_connection(sock=sock, limit=MAX_REPLY_BYTES)
         return reader
@@ -130,13 +131,27 @@ def try_connect(path: Path, started_at: float) -> socket.socket | None:
         sock.close()
         if error.errno not in NO_DAEMON_ERRNOS:
             raise translate_connect_error(path, error) from None
-        if path.name != SOCKET_NAME or not is_known_locked(path.with_name(LOCK_FILE)):
+        if not _is_daemon_running(path):
             if (backend_sock := launch_pacemaker_backend(path)) is None:
                 raise translate_connect_error(path, error) from None
             return backend_sock
     if time.monotonic() - started_at > READY_TIMEOUT_S:
         raise ControlError("no-response", coded("daemon-not-ready", seconds=READY_TIMEOUT_S))
     return None
+
+
+def should_reconnect(path: Path, error: ControlError, started_at: float) -> bool:
+    """True if `error` is a disconnect during "hello", and a new daemon is expected to replace the one that exited.
+
+    `path` and `started_at` are as for `try_connect`.
+    """
+    is_in_time = time.monotonic() - started_at <= READY_TIMEOUT_S
+    return error.code in DISCONNECT_CODES and is_in_time and _is_daemon_running(path)
+
+
+def _is_daemon_running(socket_path: Path) -> bool:
+    """True if the path is that of a control socket, and its hbcored holds the instance lock."""
+    return socket_path.name == SOCKET_NAME and is_known_locked(socket_path.with_name(LOCK_FILE))
 
 
 def translate_connect_error(path: Path, error: OSError) -> ControlError:

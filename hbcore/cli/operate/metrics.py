@@ -102,12 +102,19 @@ async def query_as_viewer(invocation: Invocation, request: Callable[[ApiClient],
         ControlError: The connection or the request failed, or they took longer than `TIMEOUT_S` together.
     """
     target = invocation.target or parse_target(None)
-    try:
-        async with (
-            asyncio.timeout(TIMEOUT_S),
-            connect(target, tool="hbctl", role="viewer", host_key_prompt=get_host_key_prompt()) as client,
-        ):
+
+    async def query() -> T:
+        async with connect(target, tool="hbctl", role="viewer", host_key_prompt=get_host_key_prompt()) as client:
             return await request(client)
+
+    try:
+        async with asyncio.timeout(TIMEOUT_S):
+            try:
+                return await query()
+            except ControlError as error:
+                if error.code != "lost":
+                    raise
+            return await query()  # a reload disconnects all clients, and must not raise an alert
     except TimeoutError:
         raise ControlError("no-response", target=target, seconds=TIMEOUT_S) from None
 

@@ -2,24 +2,30 @@
 
 from __future__ import annotations
 
+import asyncio
 import fcntl
 import os
 import socket
 import time
 from collections.abc import Callable, Iterator
-from contextlib import chdir
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import chdir, nullcontext
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TextIO
+from unittest.mock import AsyncMock, Mock, sentinel
 
 import pytest
 
+from hbcore.admin import local_daemon
 from hbcore.admin.change.rollout import Rollout
 from hbcore.api.client import transport
-from hbcore.api.client.relay import open_control_socket
+from hbcore.api.client.relay import encode_refusal, open_control_socket
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import HelloParams
 from hbcore.api.server.listener import SOCKET_NAME
+from hbcore.cli.command import Invocation
+from hbcore.cli.operate import metrics
 from hbcore.paths import LOCK_FILE
 from tests.support.forking import run_forked
 
@@ -61,6 +67,29 @@ def test_client_connects_once_the_socket_listens() -> None:
         client = transport.try_connect(SOCKET, time.monotonic())
         assert client is not None
         client.close()
+
+
+@pytest.mark.parametrize("call", [local_daemon.get_status, lambda: open_control_socket(SOCKET, HelloParams())])
+def test_client_reconnects_if_the_old_daemon_exits_before_hello(call: Callable[[], object]) -> None:
+    with socket.create_server(SOCKET_NAME, family=socket.AF_UNIX) as server, ThreadPoolExecutor() as pool:
+        server.settimeout(5)
+        code = pool.submit(catch_code, call)
+        server.accept()[0].close()
+        with server.accept()[0] as second:
+            second.sendall(encode_refusal(ControlError("not-permitted", "refused by the new daemon")))
+            assert code.result() == "not-permitted"
+
+
+def test_status_request_is_repeated_after_a_disconnect(monkeypatch: pytest.MonkeyPatch) -> None:
+    outcomes = [ControlError("lost", target="hbcored"), sentinel.status]
+    monkeypatch.setattr(local_daemon, "call", Mock(side_effect=outcomes))
+    assert local_daemon.get_status() is sentinel.status
+
+
+def test_monitoring_query_is_repeated_after_a_disconnect(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(metrics, "connect", Mock(return_value=nullcontext()))
+    request = AsyncMock(side_effect=[ControlError("lost", target="hbcored"), sentinel.status])
+    assert asyncio.run(metrics.query_as_viewer(Invocation(), request)) is sentinel.status
 
 
 def test_user_who_cannot_read_the_lock_file_waits_too(lock: TextIO) -> None:
