@@ -37,7 +37,7 @@ from hbcore.host.storage.config_versions import (
     generate_version_id,
 )
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import Address, Resource, Voters
+from hbcore.model.config import Address, ClusterConfig, Resource, Voters
 
 
 class Changeset(Struct, frozen=True):
@@ -394,7 +394,7 @@ def prepare(
     has_changes = edits_ha_cf or any(before[name] != after[name] for name in VERSIONED_FILES)
     rollout = Rollout.from_config_dir(config_dir) if has_changes and not local_only else None
     if rollout is not None and not parse_draft(before).storage_fenced_nodes:
-        _require_no_lockout(rollout, parse_draft(after).storage_fenced_nodes)
+        _require_no_lockout(rollout, parse_draft(after))
     running_digest = rollout.config_digest if rollout else ""
     validations = {rollout.local_node if rollout else "": validate_files(config_dir, after, running_digest)}
     if rollout is not None:
@@ -428,13 +428,15 @@ def prepare(
     return msgspec.structs.replace(draft, transition=_plan_transition(draft, rollout))
 
 
-def _require_no_lockout(rollout: Rollout, reserving_nodes: set[str]) -> None:
+def _require_no_lockout(rollout: Rollout, new_config: ClusterConfig) -> None:
     """Refuse the first SCSI reservation if it could come from another node than the owner of an exclusive group.
 
     From then on, the owner's writes would fail until it has registered a key of its own.
     """
+    exclusive_after = {group.name for group in new_config.groups if group.exclusive}
     for group in rollout.groups.values():
-        if group.exclusive and group.node and (others := reserving_nodes - {group.node}):
+        is_exclusive = group.exclusive or group.name in exclusive_after
+        if is_exclusive and group.node and (others := new_config.storage_fenced_nodes - {group.node}):
             raise ControlError("fence-storage-in-use", node=min(others), owner=group.node, group=group.display_name)
 
 

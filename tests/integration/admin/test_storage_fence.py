@@ -18,17 +18,20 @@ from tests.support.tui.memory_cluster import healthy_status
 FILES = {**BASE, "ha.cf": "bcast eth0\nnode node1 node2\n", "haresources": "node1 192.168.100.100\n"}
 
 
+@pytest.mark.parametrize("was_exclusive", [True, False])
 @pytest.mark.parametrize("nodes", [["node1"], ["node1", "node2"]])
 def test_first_reservation_is_refused_while_another_node_runs_an_exclusive_group(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, nodes: list[str]
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, nodes: list[str], was_exclusive: bool
 ) -> None:
     status = healthy_status()
-    rollout = Rollout(tmp_path, replace(status, groups=[replace(status.groups[0], exclusive=True, node="node2")]))
+    group = replace(status.groups[0], name="192.168.100.100", exclusive=was_exclusive, node="node2")
+    rollout = Rollout(tmp_path, replace(status, groups=[group]))
     monkeypatch.setattr(Rollout, "from_config_dir", lambda _: rollout)
     context = AdminContext(config_dir=write_config(tmp_path, FILES))
     devices = "".join(f"  {node}: {{agent: fence_scsi, devices: /dev/sda}}\n" for node in nodes)
+    groups = "" if was_exclusive else "groups: {192.168.100.100: {exclusive: true}}\n"
     before = context.read_files()
-    after = {**before, "hbcore.yaml": f"schema: 1\nfencing:\n{devices}".encode()}
+    after = {**before, "hbcore.yaml": f"schema: 1\nfencing:\n{devices}{groups}".encode()}
     with pytest.raises(ControlError) as raised:
         changeset.prepare(context.config_dir, context.store, before, after)
     assert raised.value.code == "fence-storage-in-use"
