@@ -15,12 +15,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from ipaddress import ip_address
 
-from hbcore.host.firewall.inspect_nftables import SimulatedPacket, find_dropping_chain
+from hbcore.host.firewall.inspect_nftables import SimulatedPacket, list_dropping_chains
 from hbcore.links.sockets import get_broadcast_address
 from hbcore.model.config import ClusterConfig, Media
 
 DEFAULT_CHAIN = "inet filter input"  # as in Debian's /etc/nftables.conf
 IPTABLES_CHAINS = (" INPUT", " PREROUTING")  # iptables may fail to read a rule that nft has added to them
+FIREWALLD_TABLE = "firewalld"  # firewalld rewrites it on every reload
 IPV6_MEDIA = (Media.MCAST6, Media.UCAST6)
 NDP_TYPES = ("neighbour-solicitation", "neighbour-advertisement")  # RFC 4861
 MLD_QUERY = "130"  # RFC 3810; iptables has no name for it
@@ -57,14 +58,20 @@ def format_nftables(packets: Sequence[SimulatedPacket], ruleset: Sequence[dict[s
     An accept does not override a drop in another base chain (nft(8)), so the rules go into the chains of `ruleset` that
     drop one of the packets. If none does, they go into `DEFAULT_CHAIN`.
     """
-    dropping = dict.fromkeys(drop.chain for packet in packets if (drop := find_dropping_chain(ruleset, packet)))
-    chains = [chain for chain in dropping if chain.startswith("inet ") or not chain.endswith(IPTABLES_CHAINS)]
+    dropping = dict.fromkeys(drop.chain for packet in packets for drop in list_dropping_chains(ruleset, packet))
+    chains = [chain for chain in dropping if not _is_managed_by_other_tool(chain)]
     commands = []
     for chain in chains or [DEFAULT_CHAIN]:
         family = chain.partition(" ")[0]
         matching = [packet for packet in packets if family in ("inet", "ip6" if packet.ipv6 else "ip")]
         commands += [f"nft insert rule {chain} iifname {rule} accept" for rule in _list_nftables_matches(matching)]
     return commands
+
+
+def _is_managed_by_other_tool(chain: str) -> bool:
+    """True if a chain, named as in `DropVerdict`, belongs to firewalld or iptables."""
+    family, table = chain.split()[:2]
+    return table == FIREWALLD_TABLE or (family != "inet" and chain.endswith(IPTABLES_CHAINS))
 
 
 def _list_nftables_matches(packets: Sequence[SimulatedPacket]) -> list[str]:

@@ -75,9 +75,13 @@ async def read_ruleset() -> list[dict[str, Any]] | None:
 
 def find_dropping_chain(rules: Iterable[dict[str, Any]], packet: SimulatedPacket) -> DropVerdict | None:
     """Return a base chain that drops the packet, preferring a certain verdict, or None if none is found."""
+    return max(list_dropping_chains(rules, packet), key=lambda drop: drop.certain, default=None)
+
+
+def list_dropping_chains(rules: Iterable[dict[str, Any]], packet: SimulatedPacket) -> list[DropVerdict]:
+    """Return every base chain that drops the packet."""
     index = _ChainIndex(rules)
-    drops = [drop for chain in index.find_base_chains(packet) if (drop := _evaluate_base_chain(index, chain, packet))]
-    return max(drops, key=lambda drop: drop.certain, default=None)
+    return [drop for chain in index.find_base_chains(packet) if (drop := _evaluate_base_chain(index, chain, packet))]
 
 
 class _ChainIndex:

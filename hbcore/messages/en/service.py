@@ -110,8 +110,7 @@ MESSAGES: dict[str, str] = {
     "cluster start --enable`",
     "firewall-config-error": "{location}: {error} (fix this, then run `hbctl system firewall` again; `hbctl check "
     "{path}` lists all problems)",
-    "firewall-nftables": "nftables, with the table and chain of Debian's /etc/nftables.conf; add the rules there to "
-    "make them persistent",
+    "firewall-nftables": "nftables; add the rules to /etc/nftables.conf to make them persistent",
     "firewall-iptables": "iptables; make the rules persistent with netfilter-persistent save (Debian's "
     "iptables-persistent)",
     "firewall-firewalld": "firewalld, in the default zone (--zone=ZONE for another)",

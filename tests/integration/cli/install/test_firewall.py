@@ -240,16 +240,22 @@ def test_nftables_rules_admit_heartbeats_of_each_link_type_and_nothing_else() ->
 
 @pytest.mark.needs("nft")
 @in_namespace
-def test_nftables_rules_go_into_the_chain_that_drops() -> None:
+def test_nftables_rules_go_into_every_chain_that_drops() -> None:
     chain = "chain inbound { type filter hook input priority 0; policy drop; }"
     for a, b, node1, node2, packets in each_link_type():
         with b:
-            for family in ("ip", "ip6"):
+            for family in ("ip", "ip6", "inet"):
                 subprocess.run(["nft", f"table {family} site {{ {chain}; }}"], check=True)
             ruleset = json.loads(subprocess.check_output(["nft", "-j", "list", "ruleset"]))["nftables"]
         assert not heartbeat_passes(a, b, node1, node2)
         run_commands(b, firewall.format_nftables(packets, ruleset))
         assert heartbeat_passes(a, b, node1, node2)
+
+
+def test_nftables_rules_do_not_change_the_table_of_firewalld() -> None:
+    chain = {"family": "inet", "table": "firewalld", "name": "filter_INPUT", "type": "filter", "hook": "input"}
+    commands = firewall.format_nftables(required_packets(ucast("10.0.0.2")), [{"chain": {**chain, "policy": "drop"}}])
+    assert "firewalld" not in str(commands)
 
 
 def check_iptables_rules(kind: str) -> None:
