@@ -30,7 +30,9 @@ GROUPS = {"ledger": LEDGER_GROUP, "tutorial": TUTORIAL_GROUP, "both": TUTORIAL_G
 
 
 def write_commands(admin: Workstation) -> None:
-    environment, python = admin.environment, shlex.quote(sys.executable)
+    # The state directory is named hbtui, like one of the commands.
+    environment = {**admin.environment, "XDG_STATE_HOME": str(admin.network.directory / "state")}
+    python = shlex.quote(sys.executable)
     prefix = shlex.join([*admin.network.prefix, "env", *map("=".join, environment.items())])
     commands = {
         "ssh": f'ssh -F {shlex.quote(environment["HBCORE_SSH_CONFIG"])} "$@"',
