@@ -66,6 +66,13 @@ def _is_in_background() -> bool:
         return False
 
 
+def _resolve_targets(targets: Sequence[str]) -> Sequence[str]:
+    """Return the nodes of a saved cluster if its name is the only target; otherwise, `targets`."""
+    from hbtui import settings
+
+    return settings.load(settings.default_path()).clusters.get(targets[0], targets) if len(targets) == 1 else targets
+
+
 def _enable_sudo(targets: Sequence[str], arguments: Sequence[str]) -> None:
     """Make every SSH connection use sudo. If all targets are local, replace this process with one that runs as root.
 
@@ -74,9 +81,8 @@ def _enable_sudo(targets: Sequence[str], arguments: Sequence[str]) -> None:
     A local sudo may ask for a password, which is possible only before the TUI takes over the terminal.
     """
     from hbcore.api.client.public import ControlError, build_remote_command, build_sudo_argv, parse_target
-    from hbtui import settings
 
-    if len(targets) == 1 and (saved := settings.load(settings.default_path()).clusters.get(targets[0])):
+    if (saved := _resolve_targets(targets)) != targets:
         # root does not have the user's saved clusters
         arguments, targets = [*(argument for argument in arguments if argument != targets[0]), *saved], saved
     os.environ["HBCORE_REMOTE"] = build_remote_command("", sudo=True).rstrip()
@@ -116,6 +122,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     targets = args.targets or [""]
     if args.sudo and args.demo is None:
         _enable_sudo(targets, raw_args)
+    targets = list(_resolve_targets(targets))
     if not interactive:
         from hbtui import text_mode
 
@@ -144,8 +151,6 @@ def main(argv: Sequence[str] | None = None) -> int:
         local_socket = parse_target(None).socket
         welcome = not demo_command and not args.targets and not os.path.exists(local_socket or "")
         user_settings = settings.load(settings.default_path())
-        if len(targets) == 1:
-            targets = user_settings.clusters.get(targets[0], targets)
         if not args.ascii and not os.environ.get("HBTUI_GLYPHS") and user_settings.glyphs != "auto":
             glyphs = select_glyphs(user_settings.glyphs)
         status = run(

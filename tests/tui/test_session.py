@@ -72,3 +72,16 @@ async def test_missing_tunnel_socket_does_not_claim_that_the_peer_is_stopped() -
         await tui.press("!")
         await tui.shows("node2 sees", "No connection to node2")
         assert not any("not running" in source.reason for source in tui.app.model.store.sources.values())
+
+
+@pytest.mark.parametrize("options", [["--once"], ["--json"], []], ids=["once", "json", "pipe"])
+def test_text_output_accepts_a_saved_cluster(
+    options: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "hbtui").mkdir()
+    (tmp_path / "hbtui/hbtui.conf").write_text("cluster shop root@node1 root@node2\n")
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    queried: list[str] = []
+    monkeypatch.setattr("hbtui.text_mode.run", lambda targets, as_json: queried.extend(targets))
+    main([*options, "shop"])
+    assert queried == ["root@node1", "root@node2"]
