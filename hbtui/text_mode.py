@@ -10,11 +10,12 @@ import asyncio
 import subprocess
 import sys
 from collections.abc import Sequence
+from functools import partial
 
 import msgspec
 
 from hbcore import python_argv
-from hbcore.api.client.public import ControlError, add_split_brain_alarms, connect, evaluate_health
+from hbcore.api.client.public import ApiClient, ControlError, add_split_brain_alarms, evaluate_health, query_node
 from hbcore.api.schema import ClusterEvent, ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
@@ -39,12 +40,15 @@ async def _fetch_status(targets: Sequence[str]) -> tuple[ClusterStatus, list[Clu
     Raises:
         ControlError: No target responded. This is the first target's error.
     """
+
+    async def fetch(target: str, client: ApiClient) -> tuple[ClusterStatus, list[ClusterEvent]]:
+        status, events = await client.get_status(), await client.get_events(limit=MAX_EVENTS)
+        return await add_split_brain_alarms(client, status, target, TOOL_NAME), events
+
     first_error: ControlError | None = None
     for target in targets:
         try:
-            async with connect(target or None, tool=TOOL_NAME) as client:
-                status, events = await client.get_status(), await client.get_events(limit=MAX_EVENTS)
-                return await add_split_brain_alarms(client, status, target, TOOL_NAME), events
+            return await query_node(partial(fetch, target), target or None, tool=TOOL_NAME)
         except ControlError as error:
             first_error = first_error or error
             print(format_message("tui-unreachable", target=target or _("local"), reason=error), file=sys.stderr)

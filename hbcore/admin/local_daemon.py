@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
-from hbcore.api.client.public import ApiClient, ControlError, connect
+from hbcore.api.client.public import ApiClient, ControlError, connect, query_node
 from hbcore.api.schema import ClusterStatus
 
 T = TypeVar("T")
@@ -26,20 +26,24 @@ def call(request: Callable[[ApiClient], Awaitable[T]], *, tool: str = "hbctl", t
     """
 
     async def connect_and_call() -> T:
-        async with asyncio.timeout(timeout_s), connect(tool=tool) as client:
+        async with connect(tool=tool) as client:
             return await request(client)
 
-    try:
-        return asyncio.run(connect_and_call())
-    except TimeoutError:
-        raise ControlError("no-response", target="hbcored", seconds=timeout_s) from None
+    return _run(connect_and_call(), timeout_s)
+
+
+def query(request: Callable[[ApiClient], Awaitable[T]], *, tool: str = "hbctl", timeout_s: float = TIMEOUT_S) -> T:
+    """Like `call`, for a request without side effects. It is repeated if a reload interrupts it."""
+    return _run(query_node(request, tool=tool), timeout_s)
 
 
 def get_status(*, tool: str = "hbctl", timeout_s: float = TIMEOUT_S) -> ClusterStatus:
     """Return the cluster status from the local daemon. Raises ControlError like `call`."""
+    return query(ApiClient.get_status, tool=tool, timeout_s=timeout_s)
+
+
+def _run(job: Awaitable[T], timeout_s: float) -> T:
     try:
-        return call(ApiClient.get_status, tool=tool, timeout_s=timeout_s)
-    except ControlError as error:
-        if error.code != "lost":
-            raise
-    return call(ApiClient.get_status, tool=tool, timeout_s=timeout_s)  # a reload disconnects all clients
+        return asyncio.run(asyncio.wait_for(job, timeout_s))
+    except TimeoutError:
+        raise ControlError("no-response", target="hbcored", seconds=timeout_s) from None

@@ -144,7 +144,7 @@ def list_deferred_changes(since_s: float) -> list[Message]:
 def _query_restart_events(since_s: float) -> list[ClusterEvent]:
     """Return the hot restart events since `since_s` (Unix seconds), or [] if hbcored does not answer."""
     try:
-        events = local_daemon.call(lambda client: client.get_events(since_s))
+        events = local_daemon.query(lambda client: client.get_events(since_s))
     except ControlError:
         return []
     return [event for event in events if event.code.startswith(EVENT_PREFIX)]

@@ -91,7 +91,7 @@ def _forecast() -> tuple[ClusterStatus | None, ActionPlan | None, Message | None
     status = None
     try:
         status = local_daemon.get_status()
-        plan = local_daemon.call(lambda client: client.plan_action(SHUTDOWN))
+        plan = local_daemon.query(lambda client: client.plan_action(SHUTDOWN))
     except ControlError as error:
         return status, None, make_message("stop-no-preview", error=error)
     return status, plan, plan.refusal

@@ -108,6 +108,14 @@ class Invocation:
 
         return self.run_until_interrupted(run())
 
+    def query_api(self, request: Callable[[ApiClient], Awaitable[T]]) -> T:
+        """Like `call_api`, for a request that changes and prints nothing. It is repeated if a reload interrupts it."""
+        from hbcore.api.client.connection import query_node
+        from hbcore.cli.prompts import get_host_key_prompt
+
+        query = query_node(request, self.target, tool=self.tool, host_key_prompt=get_host_key_prompt())
+        return self.run_until_interrupted(query)
+
     @staticmethod
     def run_until_interrupted(job: Awaitable[T]) -> T:
         """Run a coroutine and return its result. Raises KeyboardInterrupt as soon as the user presses Ctrl-C."""

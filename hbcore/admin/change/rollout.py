@@ -176,12 +176,12 @@ class Rollout:
             ControlError: The local daemon, or a peer that runs a group, gave no forecast.
         """
         params = ForecastParams(groups=msgspec.msgpack.encode(proposed))
-        effects = local_daemon.call(lambda client: client.forecast_config(params))
+        effects = local_daemon.query(lambda client: client.forecast_config(params))
         holders = {group.node for group in self.groups.values()}
         for node in [node for node in self.peers if node in holders]:
             effects += self._call_peer(node, lambda client: client.forecast_config(params))
         remaining = msgspec.structs.replace(params, moves={effect.subject: effect.to or "" for effect in effects})
-        effects += local_daemon.call(lambda client: client.forecast_config(remaining))
+        effects += local_daemon.query(lambda client: client.forecast_config(remaining))
         return sorted(effects, key=lambda effect: EFFECT_ORDER.index(effect.kind))
 
     def await_started(self, name: str, report_progress: Callable[[str], object], leaving: str = "") -> None:
@@ -198,7 +198,7 @@ class Rollout:
         began_s = time.monotonic()
         progress_due_s = PROGRESS_DELAY_S
         while (group := self._fetch_group(name)) is not None:
-            events = local_daemon.call(lambda client: client.get_events(limit=RECENT_EVENTS))
+            events = local_daemon.query(lambda client: client.get_events(limit=RECENT_EVENTS))
             events = [event for event in events if event.node not in self.down_nodes]  # they never loaded the group
             if (failure := find_start_failure(events, name, self._earlier_events)) is not None:
                 raise ControlError(
@@ -252,7 +252,7 @@ class Rollout:
 
     def _fetch_directors(self, node: str) -> list[LvsDirector]:
         if node == self.local_node:
-            directors = local_daemon.call(ApiClient.get_directors, timeout_s=REQUEST_TIMEOUT_S)
+            directors = local_daemon.query(ApiClient.get_directors, timeout_s=REQUEST_TIMEOUT_S)
         else:
             directors = self._call_peer(node, ApiClient.get_directors)
         return [director for director in directors if director.node == node]
@@ -448,7 +448,7 @@ class Rollout:
             return local_digests is None or self._fetch_local_digest(node) == local_digests[node]
 
         with contextlib.suppress(ControlError):  # the local daemon is reloading already
-            self._earlier_events = local_daemon.call(lambda client: client.get_events(limit=RECENT_EVENTS))
+            self._earlier_events = local_daemon.query(lambda client: client.get_events(limit=RECENT_EVENTS))
         # A reload restarts the tunnel processes. They have a low priority, and are slow to return on a busy host.
         self._peer_timeout_s = RELOAD_TIMEOUT_S
         if simultaneous:

@@ -122,7 +122,7 @@ def _examine_this_node(status: ClusterStatus, group: GroupStatus) -> NodeCopy:
     except ControlError as error:
         return NodeCopy(node=status.node, error=error.message)
     started_at = stopped_at = None
-    for event in local_daemon.call(lambda client: client.get_events(limit=MAX_EVENTS)):
+    for event in local_daemon.query(lambda client: client.get_events(limit=MAX_EVENTS)):
         if (event.node, event.subject, event.code) == (status.node, group.name, "group-started"):
             started_at, stopped_at = event.at, None
         elif (event.node, event.subject, event.code) == (status.node, group.name, "group-stopped"):

@@ -153,7 +153,7 @@ def _systemctl(*arguments: str) -> None:
 
 def _notify_daemon() -> None:
     """Make hbcored read the record, and check that it has; see `hbcore.daemon.monitors.migration`."""
-    local_daemon.call(lambda client: client.plan_action(Action(verb="maintenance-on")))
+    local_daemon.query(lambda client: client.plan_action(Action(verb="maintenance-on")))
     is_known = any(alarm.code == "alarm-migration" for alarm in local_daemon.get_status().alarms)
     if is_known != bool(migration_files.read_step(get_state_dir())):
         raise ControlError("migration-daemon-unaware", node=get_local_node_name())

@@ -12,7 +12,7 @@ import itertools
 import os
 import time
 from collections import deque
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from typing import TypeVar
 
 import msgspec
@@ -480,6 +480,35 @@ async def connect(
             client.close()
             await transport.wait_closed()
         await asyncio.sleep(RETRY_INTERVAL_S)
+
+
+async def query_node(
+    request: Callable[[ApiClient], Awaitable[T]],
+    target: ConnectionTarget | str | None = None,
+    *,
+    tool: str = "",
+    role: Role | None = None,
+    host_key_prompt: HostKeyPrompt | None = None,
+) -> T:
+    """Connect to a node, and return the result of `request`, which must not change or print anything.
+
+    A reload disconnects all clients, so the request is repeated once if the connection is lost. See `connect` for the
+    other arguments.
+
+    Raises:
+        ControlError: The connection or the request failed.
+    """
+
+    async def attempt() -> T:
+        async with connect(target, tool=tool, role=role, host_key_prompt=host_key_prompt) as client:
+            return await request(client)
+
+    try:
+        return await attempt()
+    except ControlError as error:
+        if error.code != "lost":
+            raise
+    return await attempt()
 
 
 def _create_transport(

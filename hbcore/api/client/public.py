@@ -31,7 +31,15 @@ from hbcore.api.analysis.summary import (
     list_links,
 )
 from hbcore.api.client.changes import apply_and_follow, build_apply_params
-from hbcore.api.client.connection import RELOAD_TIMEOUT_S, ApiClient, EventUpdate, Notification, StatusUpdate, connect
+from hbcore.api.client.connection import (
+    RELOAD_TIMEOUT_S,
+    ApiClient,
+    EventUpdate,
+    Notification,
+    StatusUpdate,
+    connect,
+    query_node,
+)
 from hbcore.api.client.peer_sessions import (
     POLL_INTERVAL_S,
     PeerSession,
@@ -113,6 +121,7 @@ __all__ = [
     "mask_secrets",
     "parse_host",
     "parse_target",
+    "query_node",
     "recommend_survivor",
     "replay_records",
     "resolve_node_target",

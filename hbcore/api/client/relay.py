@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from hbcore.api.client.transport import RETRY_INTERVAL_S, should_reconnect, translate_connect_error, try_connect
+from hbcore.api.client.transport import RETRY_INTERVAL_S, connect_socket, should_reconnect, translate_connect_error
 from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import MAX_TEXT_BYTES, MalformedMessageError, decode, decode_envelope
 from hbcore.api.schema import HelloParams, RpcError, RpcRequest, RpcResponse, ServerHello
@@ -31,12 +31,12 @@ def open_control_socket(path: Path, params: HelloParams) -> tuple[socket.socket,
     """
     started_at = time.monotonic()
     while True:
-        if (sock := try_connect(path, started_at)) is not None:
-            try:
-                return sock, _exchange_hello(sock, path, params)
-            except ControlError as error:
-                if not should_reconnect(path, error, started_at):
-                    raise
+        try:
+            sock = connect_socket(path)
+            return sock, _exchange_hello(sock, path, params)
+        except ControlError as error:
+            if not should_reconnect(path, error, started_at):
+                raise
         time.sleep(RETRY_INTERVAL_S)
 
 

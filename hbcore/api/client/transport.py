@@ -54,6 +54,17 @@ class UnknownHostKey(Struct, frozen=True):
 HostKeyPrompt = Callable[[UnknownHostKey], Awaitable[str]]
 
 
+class DaemonNotReadyError(ControlError):
+    """hbcored is running but accepts no connection, because it is starting, reloading or overloaded.
+
+    A client must not conclude that it is stopped: it would raise a false alarm, or write a configuration change that
+    reaches no other node. Users see this error only after the retries that `should_reconnect` allows.
+    """
+
+    def __init__(self) -> None:
+        super().__init__("no-response", coded("daemon-not-ready", seconds=READY_TIMEOUT_S))
+
+
 class ApiTransport(Protocol):
     """A byte stream to an API server. It cannot be reopened after it is closed."""
 
@@ -83,9 +94,7 @@ class UnixSocketTransport:
         self._writer: asyncio.StreamWriter | None = None
 
     async def open(self) -> asyncio.StreamReader:
-        started_at = time.monotonic()
-        while (sock := try_connect(self.path, started_at)) is None:  # noqa: ASYNC110  # nothing signals a new socket
-            await asyncio.sleep(RETRY_INTERVAL_S)
+        sock = connect_socket(self.path)
         reader, self._writer = await asyncio.open_unix_connection(sock=sock, limit=MAX_REPLY_BYTES)
         return reader
 
@@ -104,49 +113,38 @@ class UnixSocketTransport:
         await asyncio.sleep(0)
 
 
-def try_connect(path: Path, started_at: float) -> socket.socket | None:
+def connect_socket(path: Path) -> socket.socket:
     """Connect to a control socket without blocking, or start a Pacemaker backend in its place.
 
-    hbcored has no control socket while it starts or reloads. A client must not conclude that it is stopped: it would
-    raise a false alarm, or write a configuration change that reaches no other node.
-
-    Args:
-        path: The socket.
-        started_at: The monotonic time of the first attempt.
-
-    Returns:
-        The connected socket, or None if the caller should try again after `RETRY_INTERVAL_S`.
-
     Raises:
-        ControlError: The connection failed, or hbcored has not accepted it within `READY_TIMEOUT_S` (no-response).
+        ControlError: The connection failed. See `should_reconnect`.
     """
     sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     sock.setblocking(False)
     try:
         sock.connect(os.fspath(path))
         return sock
-    except BlockingIOError:  # the listen backlog is full
-        sock.close()
     except OSError as error:
         sock.close()
-        if error.errno not in NO_DAEMON_ERRNOS:
-            raise translate_connect_error(path, error) from None
-        if not _is_daemon_running(path):
-            if (backend_sock := launch_pacemaker_backend(path)) is None:
-                raise translate_connect_error(path, error) from None
+        is_backlog_full, has_no_listener = error.errno == errno.EAGAIN, error.errno in NO_DAEMON_ERRNOS
+        if is_backlog_full or (has_no_listener and _is_daemon_running(path)):
+            raise DaemonNotReadyError from None
+        if has_no_listener and (backend_sock := launch_pacemaker_backend(path)) is not None:
             return backend_sock
-    if time.monotonic() - started_at > READY_TIMEOUT_S:
-        raise ControlError("no-response", coded("daemon-not-ready", seconds=READY_TIMEOUT_S))
-    return None
+        raise translate_connect_error(path, error) from None
 
 
 def should_reconnect(path: Path, error: ControlError, started_at: float) -> bool:
-    """True if `error` is a disconnect during "hello", and a new daemon is expected to replace the one that exited.
+    """True if a client should try again after `RETRY_INTERVAL_S`, because hbcored is expected to respond soon.
 
-    `path` and `started_at` are as for `try_connect`.
+    Args:
+        path: The control socket.
+        error: The failure of `connect_socket` or of "hello".
+        started_at: The monotonic time of the first attempt.
     """
-    is_in_time = time.monotonic() - started_at <= READY_TIMEOUT_S
-    return error.code in DISCONNECT_CODES and is_in_time and _is_daemon_running(path)
+    if time.monotonic() - started_at > READY_TIMEOUT_S:
+        return False
+    return isinstance(error, DaemonNotReadyError) or (error.code in DISCONNECT_CODES and _is_daemon_running(path))
 
 
 def _is_daemon_running(socket_path: Path) -> bool:

@@ -20,7 +20,7 @@ _MEDIA = click.Choice(get_args(LinkMedia))
 
 @command
 def list_links(invocation: Invocation) -> int:
-    status = invocation.call_api(lambda client: client.get_status())
+    status = invocation.query_api(lambda client: client.get_status())
     directives = {link.name: link.directive for link in status.local_settings.links} if status.local_settings else {}
     if invocation.json:
         print_json(

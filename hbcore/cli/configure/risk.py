@@ -20,7 +20,7 @@ from hbcore.messages import format_message
 
 @command
 def list_all(invocation: Invocation) -> int:
-    risks = list_risks(invocation.call_api(fetch_status))
+    risks = list_risks(invocation.query_api(fetch_status))
     print_json(risks) if invocation.json else print_lines(status_text.format_risks(risks, Colorizer(sys.stdout)))
     return EXIT_OK
 

@@ -17,7 +17,7 @@ from hbcore.messages.i18n import _
 @command
 def status(invocation: Invocation) -> int:
     """Print each director's services and real servers. It fails if there is no director."""
-    directors = invocation.call_api(lambda client: client.get_directors())
+    directors = invocation.query_api(lambda client: client.get_directors())
     if invocation.json:
         print_json(directors)
     else:

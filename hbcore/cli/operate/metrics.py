@@ -19,7 +19,7 @@ import click
 
 from hbcore.admin.metrics import prometheus
 from hbcore.admin.metrics.prometheus import Metric
-from hbcore.api.client.public import ApiClient, ControlError, connect, parse_target
+from hbcore.api.client.public import ApiClient, ControlError, parse_target, query_node
 from hbcore.api.schema import LvsDirector
 from hbcore.cli.command import Invocation, command, option
 from hbcore.cli.hbctl import EXIT_CODES
@@ -102,19 +102,9 @@ async def query_as_viewer(invocation: Invocation, request: Callable[[ApiClient],
         ControlError: The connection or the request failed, or they took longer than `TIMEOUT_S` together.
     """
     target = invocation.target or parse_target(None)
-
-    async def query() -> T:
-        async with connect(target, tool="hbctl", role="viewer", host_key_prompt=get_host_key_prompt()) as client:
-            return await request(client)
-
     try:
         async with asyncio.timeout(TIMEOUT_S):
-            try:
-                return await query()
-            except ControlError as error:
-                if error.code != "lost":
-                    raise
-            return await query()  # a reload disconnects all clients, and must not raise an alert
+            return await query_node(request, target, tool="hbctl", role="viewer", host_key_prompt=get_host_key_prompt())
     except TimeoutError:
         raise ControlError("no-response", target=target, seconds=TIMEOUT_S) from None
 

@@ -17,7 +17,7 @@ from hbcore.messages import format_message
 @argument("group", required=False, help="help-replicated-group")
 def status(invocation: Invocation, group: str | None) -> int:
     """Print the replicas of one group or of all, and the alarms of their groups. It fails if there is no replica."""
-    current = invocation.call_api(fetch_status)
+    current = invocation.query_api(fetch_status)
     name = name_matching.resolve_cluster_group(group, current) if group else ""
     replicas = [replica for replica in current.replicas if name in ("", replica.group)]
     if invocation.json:

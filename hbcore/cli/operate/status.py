@@ -37,7 +37,7 @@ def status(invocation: Invocation, wide: bool, watch: bool) -> int:
     if watch:
         _watch_status(invocation, wide=wide)
     else:
-        _print_status(invocation, invocation.call_api(fetch_status), wide=wide)
+        _print_status(invocation, invocation.query_api(fetch_status), wide=wide)
     return EXIT_OK
 
 
@@ -109,7 +109,7 @@ def events(invocation: Invocation, follow: bool, since: str | None, limit: int |
     if follow:
         invocation.run_until_interrupted(_follow_events(invocation, start, count))
         return EXIT_OK
-    current, found = invocation.call_api(lambda client: _fetch_events(client, start, count))
+    current, found = invocation.query_api(lambda client: _fetch_events(client, start, count))
     width = max((len(event.node) for event in found), default=0)
     for event in found:
         print_json(event) if invocation.json else print_lines([render.format_event(event, width)])

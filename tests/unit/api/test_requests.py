@@ -80,7 +80,7 @@ class StoppingInvocation(Invocation):
     def preview(self, request: object) -> NoReturn:
         raise CommandStoppedError(request)
 
-    query = call_api = preview  # type: ignore[assignment]
+    query = call_api = query_api = preview  # type: ignore[assignment]
 
 
 def parse_back(request: ChangeRequest) -> object:

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-import asyncio
 import fcntl
 import os
 import socket
-import time
+import subprocess
+import sys
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import chdir, nullcontext
+from contextlib import chdir, closing
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TextIO
-from unittest.mock import AsyncMock, Mock, sentinel
 
 import pytest
 
@@ -21,12 +20,12 @@ from hbcore.admin import local_daemon
 from hbcore.admin.change.rollout import Rollout
 from hbcore.api.client import transport
 from hbcore.api.client.relay import encode_refusal, open_control_socket
+from hbcore.api.client.transport import connect_socket
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import HelloParams
 from hbcore.api.server.listener import SOCKET_NAME
-from hbcore.cli.command import Invocation
-from hbcore.cli.operate import metrics
 from hbcore.paths import LOCK_FILE
+from tests.support.api.hbctl import ServerThread
 from tests.support.forking import run_forked
 
 SOCKET = Path(SOCKET_NAME)
@@ -59,14 +58,12 @@ def test_reloading_daemon_is_not_taken_for_a_stopped_one(lock: TextIO, monkeypat
 
 
 def test_client_connects_once_the_socket_listens() -> None:
-    assert transport.try_connect(SOCKET, time.monotonic()) is None
+    assert catch_code(lambda: connect_socket(SOCKET)) == "no-response"
     with socket.socket(socket.AF_UNIX) as server:
         server.bind(SOCKET_NAME)
-        assert transport.try_connect(SOCKET, time.monotonic()) is None
+        assert catch_code(lambda: connect_socket(SOCKET)) == "no-response"
         server.listen()
-        client = transport.try_connect(SOCKET, time.monotonic())
-        assert client is not None
-        client.close()
+        connect_socket(SOCKET).close()
 
 
 @pytest.mark.parametrize("call", [local_daemon.get_status, lambda: open_control_socket(SOCKET, HelloParams())])
@@ -80,25 +77,50 @@ def test_client_reconnects_if_the_old_daemon_exits_before_hello(call: Callable[[
             assert code.result() == "not-permitted"
 
 
-def test_status_request_is_repeated_after_a_disconnect(monkeypatch: pytest.MonkeyPatch) -> None:
-    outcomes = [ControlError("lost", target="hbcored"), sentinel.status]
-    monkeypatch.setattr(local_daemon, "call", Mock(side_effect=outcomes))
-    assert local_daemon.get_status() is sentinel.status
+def relay_until_hello_is_answered(client: socket.socket, server_path: Path) -> None:
+    """Let a client complete "hello" with the server, and disconnect it at its first request."""
+    with client, socket.socket(socket.AF_UNIX) as server:
+        server.connect(str(server_path))
+        with client.makefile("rb") as requests, server.makefile("rb") as responses:
+            client.sendall(responses.readline())
+            server.sendall(requests.readline())
+            client.sendall(responses.readline())
+            assert requests.readline()
 
 
-def test_monitoring_query_is_repeated_after_a_disconnect(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(metrics, "connect", Mock(return_value=nullcontext()))
-    request = AsyncMock(side_effect=[ControlError("lost", target="hbcored"), sentinel.status])
-    assert asyncio.run(metrics.query_as_viewer(Invocation(), request)) is sentinel.status
+@pytest.mark.parametrize(
+    ("command", "is_repeated"),
+    [
+        ("hbctl status", True),
+        ("hbctl health", True),
+        ("hbtui --json", True),
+        ("hbctl node standby --yes", False),
+    ],
+)
+def test_only_queries_are_repeated_after_a_disconnect(command: str, is_repeated: bool) -> None:
+    program, *arguments = command.split()
+    argv = [str(Path(sys.executable).with_name(program)), *arguments]
+    (runtime := Path.cwd() / "new").mkdir()
+    with (
+        closing(ServerThread(runtime)) as server,
+        socket.create_server(SOCKET_NAME, family=socket.AF_UNIX) as old_socket,
+        subprocess.Popen(argv, stdout=subprocess.DEVNULL) as process,
+    ):
+        old_socket.settimeout(60)
+        client = old_socket.accept()[0]
+        (runtime / SOCKET_NAME).replace(SOCKET)
+        relay_until_hello_is_answered(client, SOCKET)
+        assert process.wait(60) == (0 if is_repeated else 1)
+        assert not server.cluster.actions
 
 
 def test_user_who_cannot_read_the_lock_file_waits_too(lock: TextIO) -> None:
     def connect_as_viewer() -> None:
         if os.geteuid() == 0:
             os.setuid(NOBODY)
-        assert transport.try_connect(SOCKET, time.monotonic()) is None
+        assert catch_code(lambda: connect_socket(SOCKET)) == "no-response"
         fcntl.flock(lock, fcntl.LOCK_UN)
-        assert catch_code(lambda: transport.try_connect(SOCKET, time.monotonic())) == "no-daemon"
+        assert catch_code(lambda: connect_socket(SOCKET)) == "no-daemon"
 
     os.chmod(LOCK_FILE, 0)
     Path.cwd().chmod(0o711)
