@@ -75,13 +75,12 @@ async def test_missing_tunnel_socket_does_not_claim_that_the_peer_is_stopped() -
 
 
 @pytest.mark.parametrize("options", [["--once"], ["--json"], []], ids=["once", "json", "pipe"])
-def test_text_output_accepts_a_saved_cluster(
-    options: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+async def test_text_output_accepts_a_saved_cluster(
+    options: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (tmp_path / "hbtui").mkdir()
-    (tmp_path / "hbtui/hbtui.conf").write_text("cluster shop root@node1 root@node2\n")
+    (tmp_path / "hbtui/hbtui.conf").write_text(f"cluster shop {tmp_path}/down {tmp_path}/s\n")
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
-    queried: list[str] = []
-    monkeypatch.setattr("hbtui.text_mode.run", lambda targets, as_json: queried.extend(targets))
-    main([*options, "shop"])
-    assert queried == ["root@node1", "root@node2"]
+    async with serving(FakeCluster(healthy_status()), tmp_path / "s"):
+        assert await asyncio.to_thread(main, [*options, "shop"]) == 0
+    assert NODE2 in capsys.readouterr().out

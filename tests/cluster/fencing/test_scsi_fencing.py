@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import shutil
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
@@ -16,6 +18,13 @@ import pytest
 from tests.support.cluster.harness import TUTORIAL
 from tests.support.cluster.queries import until
 from tests.support.cluster.uml import FREEZE, HA_CF, HBCORED, LOAD_MODULES, LOAD_SOFTDOG, NET, UmlCluster
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.exclusive,  # a guest that gets little CPU time spends all of it on its real-time processes
+    pytest.mark.timeout(400),
+    pytest.mark.needs("linux.uml", "cc", "iscsistart", "fence_scsi", "sg_persist", "sbd", "iptables-legacy"),
+]
 
 VIP = f"{NET}.100"
 NAMES = ("one", "two", "disk")
@@ -48,6 +57,7 @@ until [ -b /dev/sda -a -b /dev/sdb ]; do sleep 0.1; done
 """
 )
 START = f"setsid {HBCORED} >>/run/host/hbcored.err 2>&1 &\n"
+HBCTL = "HBCORE_CONFIG=/run/ha.d HBCORE_STATE=/run/state python -m hbcore.cli.hbctl"
 SBD = """sbd -d /dev/sdb dump >/dev/null 2>&1 || sbd -d /dev/sdb create >/dev/null 2>&1
 setsid sbd -d /dev/sdb -n $(hostname) -w /dev/watchdog1 watch >/run/host/sbd.log 2>&1 &
 """
@@ -86,33 +96,35 @@ CASES = {
 }
 
 
-@pytest.mark.slow
-@pytest.mark.exclusive  # a guest that gets little CPU time spends all of it on its real-time processes
-@pytest.mark.timeout(400)
-@pytest.mark.needs("linux.uml", "cc", "iscsistart", "fence_scsi", "sg_persist", "sbd", "iptables-legacy")
-@pytest.mark.parametrize("name", CASES)
-def test_storage_fencing_resets_the_lost_node_and_preserves_the_data(tmp_path: Path, name: str) -> None:
-    case = CASES[name]
+@contextmanager
+def running_cluster(directory: Path, start: str, ha_cf: str = "", fencing: str = "") -> Iterator[UmlCluster]:
+    """Yield the guests once node `one` has written the first line to the shared disk."""
     for node in NAMES[:2]:
-        config = tmp_path / node / "ha.d"
+        config = directory / node / "ha.d"
         (config / "resource.d").mkdir(parents=True)
         (config / "resource.d/data").write_text(MOUNT_SCRIPT)
         (config / "resource.d/data").chmod(0o755)
-        (config / "ha.cf").write_text(HA_CF + case.ha_cf)
+        (config / "ha.cf").write_text(HA_CF + ha_cf)
         (config / "haresources").write_text(f"one {VIP}/24/vec0 data\n")
-        (config / "hbcore.yaml").write_text(
-            f"schema: 1\nprofile: vm\nfencing: {{one: {case.device}, two: {case.device}}}\n"
-        )
+        (config / "hbcore.yaml").write_text(f"schema: 1\nprofile: vm\n{fencing}")
         shutil.copy(TUTORIAL / "authkeys", config)
         (config / "authkeys").chmod(0o600)
-    start = LOAD_SOFTDOG + ATTACH_DISKS + case.first + START
-    with UmlCluster(NAMES, tmp_path, VIP) as machines:
+    with UmlCluster(NAMES, directory, VIP) as machines:
         assert machines.run("disk", START_TARGET).strip() == "1"
         for node in NAMES[:2]:
             machines.run(node, start)
         machines.wait_served("one", 60)
         until(lambda: all("peer-two-way" in machines.event_codes(node) for node in NAMES[:2]), 30)
         until(lambda: machines.run("one", WRITE).strip() == "1", 30)
+        yield machines
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_storage_fencing_resets_the_lost_node_and_preserves_the_data(tmp_path: Path, name: str) -> None:
+    case = CASES[name]
+    start = LOAD_SOFTDOG + ATTACH_DISKS + case.first + START
+    fencing = f"fencing: {{one: {case.device}, two: {case.device}}}\n"
+    with running_cluster(tmp_path, start, case.ha_cf, fencing) as machines:
         started_at = time.monotonic()
         assert machines.run("one", case.fault) == ""
         machines.wait_served("two", 60)
@@ -125,3 +137,23 @@ def test_storage_fencing_resets_the_lost_node_and_preserves_the_data(tmp_path: P
         until(lambda: machines.run("one", WRITE).strip() == "3", 30)
         ownership = machines.owners(started_at)
         assert not ownership["two_owners"], ownership["conflicts"]
+
+
+def test_adding_scsi_fencing_to_a_running_cluster_never_locks_out_the_owner(tmp_path: Path) -> None:
+    def add_device(node: str) -> str:
+        return machines.run("one", f"{HBCTL} fence add {node} fence_scsi devices=/dev/sda --yes --json")
+
+    def count_keys() -> int:
+        return len(set(machines.run("one", "sg_persist --no-inquiry --read-keys /dev/sda").splitlines()[1:]))
+
+    with running_cluster(tmp_path, LOAD_SOFTDOG + ATTACH_DISKS + START) as machines:
+        assert '"fence-storage-in-use"' in add_device("two")
+        assert count_keys() == 0
+
+        print(add_device("one"))
+        until(lambda: count_keys() == 1, 60)
+        assert machines.run("one", WRITE).strip() == "2"
+
+        print(add_device("two"))
+        until(lambda: count_keys() == 2, 60)
+        assert machines.run("one", WRITE).strip() == "3"

@@ -8,12 +8,14 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.admin.change import changeset
-from hbcore.admin.change.rollout import Rollout
 from hbcore.admin.dispatch import AdminContext, run_query
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.fence import ListFenceDevices
+from tests.support.api.hbctl import ServerThread, runtime, served
 from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.tui.memory_cluster import healthy_status
+
+__all__ = ["runtime", "served"]  # fixtures
 
 FILES = {**BASE, "ha.cf": "bcast eth0\nnode node1 node2\n", "haresources": "node1 192.168.100.100\n"}
 
@@ -21,13 +23,14 @@ FILES = {**BASE, "ha.cf": "bcast eth0\nnode node1 node2\n", "haresources": "node
 @pytest.mark.parametrize("was_exclusive", [True, False])
 @pytest.mark.parametrize("nodes", [["node1"], ["node1", "node2"]])
 def test_first_reservation_is_refused_while_another_node_runs_an_exclusive_group(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, nodes: list[str], was_exclusive: bool
+    served: ServerThread, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, nodes: list[str], was_exclusive: bool
 ) -> None:
     status = healthy_status()
     group = replace(status.groups[0], name="192.168.100.100", exclusive=was_exclusive, node="node2")
-    rollout = Rollout(tmp_path, replace(status, groups=[group]))
-    monkeypatch.setattr(Rollout, "from_config_dir", lambda _: rollout)
+    served.cluster.current_status = replace(status, groups=[group])
     context = AdminContext(config_dir=write_config(tmp_path, FILES))
+    monkeypatch.setenv("HBCORE_CONFIG", str(context.config_dir))
+    monkeypatch.setenv("HBCORE_RUNTIME", str(served.runtime))
     devices = "".join(f"  {node}: {{agent: fence_scsi, devices: /dev/sda}}\n" for node in nodes)
     groups = "" if was_exclusive else "groups: {192.168.100.100: {exclusive: true}}\n"
     before = context.read_files()
