@@ -30,6 +30,7 @@ def test_forty_addresses_start_under_cpu_load_without_moving(lines: int, tmp_pat
 
 
 @pytest.mark.slow
+@pytest.mark.exclusive  # its busy loops starve other tests, and their load would reduce the share further
 def test_fifty_groups_start_on_a_starved_daemon(tmp_path: Path) -> None:
     """With a small share of one core, the daemon cannot start 500 addresses before one start deadline."""
     if realtime.probe_scheduling():

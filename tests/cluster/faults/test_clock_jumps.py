@@ -40,6 +40,7 @@ def two(tmp_path: Path) -> Iterator[UmlCluster]:
 
 
 @pytest.mark.slow
+@pytest.mark.exclusive  # a guest that stalls under load logs the same events as one that mishandles a jump
 @pytest.mark.needs("linux.uml", "cc")
 def test_clock_jumps_cause_no_failover(two: UmlCluster) -> None:
     started_at = time.monotonic()
