@@ -253,15 +253,17 @@ class Tmux:
         self.press("Enter")
         self.hides("Enter Next")
 
-    def confirm(self, seconds: float = TIMEOUT_S, *, by_mouse: bool = False) -> float:
+    def confirm(self, seconds: float = TIMEOUT_S, *, by_mouse: bool = False, name: str = "") -> float:
         """Apply the displayed preview, wait until it has succeeded and its dialog has closed, and return when it began.
 
-        If the cluster's state changed in the meantime, the new preview is confirmed.
+        If the cluster's state changed in the meantime, the new preview is confirmed, which may need `name` again.
         """
         self.shows(APPLY_BUTTON)
         pressed_at = time.monotonic()
         while not _has_succeeded(self.screen()):
             assert time.monotonic() - pressed_at < seconds, f"not within {seconds} s:\n{self.screen()}"
+            if name and f"Type {name} " in self.screen():
+                self.type_name(name)
             if APPLY_BUTTON in self.screen():
                 self._click_if_visible(APPLY_BUTTON) if by_mouse else self.press("y")
                 retry_at = time.monotonic() + KEY_RETRY_S
