@@ -96,7 +96,20 @@ def _add_device(conversion: Conversion, device: FenceDevice, delay_ns: int) -> s
         if conversion.handover is not None:
             conversion.error(device.location, "export-unfencing", agent=device.agent)
     conversion.resources.append(primitive)
+    _prefer_other_nodes(conversion, device_id, device.node)
     return device_id
+
+
+def _prefer_other_nodes(conversion: Conversion, device_id: str, target: str) -> None:
+    """Keep a device running on a node that survives the loss of its target.
+
+    Any node should be able to use any device. But in Pacemaker 2.1.5, a node can forget a device that it has started
+    and stopped twice. If the device then ran on its target, fencing would fail with "No fence device".
+    """
+    base = f"{device_id}-location"
+    location = SubElement(conversion.constraints, "rsc_location", id=base, rsc=device_id)
+    rule = SubElement(location, "rule", id=f"{base}-rule", score="INFINITY")
+    SubElement(rule, "expression", id=f"{base}-node", attribute="#uname", operation="ne", value=target)
 
 
 def _choose_protected_node(config: ClusterConfig) -> str:

@@ -260,3 +260,12 @@ def test_power_loss_at_every_step_resumes(victim: str, clusters: ReusedCluster) 
     units = [call.unit for call in c.list_calls()]
     assert units == sorted(units), "hbcored has acted after Pacemaker"
     assert {node for node, _ in c.rack.resets} == {victim}
+
+
+def test_node_can_still_be_fenced_after_it_has_left_and_returned_twice(clusters: ReusedCluster) -> None:
+    c = clusters.take()
+    c.admin.run(*MIGRATE)
+    for standby in ("on", "off") * 2:
+        c.node1.execute(f"crm_standby --node node2 --update {standby} && crm_resource --wait").check_returncode()
+    c.rack.switch.power_off(c.node2)
+    until(lambda: ("node2", "On") in c.rack.resets, 60, 0.2)
