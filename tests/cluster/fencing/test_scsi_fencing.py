@@ -6,7 +6,7 @@ shared disk and by which node answers for the address.
 
 from __future__ import annotations
 
-import shutil
+import secrets
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -15,7 +15,6 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.support.cluster.harness import TUTORIAL
 from tests.support.cluster.queries import until
 from tests.support.cluster.uml import FREEZE, HA_CF, HBCORED, LOAD_MODULES, LOAD_SOFTDOG, NET, UmlCluster
 
@@ -29,6 +28,7 @@ pytestmark = [
 VIP = f"{NET}.100"
 NAMES = ("one", "two", "disk")
 TARGET = "iqn.2026-12.lab"
+AUTHKEYS = f"auth 1\n1 sha256 {secrets.token_hex(32)}\n"  # peers accept changes only with a strong key
 START_TARGET = (
     LOAD_MODULES % "configfs target_core_mod target_core_file iscsi_target_mod"
     + f"""mount -t configfs none /sys/kernel/config
@@ -52,6 +52,7 @@ ATTACH_DISKS = (
     LOAD_MODULES % "sd_mod iscsi_tcp"
     + f"""iscsistart -i {TARGET}:$(hostname) -t {TARGET}:disks -g 1 -a {NET}.3 >/dev/null
 mkdir -p /srv/data && cp -r /run/host/ha.d /run/ && chown -R root: /run/ha.d
+ln -sfn /proc/self/fd /dev/fd  # hbctl needs this link, which an init system would create
 export HBCORE_CONFIG=/run/ha.d HBCORE_STATE=/run/state
 until [ -b /dev/sda -a -b /dev/sdb ]; do sleep 0.1; done
 """
@@ -107,7 +108,7 @@ def running_cluster(directory: Path, start: str, ha_cf: str = "", fencing: str =
         (config / "ha.cf").write_text(HA_CF + ha_cf)
         (config / "haresources").write_text(f"one {VIP}/24/vec0 data\n")
         (config / "hbcore.yaml").write_text(f"schema: 1\nprofile: vm\n{fencing}")
-        shutil.copy(TUTORIAL / "authkeys", config)
+        (config / "authkeys").write_text(AUTHKEYS)
         (config / "authkeys").chmod(0o600)
     with UmlCluster(NAMES, directory, VIP) as machines:
         assert machines.run("disk", START_TARGET).strip() == "1"
