@@ -70,7 +70,7 @@ class Workstation:
         with self.start(*arguments) as process:
             output = process.communicate()[0]
         print("$ hbctl", *arguments, f"\n{output}")
-        assert process.returncode == code, output
+        assert process.returncode == code, f"exit code {process.returncode}: {output}"
         return output
 
     def run_json(self, *arguments: str, code: int = 0) -> Any:
