@@ -108,7 +108,8 @@ def test_alert_recipient_is_tested_before_it_is_saved(c: Cluster, tui: Tmux, tmp
             assert not any("alerts" in text for text in read_on_all_nodes(c, "hbcore.yaml"))
             tui.click("^R Review")
             tui.confirm()
-            assert all("secrets/alert-ops" in text for text in read_on_all_nodes(c, "hbcore.yaml"))
+            files = read_on_all_nodes(c, "hbcore.yaml")
+            assert all("secrets/alert-ops" in text for text in files), files
             tui.select("ops")
             tui.click("T Test")
             until(lambda: len(read_alerts(inbox)) >= 1 + len(HOST), 60)

@@ -36,7 +36,8 @@ def test_full_disk_is_named_in_the_alarm_and_cleanup_restarts_the_database(
 
         # Until the group is stopped, a node may still have the disk mounted, or mount it for the next attempt.
         tmux.open_plan(VIP, "X", f"Stop {VIP}")
-        tmux.confirm(60, name=VIP)
+        tmux.type_name(VIP)
+        tmux.confirm(60)
         assert disk.mounted_on() == []
         result = c.run("node1", "sh", "-c", "mount /etc/ha.d/disk /mnt && rm /mnt/backup; umount /mnt")
         assert result.code == 0, result

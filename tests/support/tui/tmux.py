@@ -13,6 +13,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from types import TracebackType
 from typing import Self
@@ -75,6 +76,16 @@ def _has_succeeded(screen: str) -> bool:
     return APPLY_BUTTON not in screen and not is_open and any(text in screen for text in SUCCESS_TEXTS)
 
 
+def _is_runnable(pid: int) -> bool:
+    """True if a thread of the process or of a direct child is running, or waits for a CPU or a disk."""
+    with suppress(OSError):  # a process or thread has exited
+        for process in (pid, *Path(f"/proc/{pid}/task/{pid}/children").read_text().split()):
+            for stat in Path(f"/proc/{process}/task").glob("*/stat"):
+                if stat.read_text().rpartition(") ")[2].startswith(("R", "D")):
+                    return True
+    return False
+
+
 def _find_cursor_lines(screen: str) -> list[tuple[int, list[str]]]:
     """Return the position and first words of each selected row, which change when a cursor moves."""
     return [(n, row.split()[:2]) for n, line in enumerate(screen.splitlines()) for row in get_selected_rows(line)]
@@ -106,6 +117,7 @@ class Tmux:
         self.language = language
         self.key_count = 0  # including retries
         self.started = time.monotonic()
+        self._typed_name = ""
 
     def __enter__(self) -> Self:
         self.temp_dir = tempfile.TemporaryDirectory()
@@ -248,22 +260,23 @@ class Tmux:
         """Enter the name that a dialog requires as confirmation, and leave the field with Enter."""
         prompt, filled = f"Type {name} ", re.compile(rf"Confirm +{re.escape(name)} +│")
         self.shows(prompt)
+        self._typed_name = name
         # Clear the field first: it may hold part of an earlier attempt, or repeats of the keys that opened the dialog.
         self.press_until(("End", "C-u", *name), lambda screen: prompt not in screen and bool(filled.search(screen)))
         self.press("Enter")
         self.hides("Enter Next")
 
-    def confirm(self, seconds: float = TIMEOUT_S, *, by_mouse: bool = False, name: str = "") -> float:
+    def confirm(self, seconds: float = TIMEOUT_S, *, by_mouse: bool = False) -> float:
         """Apply the displayed preview, wait until it has succeeded and its dialog has closed, and return when it began.
 
-        If the cluster's state changed in the meantime, the new preview is confirmed, which may need `name` again.
+        If the cluster's state changed in the meantime, the new preview is confirmed, with the name typed again.
         """
         self.shows(APPLY_BUTTON)
         pressed_at = time.monotonic()
         while not _has_succeeded(self.screen()):
             assert time.monotonic() - pressed_at < seconds, f"not within {seconds} s:\n{self.screen()}"
-            if name and f"Type {name} " in self.screen():
-                self.type_name(name)
+            if self._typed_name and f"Type {self._typed_name} " in self.screen():
+                self.type_name(self._typed_name)
             if APPLY_BUTTON in self.screen():
                 self._click_if_visible(APPLY_BUTTON) if by_mouse else self.press("y")
                 retry_at = time.monotonic() + KEY_RETRY_S
@@ -280,14 +293,17 @@ class Tmux:
     ) -> None:
         """Repeat the keys until `condition(screen)` is true. The TUI drops keys while a dialog opens or closes.
 
-        The pause doubles after each attempt, so that keys do not pile up in a TUI that is short of CPU time.
+        The pause before a repetition counts only the time in which the TUI is idle, and doubles after each attempt. A
+        busy TUI may still be opening a form, and a repeated key would be typed into its first field.
         """
         sequence = (keys,) if isinstance(keys, str) else keys
-        deadline, pause = time.monotonic() + seconds, KEY_RETRY_S
+        deadline, pause, pid = time.monotonic() + seconds, KEY_RETRY_S, self.pid
         while not condition(screen := self.screen()):
             assert time.monotonic() < deadline, f"not within {seconds} s:\n{screen}"
             self.press(*sequence)
             time.sleep(KEY_PAUSE_S)
-            retry_at, pause = min(deadline, time.monotonic() + pause), 2 * pause
-            while time.monotonic() < retry_at and not condition(self.screen()):
+            idle_s = 0.0
+            while idle_s < pause and time.monotonic() < deadline and not condition(self.screen()):
                 time.sleep(POLL_S)
+                idle_s += 0.0 if _is_runnable(pid) else POLL_S
+            pause *= 2
