@@ -62,7 +62,7 @@ def _detach(log_fd: int) -> None:
     for fd in range(3):
         os.dup2(null_fd, fd)
     os.closerange(3, log_fd)
-    os.closerange(log_fd + 1, max(map(int, os.listdir("/dev/fd"))) + 1)
+    os.closerange(log_fd + 1, max(map(int, os.listdir("/proc/self/fd"))) + 1)
     set_process_name("hbcore-job")
 
 

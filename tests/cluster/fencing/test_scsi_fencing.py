@@ -52,7 +52,6 @@ ATTACH_DISKS = (
     LOAD_MODULES % "sd_mod iscsi_tcp"
     + f"""iscsistart -i {TARGET}:$(hostname) -t {TARGET}:disks -g 1 -a {NET}.3 >/dev/null
 mkdir -p /srv/data && cp -r /run/host/ha.d /run/ && chown -R root: /run/ha.d
-ln -sfn /proc/self/fd /dev/fd  # hbctl needs this link, which an init system would create
 export HBCORE_CONFIG=/run/ha.d HBCORE_STATE=/run/state
 until [ -b /dev/sda -a -b /dev/sdb ]; do sleep 0.1; done
 """
@@ -141,20 +140,24 @@ def test_storage_fencing_resets_the_lost_node_and_preserves_the_data(tmp_path: P
 
 
 def test_adding_scsi_fencing_to_a_running_cluster_never_locks_out_the_owner(tmp_path: Path) -> None:
-    def add_device(node: str) -> str:
-        return machines.run("one", f"{HBCTL} fence add {node} fence_scsi devices=/dev/sda --yes --json")
+    def add_device(node: str) -> None:
+        output = try_to_add_device(node)
+        assert output.endswith("exit 0\n"), output
+
+    def try_to_add_device(node: str) -> str:
+        return machines.run("one", f"{HBCTL} fence add {node} fence_scsi devices=/dev/sda --yes --json; echo exit $?")
 
     def count_keys() -> int:
         return len(set(machines.run("one", "sg_persist --no-inquiry --read-keys /dev/sda").splitlines()[1:]))
 
     with running_cluster(tmp_path, LOAD_SOFTDOG + ATTACH_DISKS + START) as machines:
-        assert '"fence-storage-in-use"' in add_device("two")
+        assert '"fence-storage-in-use"' in try_to_add_device("two")
         assert count_keys() == 0
 
-        print(add_device("one"))
+        add_device("one")
         until(lambda: count_keys() == 1, 60)
         assert machines.run("one", WRITE).strip() == "2"
 
-        print(add_device("two"))
+        add_device("two")
         until(lambda: count_keys() == 2, 60)
         assert machines.run("one", WRITE).strip() == "3"

@@ -66,7 +66,7 @@ def test_short_faults_cause_no_reset_and_no_database_restart(tmp_path: Path) -> 
             return [int(machines.run(name, "sort -u /var/log/db.ledger | wc -l")) for name in NAMES]
 
         for name in NAMES:
-            machines.run(name, f"mkdir -p /var/log; touch /var/log/db.ledger; ln -s /proc/self/fd /dev/fd\n{START}")
+            machines.run(name, f"mkdir -p /var/log; touch /var/log/db.ledger\n{START}")
         until(lambda: sum(starts()), 120)
         until(lambda: all(machines.event_codes(name).count("peer-two-way") >= 2 for name in NAMES), 60)
         time.sleep(5)

@@ -125,7 +125,7 @@ START_HBCORED = "setsid hbcored >>/run/host/hbcored.err 2>&1 </dev/null &"
 # Brings the volume up as drbd.service does, but does not sit out `wfc-timeout` if the peer is missing.
 BOOT_SCRIPT = f"""cp -r /run/host/root/. / && ln -sf {shlex.quote(str(HBCTL))} /usr/bin/hbctl
 mkdir -p /dev/shm /run/lock /run/mysqld /var/lib/drbd /var/lib/hbcore /var/log {MOUNT_POINT} {GUIDE_DATA_DIR}
-ln -s /run/lock /run /var/ && ln -s /proc/self/fd /dev/fd
+ln -s /run/lock /run /var/
 mkfifo /run/mysqld/pause && chown mysql /run/mysqld
 mount /dev/ubdc /var/lib/hbcore
 ip link set vec1 up && ip addr add 10.0.1.${{HOST_ADDRESS##*.}}/24 dev vec1

@@ -75,6 +75,7 @@ modprobe -d /mnt/m overlay
 mount -n -t overlay overlay -o lowerdir=/,upperdir=/mnt/up,workdir=/mnt/wk /mnt/root || poweroff -f
 cd /mnt/root
 mount -n -t proc proc proc && mount -n -t sysfs sysfs sys && mount -n --move /dev dev
+ln -s /proc/self/fd dev/fd  # for process substitution in resource agents
 mount -n -t tmpfs -o mode=755 tmpfs run
 mkdir -p run/host && mount -n -t hostfs none -o $HOST_FOLDER run/host
 mount -n -t tmpfs tmpfs var && mkdir -p var/lib run/old
