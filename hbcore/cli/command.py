@@ -109,7 +109,7 @@ class Invocation:
         return self.run_until_interrupted(run())
 
     def query_api(self, request: Callable[[ApiClient], Awaitable[T]]) -> T:
-        """Like `call_api`, for a request that changes and prints nothing. It is repeated if a reload interrupts it."""
+        """Like `call_api`, for a request without side effects. It is repeated if a reload interrupts it."""
         from hbcore.api.client.connection import query_node
         from hbcore.cli.prompts import get_host_key_prompt
 

@@ -490,7 +490,7 @@ async def query_node(
     role: Role | None = None,
     host_key_prompt: HostKeyPrompt | None = None,
 ) -> T:
-    """Connect to a node, and return the result of `request`, which must not change or print anything.
+    """Connect to a node, and return the result of `request`, which must have no side effects.
 
     A reload disconnects all clients, so the request is repeated once if the connection is lost. See `connect` for the
     other arguments.

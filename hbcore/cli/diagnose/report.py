@@ -65,7 +65,7 @@ def report(invocation: Invocation, start: str, end: str | None, output: str | No
         return current, await collect_history(client, current, since, until)
 
     try:
-        status, history = invocation.call_api(collect)
+        status, history = invocation.query_api(collect)
     except ControlError as error:
         if not output or invocation.json or error.code not in PACEMAKER_DOWN_CODES:
             raise

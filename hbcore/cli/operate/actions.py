@@ -134,15 +134,15 @@ def force_quorum(invocation: Invocation) -> int:
 @command
 @argument("nodes", nargs=-1, required=True, metavar="NODE...", help="help-lost-nodes")
 def node_loss(invocation: Invocation, nodes: Sequence[str]) -> int:
-    async def forecast(client: ApiClient) -> int:
+    async def forecast(client: ApiClient) -> tuple[ClusterStatus, ActionPlan]:
         status = await client.get_status()
         known = [item.name for item in status.nodes]
         node, *others = dict.fromkeys(name_matching.resolve_name("node", name, known) for name in nodes)
-        plan = await client.plan_action(Action(verb="if-off", node=node, also=others, tool=invocation.tool))
-        print_json(plan) if invocation.json else _print_plan(plan, status.display_names)
-        return EXIT_OK if plan.refusal is None else EXIT_FAILURE
+        return status, await client.plan_action(Action(verb="if-off", node=node, also=others, tool=invocation.tool))
 
-    return invocation.call_api(forecast)
+    status, plan = invocation.query_api(forecast)
+    print_json(plan) if invocation.json else _print_plan(plan, status.display_names)
+    return EXIT_OK if plan.refusal is None else EXIT_FAILURE
 
 
 # -- Maintenance -------------------------------------------------------------------------------------------------------

@@ -37,7 +37,7 @@ def logs(
 ) -> int:
     """Print the stored output of a resource's operations, or of hooks. It fails if there is none."""
 
-    async def show_output(client: ApiClient) -> int:
+    async def fetch_outputs(client: ApiClient) -> tuple[str, str, list[OperationOutput]]:
         status, capabilities = await client.get_status(), client.hello.capabilities
         if capabilities is not None and "output" not in capabilities.queries:
             raise ControlError("output-unsupported")
@@ -48,16 +48,16 @@ def logs(
             name, all_groups = HOOKS_RESOURCE, [item.name for item in status.groups]
             groups = [name_matching.resolve_cluster_group(group, status)] if group else all_groups
         outputs = [output for parent in groups for output in await client.get_output(parent, name, operation)]
-        outputs = [output for output in outputs if event in (None, output.event)]
-        if invocation.json:
-            print_json(outputs)
-        elif not outputs:
-            raise ControlError("output-none", resource=name)
-        else:
-            print_lines([line for output in outputs for line in format_output(output, output.node or status.node)])
-        return EXIT_OK if outputs else EXIT_FAILURE
+        return status.node, name, [output for output in outputs if event in (None, output.event)]
 
-    return invocation.call_api(show_output)
+    node, name, outputs = invocation.query_api(fetch_outputs)
+    if invocation.json:
+        print_json(outputs)
+    elif not outputs:
+        raise ControlError("output-none", resource=name)
+    else:
+        print_lines([line for output in outputs for line in format_output(output, output.node or node)])
+    return EXIT_OK if outputs else EXIT_FAILURE
 
 
 def format_output(output: OperationOutput, node: str) -> Iterator[str]:
@@ -123,7 +123,7 @@ def _query_agents(
 ) -> T:
     """Return the daemon's answer or, if none runs on this host, the result of inspecting the agents directly."""
     try:
-        return invocation.call_api(ask_daemon)
+        return invocation.query_api(ask_daemon)
     except ControlError as error:
         if error.code != "no-daemon" or invocation.socket or invocation.host:
             raise
