@@ -6,6 +6,8 @@ each kind of event.
 
 from __future__ import annotations
 
+import itertools
+
 import pytest
 from msgspec.structs import replace
 
@@ -22,7 +24,11 @@ from tests.support.sim.batch import run_batch
     "runs", [3, pytest.param(20, marks=pytest.mark.system), pytest.param(300, marks=pytest.mark.slow)]
 )
 def test_random_runs_violate_no_invariant_and_reach_minimum_coverage(runs: int) -> None:
-    batch = run_batch(range(runs))
+    # Few plans have a failing start script, so consecutive seeds may never exercise one.
+    failing_starts = (
+        seed for seed in itertools.count(runs) if any(fault.detail == "fails start" for fault in draw_plan(seed).faults)
+    )
+    batch = run_batch([*range(runs), *itertools.islice(failing_starts, runs // 20)])
     print(f"{batch.runs} runs, {batch.hours:.1f} simulated hours, {batch.speed:.0f} x real time")
     assert not batch.violations, "`python -m tests.sim SEED --shrink` prints a minimal failing run"
     assert not batch.below_minimum()
