@@ -17,7 +17,7 @@ MESSAGES: dict[str, str] = {
     "peer-no-heartbeat": "no heartbeat from {node} since startup",
     "peer-restarted": "{node} restarted",
     "stalled": "hbcored stalled for {ms} ms (host paused or overloaded) and could not receive heartbeats. The stall "
-    "does not count toward deadtime. If it happens often, set `profile: vm` in hbcore.yaml",
+    "does not count toward deadtime. If it happens often, set a slower `profile` (vm or wan) in hbcore.yaml",
     "interface-missing": "interface {device} does not exist; waiting for it ({uses})",
     "interface-available": "interface {device} is now available ({uses})",
     "carrier-up": "{device}: link is up",
@@ -55,7 +55,7 @@ MESSAGES: dict[str, str] = {
     "both-hold": "{group}: split brain: also running on {peer}, which must stop it",
     "contest-over": "{group}: split brain resolved; now running only on {node}, which announces its virtual IPs again",
     "lapsed": "{group}: lease expired on {node} (network down or too slow); removing its virtual IPs. If this recurs, "
-    "set `profile: vm` in hbcore.yaml for longer timeouts",
+    "set a slower `profile` (vm or wan) in hbcore.yaml",
     "lease-expired-stall": "{group}: lease expired on {node} because the heartbeat process stalled. The kernel "
     "blocked the virtual IPs; removing them",
     "found-shut": "{group}: found running on {node} at startup; its virtual IPs stay blocked until the peer joins or "

@@ -19,8 +19,8 @@ ends 40
    27.104  *      node2 is serving exclusive0
    27.125  node2  exclusive0 started
    30.000  *      fault cleared: hbcored on node1 is frozen (SIGSTOP)
-   30.000  node1  hbcored stalled for 20000 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set `profile: vm` in hbcore.yaml
-   30.000  node1  exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs. If this recurs, set `profile: vm` in hbcore.yaml for longer timeouts
+   30.000  node1  hbcored stalled for 20000 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set a slower `profile` (vm or wan) in hbcore.yaml
+   30.000  node1  exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs. If this recurs, set a slower `profile` (vm or wan) in hbcore.yaml
    30.100  *      fault cleared: eth0 on node1 silently drops all frames
    30.125  node2  node1 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
    30.194  node1  exclusive0: was running on both nodes. Stopping it on node1; node2 keeps it

@@ -15,8 +15,8 @@ ends 20
    10.000  *      hbcored on node1 is frozen (SIGSTOP)
    10.400  node2  node1 is unreachable (no heartbeat within deadtime)
    15.000  *      fault cleared: hbcored on node1 is frozen (SIGSTOP)
-   15.000  node1  hbcored stalled for 5000 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set `profile: vm` in hbcore.yaml
-   15.000  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs. If this recurs, set `profile: vm` in hbcore.yaml for longer timeouts
+   15.000  node1  hbcored stalled for 5000 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set a slower `profile` (vm or wan) in hbcore.yaml
+   15.000  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs. If this recurs, set a slower `profile` (vm or wan) in hbcore.yaml
    15.000  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
    15.000  *      node1 stopped serving non-exclusive0
    15.000  node2  node1 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)

@@ -19,7 +19,7 @@ ends 60
     7.902  node2  node1 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
     7.902  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
     8.000  *      eth0 on node2 cannot send
-    8.202  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs. If this recurs, set `profile: vm` in hbcore.yaml for longer timeouts
+    8.202  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs. If this recurs, set a slower `profile` (vm or wan) in hbcore.yaml
     8.202  *      node1 stopped serving non-exclusive0
     8.723  node1  non-exclusive0 stopped (lease expired)
    16.000  *      fault cleared: only node1 cannot reach the ping node

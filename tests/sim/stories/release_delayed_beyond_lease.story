@@ -18,7 +18,7 @@ ends 60
    14.000  *      the heartbeat process on node1 stalls for 350 ms during a lease renewal
    14.201  *      node1 stopped serving non-exclusive0
    14.350  node1  non-exclusive0: lease expired on node1 because the heartbeat process stalled. The kernel blocked the virtual IPs; removing them
-   14.350  node1  hbcored stalled for 250 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set `profile: vm` in hbcore.yaml
+   14.350  node1  hbcored stalled for 250 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set a slower `profile` (vm or wan) in hbcore.yaml
    14.874  node1  non-exclusive0 stopped (lease expired)
    15.195  node2  non-exclusive0: node2 is preparing to take over
    15.395  node2  non-exclusive0: failing over to node2 because node1 is unreachable
@@ -26,7 +26,7 @@ ends 60
    15.419  node2  non-exclusive0 started
    20.000  *      eth0 on node2 silently drops all frames
    20.200  *      node2 stopped serving non-exclusive0
-   20.200  node2  non-exclusive0: lease expired on node2 (network down or too slow); removing its virtual IPs. If this recurs, set `profile: vm` in hbcore.yaml for longer timeouts
+   20.200  node2  non-exclusive0: lease expired on node2 (network down or too slow); removing its virtual IPs. If this recurs, set a slower `profile` (vm or wan) in hbcore.yaml
    20.720  node1  node2 is unreachable (no heartbeat within deadtime)
    20.720  node1  non-exclusive0: node1 is preparing to take over
    20.741  node2  node1 is unreachable (no heartbeat within deadtime)

@@ -13,7 +13,7 @@ ends 70
     0.563  node1  non-exclusive0 started
    10.000  *      eth0 on node1 cannot send
    10.200  *      node1 stopped serving non-exclusive0
-   10.200  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs. If this recurs, set `profile: vm` in hbcore.yaml for longer timeouts
+   10.200  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs. If this recurs, set a slower `profile` (vm or wan) in hbcore.yaml
    10.400  node2  node1 is unreachable (no heartbeat within deadtime)
    10.400  node2  non-exclusive0: node2 is preparing to take over
    10.413  node1  non-exclusive0: stopping on node1, because its heartbeats do not reach the peer, which is taking over
