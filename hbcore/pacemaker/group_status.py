@@ -61,6 +61,7 @@ class ResourceContext(Struct, frozen=True):
     operations: Mapping[str, list[OperationRecord]]
     causes: StopCauses
     definitions: Mapping[str, Element]  # from the CIB
+    configured_operations: Mapping[str, list[Element]]
     fail_counts: Mapping[str, dict[str, int]]  # resource -> node -> count
     node_flags: Mapping[str, frozenset[str]]  # by node
     node_attributes: Mapping[str, Mapping[str, str]]  # by node
@@ -78,6 +79,7 @@ def collect_context(snapshot: PacemakerSnapshot, operations: Sequence[OperationR
         by_resource,
         collect_stop_causes(snapshot, operations, at),
         meta.index_resources(snapshot.cib),
+        meta.index_operations(snapshot.cib),
         _parse_fail_counts(snapshot.mon),
         flags,
         snapshot.list_node_attributes(),
@@ -124,7 +126,7 @@ def _check_monitors(group: GroupStatus, context: ResourceContext) -> Iterator[Al
     """Yield an alarm for the running resources whose monitor is disabled, and one for those that lack it."""
     for gap in ("disabled", "missing"):
         names = dict.fromkeys(get_resource_id(item) for item in group.resources if item.monitor == gap)
-        if unmonitored := [name for name in names if not meta.is_probe_only(context.definitions[name])]:
+        if unmonitored := [name for name in names if not meta.is_probe_only(context.configured_operations[name])]:
             text = coded(f"pcmk-alarm-monitor-{gap}", resources=", ".join(unmonitored), group=group.name)
             yield Alarm(code=f"pcmk-monitor-{gap}", text=text, since=context.at, subject=group.name)
 
@@ -456,13 +458,11 @@ def _classify_monitor(item: Element, primitive: Element | None, context: Resourc
     """Return `ResourceStatus.monitor` for a running resource. Pacemaker monitors a bundle's own resources itself."""
     if primitive is None:
         return ""
-    sources = primitive, context.definitions.get(primitive.get("template", ""), Element("none"))
-    is_promoted = is_promoted_role(item.get("role", ""))
-    monitors = [op for source in sources for op in meta.list_monitors(source, promoted=is_promoted)]
+    operations = context.configured_operations[primitive.attrib["id"]]
+    monitors = meta.list_monitors(operations, promoted=is_promoted_role(item.get("role", "")))
     if not all(map(meta.is_enabled, monitors)):
         return "disabled"
-    is_shared = primitive.find("operations[@id-ref]") is not None
-    return "" if monitors or is_shared or item.get("resource_agent", "").startswith(STONITH_PREFIX) else "missing"
+    return "" if monitors or item.get("resource_agent", "").startswith(STONITH_PREFIX) else "missing"
 
 
 def _derive_state(item: Element, running: bool, fail_count: int) -> GroupState:

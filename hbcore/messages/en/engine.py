@@ -448,7 +448,8 @@ MESSAGES: dict[str, str] = {
     "alarm-ping-unreachable": "ping node {ping_target} is unreachable from {node}. That node may be unable to take "
     "over groups: check {ping_target} and the network",
     "alarm-ping-flapping": "ping node {ping_target} responds only intermittently, so {node} may be unable to take "
-    "over groups. If it rate-limits ICMP, exempt the nodes, or set `profile: vm` in hbcore.yaml to ping less often",
+    "over groups. If it rate-limits ICMP, exempt the nodes, or set a slower `profile` (vm or wan) in hbcore.yaml to "
+    "ping less often",
     # -- Plans ---------------------------------------------------------------------------------------------------------
     "mode-standby": "{node} accepts no groups until `hbctl online {node}`",
     "mode-online": "{node} can run groups again",

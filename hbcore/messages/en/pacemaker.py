@@ -221,7 +221,8 @@ MESSAGES: dict[str, str] = {
     "pcmk-result-managed": "{group} is still managed, because a rule or a shared attribute set overrides the change.",
     "pcmk-result-unmanaged": "{group} is still unmanaged. End any maintenance of the cluster or of its node, and run: "
     "hbctl group manage {group}",
-    "pcmk-result-unmonitored": "The monitor of {names} is still disabled. Enable it in the resource's template.",
+    "pcmk-result-unmonitored": "The monitor of {names} is still disabled. Enable it in the resource's template or "
+    "shared operations.",
     "pcmk-result-enabled": "{group} may still start, because a rule or a shared attribute set overrides its "
     "target-role.",
     "pcmk-result-promoted": "{group} is promoted on {nodes}.",

@@ -8,14 +8,15 @@ changed, since that would affect other resources.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from xml.etree.ElementTree import Element, SubElement
 
 from hbcore.pacemaker.cib import attributes, ids
 from hbcore.pacemaker.cib.constraints import RESOURCE_TAGS, is_promoted_role, is_true
 
 DEFAULTS = {"target-role": "Started", "is-managed": "true", "maintenance": "false"}
-_PROBE_INTERVALS = ("0", "0s", "0ms")
+_ZERO_INTERVAL = re.compile(r"0+\s*[a-z]*|P(T?0+[A-Z])+")  # with a unit, or in ISO 8601
 _OVERRIDE_SCORE = "1000"  # of a set that must take precedence over shared ones, which normally have no score
 
 
@@ -84,18 +85,39 @@ def enable_member(cib: Element, group: str, member: str) -> None:
             return
 
 
-def list_monitors(primitive: Element, *, promoted: bool) -> list[Element]:
+def index_operations(cib: Element) -> dict[str, list[Element]]:
+    """Return the `op` elements that apply to each primitive, by its ID, including shared and inherited ones.
+
+    A primitive inherits an operation from its template unless it has one with the same name and role.
+    """
+    resources = index_resources(cib)
+    by_id = {item.get("id"): item for item in cib.iterfind("configuration/resources//operations[@id]")}
+
+    def list_own(element: Element) -> list[Element]:
+        return [op for item in element.findall("operations") for op in by_id.get(item.get("id-ref"), item)]
+
+    def make_key(op: Element) -> tuple[str, bool, bool]:
+        return op.get("name", ""), is_promoted_role(op.get("role", "")), op.get("role") == "Stopped"
+
+    operations = {}
+    for name, element in resources.items():
+        own, inherited = list_own(element), list_own(resources.get(element.get("template", ""), Element("none")))
+        operations[name] = own + [op for op in inherited if make_key(op) not in map(make_key, own)]
+    return operations
+
+
+def list_monitors(operations: Iterable[Element], *, promoted: bool) -> list[Element]:
     """Return the recurring monitors for a running instance. Only one with the promoted role watches a primary."""
     return [
         op
-        for op in _iter_monitors(primitive)
+        for op in _iter_monitors(operations)
         if op.get("role") != "Stopped" and is_promoted_role(op.get("role", "")) == promoted
     ]
 
 
-def is_probe_only(primitive: Element) -> bool:
+def is_probe_only(operations: Sequence[Element]) -> bool:
     """True if a resource's only monitor has the interval 0, which is how pcs says that it needs no recurring one."""
-    return primitive.find("operations/op[@name='monitor']") is not None and not list(_iter_monitors(primitive))
+    return any(op.get("name") == "monitor" for op in operations) and not list(_iter_monitors(operations))
 
 
 def is_enabled(op: Element) -> bool:
@@ -106,7 +128,7 @@ def enable_monitors(cib: Element, resource: str) -> None:
     """Enable the recurring monitors of a resource and its members, which `pcs resource unmanage --monitor` disables."""
     element = index_resources(cib).get(resource)
     for primitive in element.iter("primitive") if element is not None else ():
-        for op in _iter_monitors(primitive):
+        for op in _iter_monitors(primitive.iterfind("operations/op")):
             if not is_enabled(op):
                 op.attrib.pop("enabled", None)
                 for attribute_set, pair in list(_iter_pairs(op, "enabled")):
@@ -121,10 +143,9 @@ def _remove_conflicts(cib: Element, element: Element, name: str, value: str) -> 
                 element.remove(attribute_set)
 
 
-def _iter_monitors(primitive: Element) -> Iterator[Element]:
-    return (
-        op for op in primitive.iterfind("operations/op[@name='monitor']") if op.get("interval") not in _PROBE_INTERVALS
-    )
+def _iter_monitors(operations: Iterable[Element]) -> Iterator[Element]:
+    monitors = (op for op in operations if op.get("name") == "monitor")
+    return (op for op in monitors if not _ZERO_INTERVAL.fullmatch(op.get("interval", "0")))
 
 
 def _iter_pairs(element: Element, name: str) -> Iterator[tuple[Element, Element]]:

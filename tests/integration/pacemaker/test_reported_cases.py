@@ -54,6 +54,28 @@ def wait_for_change(group: str, *effects: PlannedEffect, timeout_s: float = 120.
 # -- Health ------------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.parametrize(
+    ("shared", "expected"),
+    [
+        ('name="monitor" interval="10s"', set()),
+        ('name="monitor" interval="0min"', set()),
+        ('name="monitor" interval="10s" enabled="false"', {"pcmk-monitor-disabled"}),
+        ('name="start" interval="0"', {"pcmk-monitor-missing"}),
+    ],
+    ids=["enabled", "probe only", "disabled", "missing"],
+)
+def test_shared_and_inherited_monitors_are_checked(c: SteppedCluster, shared: str, expected: set[str]) -> None:
+    agent = 'class="ocf" provider="pacemaker" type="Dummy"'
+    own = '<operations><op id="own" name="monitor" interval="20s"/></operations>'
+    c.start(
+        f'<template id="base" {agent}><operations id="ops"><op id="shared" {shared}/></operations></template>'
+        f'<primitive id="referring" {agent}><operations id-ref="ops"/></primitive>'
+        f'<primitive id="derived" template="base"/><primitive id="overriding" template="base">{own}</primitive>'
+    )
+    alarms = {(alarm.code, alarm.subject) for alarm in c.read_status().alarms}
+    assert alarms == {(code, group) for code in expected for group in ("referring", "derived")}
+
+
 def test_missing_monitor_is_a_warning_unless_its_interval_is_zero(c: SteppedCluster) -> None:
     """ClusterLabs/pcs#215."""
     c.start(DB + APP)
