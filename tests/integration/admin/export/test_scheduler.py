@@ -29,7 +29,7 @@ from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.checker import InvariantChecker
 from hbcore.sim.invariants.majority import MajorityChecker
 from tests.support.config.export import export, render_fencing, write_cluster
-from tests.support.pacemaker.file_cluster import CibFile
+from tests.support.pacemaker.file_cluster import CibFile, locate_resource
 from tests.support.paths import ROOT
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("crm_verify", "crm_simulate", "corosync")]
@@ -200,6 +200,24 @@ def test_valid_test_data_is_placed_alike_or_refused_with_a_reason(
 def test_cluster_is_placed_alike(name: str, tmp_path: Path) -> None:
     groups, yaml, nodes = CLUSTERS[name]
     assert_same_placement(write_cluster(tmp_path, groups, yaml, nodes=nodes), tmp_path)
+
+
+@pytest.mark.parametrize("name", ["preferences", "apart-two-nodes"])
+def test_fence_device_runs_on_its_target_only_as_a_last_resort(name: str, tmp_path: Path) -> None:
+    groups, yaml, nodes = CLUSTERS[name]
+    scheduler = Scheduler(export(write_cluster(tmp_path, groups, yaml, nodes=nodes)), tmp_path)
+
+    def locate_device(target: str) -> str:
+        mon = parse_xml(run_tool("crm_mon", "--output-as=xml", cib=scheduler.cib))
+        assert mon is not None
+        (node,) = locate_resource(mon, f"fence-{target}")
+        return node
+
+    for lost in scheduler.nodes:
+        scheduler.run(f"--node-fail={lost}")
+        assert locate_device(lost) != lost
+        scheduler.reboot(lost)
+        assert all(locate_device(node) != node for node in scheduler.nodes)
 
 
 @pytest.mark.parametrize("name", ["preferences", "quorum-device", "apart-two-nodes"])

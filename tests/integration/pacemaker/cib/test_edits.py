@@ -184,3 +184,7 @@ def test_setting_succeeds_only_if_its_preview_comes_true(tmp_path: Path, monkeyp
     assert [kind for kind, _, _ in list_effects(c.change("config set symmetric-cluster false"))] == ["stop"]
     c.fail_operation("web_start_0")
     assert c.hbctl("config set symmetric-cluster --unset") == 1 and not c.locate("web")
+
+
+def test_configuration_history_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert FileCluster(tmp_path, monkeypatch).refuse("config history") == "pcmk-unsupported-command"
