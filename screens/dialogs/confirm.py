@@ -233,12 +233,13 @@ class ConfirmDialog(ModalScreen[bool]):
         self.set_interval(0.2, self.tick)
         self.refresh_preview()
 
-    def refresh_preview(self, note: Cell = ()) -> None:
+    def refresh_preview(self, note: Cell = (), *, keep_name: bool = False) -> None:
         """Request a new preview, and show it with the message `note`. Nothing can be applied until it arrives."""
         self.is_loading, self.note, self._armed_at = True, note, None
         if self.focused is self.name_input:
             self.set_focus(self.cancel_button)
-        self.name_input.value = ""
+        if not keep_name:
+            self.name_input.value = ""
         self.paint()
         self.load_preview()
 
@@ -259,7 +260,7 @@ class ConfirmDialog(ModalScreen[bool]):
                 self.action_apply()
         elif not isinstance(self.focused, Input):  # what is typed into a field confirms nothing
             self.app.discard_typeahead()
-            self.set_focus(self.name_input if self.name_row.display else self.cancel_button)
+            self.set_focus(self.name_input if self.name_row.display and self.name_missing else self.cancel_button)
 
     def on_command_options_changed(self) -> None:
         if self.options is not None and self.sent_at is None and self.options.action != self.operation.command:
@@ -471,8 +472,10 @@ class ConfirmDialog(ModalScreen[bool]):
             self.failure = outcome
             self.paint()
         else:
+            # A group that fails repeatedly changes its state faster than an operator can type its name again.
+            keep_name = self.level == NAME_LEVEL
             self.sent_at = self.operation.preview = None
-            self.refresh_preview(((self.model.shorten_names(outcome.text), "bad"),))
+            self.refresh_preview(((self.model.shorten_names(outcome.text), "bad"),), keep_name=keep_name)
 
     def on_screen_resume(self) -> None:
         """Close the dialog after a success, as soon as no other dialog covers it."""

@@ -153,6 +153,20 @@ async def test_stale_plan_is_shown_again_instead_of_applied() -> None:
         assert executed_verbs(tui) == ["standby"]
 
 
+async def test_typed_name_is_kept_when_a_stale_stop_plan_is_shown_again() -> None:
+    async with running_tui(WIDE) as tui:
+        await tui.select(GROUP_ROW)
+        await tui.press("X")
+        dialog = await tui.wait_for_preview()
+        stale = dialog.operation.preview
+        tui.cluster.set_node(NODE2, failures=1)
+        await tui.press(*GROUP, "enter", "y")
+        await tui.until(lambda: dialog.operation.preview not in (None, stale) and not dialog.is_loading)
+        assert executed(tui) == [] and not dialog.name_missing
+        await tui.press("y")
+        await tui.until(lambda: executed_verbs(tui) == ["group-stop"])
+
+
 async def test_scope_destination_and_duration_are_sent_as_chosen() -> None:
     status = large_status(3, 1, 2)
     first, second, third = (node.name for node in status.nodes)
