@@ -19,7 +19,7 @@ from hbcore.sim.scenario import NODE_NAMES, PING_NODE_IP, RunPlan, build_group, 
 from tests.support.sim.batch import run_batch
 
 
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(2400)  # 300 runs take about 11 minutes of CPU time
 @pytest.mark.parametrize(
     "runs", [3, pytest.param(20, marks=pytest.mark.system), pytest.param(300, marks=pytest.mark.slow)]
 )
