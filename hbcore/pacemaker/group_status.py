@@ -459,7 +459,7 @@ def _classify_monitor(item: Element, primitive: Element | None, context: Resourc
     if primitive is None:
         return ""
     operations = context.configured_operations[primitive.attrib["id"]]
-    monitors = meta.list_monitors(operations, promoted=is_promoted_role(item.get("role", "")))
+    monitors = meta.list_monitors(operations, item.get("role", ""))
     if not all(map(meta.is_enabled, monitors)):
         return "disabled"
     return "" if monitors or item.get("resource_agent", "").startswith(STONITH_PREFIX) else "missing"

@@ -9,6 +9,7 @@ changed, since that would affect other resources.
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from xml.etree.ElementTree import Element, SubElement
 
@@ -17,6 +18,10 @@ from hbcore.pacemaker.cib.constraints import RESOURCE_TAGS, is_promoted_role, is
 
 DEFAULTS = {"target-role": "Started", "is-managed": "true", "maintenance": "false"}
 _ZERO_INTERVAL = re.compile(r"0+\s*[a-z]*|P(T?0+[A-Z])+")  # with a unit, or in ISO 8601
+# Like crm_parse_interval_spec(), ignore a fraction and the rest of a unit's name.
+_PLAIN_INTERVAL = re.compile(r"\s*\+?([0-9]{1,18})(?:\.[0-9]*)?\s*(ms|us|s|m|h|$)", re.IGNORECASE)
+_UNIT_US = {"us": 1, "ms": 10**3, "": 10**6, "s": 10**6, "m": 60 * 10**6, "h": 3600 * 10**6}
+_ROLE_ALIASES = {"master": "promoted", "slave": "unpromoted"}  # the names before Pacemaker 2.1
 _OVERRIDE_SCORE = "1000"  # of a set that must take precedence over shared ones, which normally have no score
 
 
@@ -88,7 +93,8 @@ def enable_member(cib: Element, group: str, member: str) -> None:
 def index_operations(cib: Element) -> dict[str, list[Element]]:
     """Return the `op` elements that apply to each primitive, by its ID, including shared and inherited ones.
 
-    A primitive inherits an operation from its template unless it has one with the same name and role.
+    A primitive inherits an operation from its template unless it has one with the same name and role. The scheduler
+    cannot merge the two lists if either is an `id-ref`, and then uses only the primitive's.
     """
     resources = index_resources(cib)
     by_id = {item.get("id"): item for item in cib.iterfind("configuration/resources//operations[@id]")}
@@ -101,17 +107,28 @@ def index_operations(cib: Element) -> dict[str, list[Element]]:
 
     operations = {}
     for name, element in resources.items():
-        own, inherited = list_own(element), list_own(resources.get(element.get("template", ""), Element("none")))
+        template = resources.get(element.get("template", ""), Element("none"))
+        has_reference = any(item.find("operations[@id-ref]") is not None for item in (element, template))
+        inherited = [] if has_reference and element.find("operations") is not None else list_own(template)
+        own = list_own(element)
         operations[name] = own + [op for op in inherited if make_key(op) not in map(make_key, own)]
     return operations
 
 
-def list_monitors(operations: Iterable[Element], *, promoted: bool) -> list[Element]:
-    """Return the recurring monitors for a running instance. Only one with the promoted role watches a primary."""
+def list_monitors(operations: Iterable[Element], role: str) -> list[Element]:
+    """Return the recurring monitors for an instance that runs in this role, including disabled ones.
+
+    A monitor without a role applies to every role but the promoted one. The scheduler ignores a monitor whose interval
+    is invalid, and all monitors that have the same interval, even if their roles differ.
+    """
+    role = _normalize_role(role)
+    roles = (role,) if is_promoted_role(role) else (role, "")
+    intervals = {op: _normalize_interval(op.get("interval", "")) for op in _iter_monitors(operations)}
+    counts = Counter(intervals.values())
     return [
         op
-        for op in _iter_monitors(operations)
-        if op.get("role") != "Stopped" and is_promoted_role(op.get("role", "")) == promoted
+        for op, interval in intervals.items()
+        if interval and counts[interval] == 1 and _normalize_role(op.get("role", "")) in roles
     ]
 
 
@@ -146,6 +163,17 @@ def _remove_conflicts(cib: Element, element: Element, name: str, value: str) -> 
 def _iter_monitors(operations: Iterable[Element]) -> Iterator[Element]:
     monitors = (op for op in operations if op.get("name") == "monitor")
     return (op for op in monitors if not _ZERO_INTERVAL.fullmatch(op.get("interval", "0")))
+
+
+def _normalize_interval(text: str) -> int | str:
+    """Return an interval in milliseconds, or 0 if it is invalid. An ISO 8601 duration is returned unchanged."""
+    if match := _PLAIN_INTERVAL.match(text):
+        return int(match[1]) * _UNIT_US[match[2].lower()] // 1000
+    return text if text.startswith("P") else 0
+
+
+def _normalize_role(role: str) -> str:
+    return _ROLE_ALIASES.get(role.lower(), role.lower())
 
 
 def _iter_pairs(element: Element, name: str) -> Iterator[tuple[Element, Element]]:

@@ -22,6 +22,7 @@ from tests.support.pacemaker.file_cluster import (
     get_refusal,
     list_codes,
     list_problems,
+    parse_xml,
 )
 from tests.support.pacemaker.samples import APP, DB, PREFERS_A, meta, primitive
 
@@ -74,6 +75,48 @@ def test_shared_and_inherited_monitors_are_checked(c: SteppedCluster, shared: st
     )
     alarms = {(alarm.code, alarm.subject) for alarm in c.read_status().alarms}
     assert alarms == {(code, group) for code in expected for group in ("referring", "derived")}
+
+
+@pytest.mark.parametrize(
+    ("pattern", "replacement", "expected"),
+    [
+        ('"11s"', '"10s"', {"dbs"}),
+        ('"11s"', '"10000ms"', {"dbs"}),
+        ('"10s"', '"1d"', {"app", "dbs"}),
+        ('"10s"', '"0.5s"', {"app", "dbs"}),
+        ('"10s"', '"2 Minutes"', set()),
+        ('"10s"', '"PT10S"', set()),
+        ('"10s"', '"10s" role="Started"', {"dbs"}),
+        ('"10s"', '"10s" role="Slave"', {"app"}),
+    ],
+)
+def test_monitor_that_the_scheduler_ignores_is_missing(
+    c: SteppedCluster, pattern: str, replacement: str, expected: set[str]
+) -> None:
+    c.start((DB + APP).replace(pattern, replacement))
+    cib, unmonitored = parse_xml(c.path.read_text()), set()
+    for group, resource in (("app", "web"), ("dbs", "db")):
+        for node in c.locate(resource):
+            history = cib.iterfind(f"status/node_state[@uname='{node}']//lrm_resource[@id='{resource}']/lrm_rsc_op")
+            if all(op.get("interval") == "0" for op in history):
+                unmonitored.add(group)
+    assert unmonitored == expected
+    assert {alarm.subject for alarm in c.read_status().alarms if alarm.code == "pcmk-monitor-missing"} == expected
+
+
+def test_template_monitor_is_not_merged_with_shared_operations(c: SteppedCluster) -> None:
+    agent = 'class="ocf" provider="pacemaker" type="Dummy"'
+    monitor, start = '<op id="m" name="monitor" interval="10s"/>', '<op id="s" name="start" interval="0"/>'
+    c.start(
+        f'<template id="watched" {agent}><operations id="monitors">{monitor}</operations></template>'
+        f'<template id="referring" {agent}><operations id-ref="monitors"/></template>'
+        f'<primitive id="own" template="referring"><operations id="starts">{start}</operations></primitive>'
+        '<primitive id="shared" template="watched"><operations id-ref="starts"/></primitive>'
+        '<primitive id="plain" template="referring"/>'
+    )
+    assert re.findall(r'<lrm_rsc_op id="(\w+)_monitor_10000"', c.path.read_text()) == ["plain"]
+    alarms = {(alarm.code, alarm.subject) for alarm in c.read_status().alarms}
+    assert alarms == {("pcmk-monitor-missing", "own"), ("pcmk-monitor-missing", "shared")}
 
 
 def test_missing_monitor_is_a_warning_unless_its_interval_is_zero(c: SteppedCluster) -> None:
