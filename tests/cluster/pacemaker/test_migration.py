@@ -1,4 +1,4 @@
-"""`hbctl cluster migrate pacemaker` with the tutorial's group of four under client writes, and with a systemd unit."""
+"""`hbctl cluster migrate pacemaker` with the tutorial's group under client writes, a systemd unit, and three nodes."""
 
 from __future__ import annotations
 
@@ -6,9 +6,18 @@ import time
 from itertools import pairwise
 from pathlib import Path
 
+import pytest
+
 from tests.support.cluster.containers import VIP
 from tests.support.cluster.database import MANUAL_FAILBACK
-from tests.support.cluster.migration import REQUIREMENTS, TIMEOUT_S, TUTORIAL_GROUP, run_cluster
+from tests.support.cluster.migration import (
+    LEDGER_GROUP,
+    LEDGER_VIP,
+    REQUIREMENTS,
+    TIMEOUT_S,
+    TUTORIAL_GROUP,
+    run_cluster,
+)
 from tests.support.cluster.migration_checks import MIGRATE, assert_migrated, measure_outage_s, ping
 from tests.support.cluster.sql_writer import SqlWriter
 from tests.support.cluster.stall_monitor import StallMonitor
@@ -74,3 +83,18 @@ def test_adopted_unit_fails_over_when_pacemaker_is_stopped(tmp_path: Path) -> No
         c.node1.run(f"timeout {TIMEOUT_S} systemctl stop pacemaker")
         until(lambda: c.node2.run("systemctl is-active apache2", check=False) == "active\n", TIMEOUT_S, 2)
         assert c.list_holders(VIP) == ["node2"] and c.rack.resets == []
+
+
+@pytest.mark.parametrize("yaml", ["", "witness: [node3]\n"], ids=["three nodes", "witness"])
+def test_owner_is_fenced_after_a_migration_of_three_nodes(tmp_path: Path, yaml: str) -> None:
+    with run_cluster(tmp_path, LEDGER_GROUP, yaml, size=3) as c:
+        c.wait_writing(c.node1)
+        assert c.admin.run(*MIGRATE)
+        assert c.list_writers() == ["node1"] and c.rack.resets == []
+        # A container boots so quickly that the fenced node could get the group back before a survivor has started it.
+        c.node1.run("systemctl disable corosync pacemaker hbtui-pacemaker")
+        c.rack.switch.power_off(c.node1)
+        until(lambda: len(c.list_writers()) > 1, TIMEOUT_S, 0.5)
+        _, survivor = c.list_writers()
+        assert survivor in (["node2"] if yaml else ["node2", "node3"])
+        assert c.list_holders(LEDGER_VIP) == [survivor] and c.rack.resets == [("node1", "On")]

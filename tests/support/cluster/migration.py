@@ -1,4 +1,4 @@
-"""Two servers that run hbcored, and have Pacemaker installed as Debian's packages leave it. Requires root.
+"""Two or three servers that run hbcored, and have Pacemaker installed as Debian's packages leave it. Requires root.
 
 The servers are containers with systemd and sshd, and have different interface names. Each has a Redfish controller as
 its fence device, and alerts go to a webhook (`rack`). node1 is the preferred node of every group.
@@ -42,19 +42,17 @@ REQUIREMENTS = [
     pytest.mark.slow,
 ]
 TIMEOUT_S = 180.0  # for a cluster to form and start its groups
-INTERFACES = {"node1": "eth0", "node2": "ens3"}
+INTERFACES = {"node1": "eth0", "node2": "ens3", "node3": "eno1"}
 NET6 = "fd00:100:"
 LEDGER_VIP, LEDGER_VIP6 = f"{NET}.101", f"{NET6}:101"
 TUTORIAL_GROUP = f"node1 {VIP}/24 {DISK_RESOURCE} {MYSQL_RESOURCE} {apache()}\n"
 LEDGER_GROUP = f"node1 {LEDGER_VIP}/24 {LEDGER_VIP6}/64 db\n"
-HA_CF = f"logfile /var/log/ha-log\nmcast {{interface}} 225.100.0.1 694 1 0\nnode node1 node2\nping {GATEWAY}\n"
+HA_CF = f"logfile /var/log/ha-log\nmcast {{interface}} 225.100.0.1 694 1 0\nnode {{nodes}}\nping {GATEWAY}\n"
 HBCORE_YAML = f"""schema: 1
 profile: vm
-fencing:
-  node1: {describe_fence_device("node1", "secrets/bmc")}
-  node2: {describe_fence_device("node2", "secrets/bmc")}
 alerts:
   to: {WEBHOOK_URL}
+fencing:
 """
 # The ledger's service, which also records who starts and stops it. The control group names the caller's unit.
 DB_SCRIPT = SERVICE_SCRIPT.replace(
@@ -104,19 +102,21 @@ class ServiceCall(NamedTuple):
 class MigrationCluster:
     """The servers, their rack and the administrator's workstation. `disk` exists only with the tutorial's group."""
 
-    def __init__(self, admin: Workstation, rack: Rack, disk: SharedDisk | None) -> None:
+    def __init__(self, admin: Workstation, rack: Rack, disk: SharedDisk | None, size: int) -> None:
         self.admin, self.network, self.rack, self.disk = admin, admin.network, rack, disk
         self.directory = self.network.directory
-        self.node1, self.node2 = self.nodes = [admin.add_server(device) for device in INTERFACES.values()]
+        self.nodes = [admin.add_server(device) for device in list(INTERFACES.values())[:size]]
+        self.node1, self.node2 = self.nodes[:2]
         address = ["ip", "address", "add", f"{NET6}:254/64", "dev", "br0", "nodad"]
         subprocess.run([*self.network.prefix, *address], check=True)
 
     def install(self, config_dir: Path) -> None:
         """Install the configuration and enable hbcored, but do not start it."""
+        names = " ".join(node.name for node in self.nodes)
         for number, node in enumerate(self.nodes, 1):
             interface, create_disk = INTERFACES[node.name], ""
             shutil.copytree(config_dir, node.path("/etc/ha.d"))
-            node.path("/etc/ha.d/ha.cf").write_text(HA_CF.format(interface=interface))
+            node.path("/etc/ha.d/ha.cf").write_text(HA_CF.format(interface=interface, nodes=names))
             if self.disk is not None:
                 device = self.disk.devices[node.name]
                 node.path(f"/etc/ha.d/{DISK_LINK}").symlink_to(device)
@@ -192,7 +192,7 @@ class MigrationCluster:
 
 @contextmanager
 def run_cluster(
-    directory: Path, haresources: str, yaml: str = "", files: Mapping[str, str] | None = None
+    directory: Path, haresources: str, yaml: str = "", files: Mapping[str, str] | None = None, size: int = 2
 ) -> Iterator[MigrationCluster]:
     """Yield a healthy cluster. Afterwards, assert that no disk was mounted twice and the ledger had one writer.
 
@@ -201,11 +201,13 @@ def run_cluster(
         haresources: `TUTORIAL_GROUP`, `LEDGER_GROUP` or both.
         yaml: Appended to hbcore.yaml.
         files: Further files in /etc/ha.d. Those in resource.d are executable.
+        size: The number of nodes. The tutorial's group needs exactly two.
     """
+    devices = "".join(f"  {node}: {describe_fence_device(node, 'secrets/bmc')}\n" for node in list(INTERFACES)[:size])
     config_dir = write_setup_config(SETUPS["e"], directory)
     texts = {
         "haresources": haresources,
-        "hbcore.yaml": HBCORE_YAML + yaml,
+        "hbcore.yaml": HBCORE_YAML + devices + yaml,
         "authkeys": f"auth 1\n1 sha256 {'5d9a8133' * 8}\n",
         "secrets/bmc": f"{BMC_PASSWORD}\n",
         "resource.d/db": DB_SCRIPT,
@@ -219,7 +221,7 @@ def run_cluster(
         if disk is not None:
             populate_disk(SETUPS["e"], disk)
         network = stack.enter_context(create_network(directory))
-        cluster = MigrationCluster(Workstation(network), stack.enter_context(run_rack(network)), disk)
+        cluster = MigrationCluster(Workstation(network), stack.enter_context(run_rack(network)), disk, size)
         cluster.install(config_dir)
         cluster.run_everywhere("systemctl start hbcored")
         cluster.wait_healthy()
