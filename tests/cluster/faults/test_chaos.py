@@ -31,11 +31,13 @@ Where each fault is tested (* without the audit):
 
 from __future__ import annotations
 
+import re
 import shutil
 import sys
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from itertools import takewhile
 from pathlib import Path
 
 import pytest
@@ -159,10 +161,22 @@ def power_off_both(c: Cluster) -> None:
 @scenario
 def both_nodes_boot_simultaneously(c: Cluster) -> None:
     """Neither node waits for initdead, because each hears the other."""
-    power_off_both(c)
-    c.start()
-    c.wait_served(by="node1", timeout=15)
-    assert "claiming" not in event_codes(c, "node1"), "no claim is needed when the nodes hear each other"
+
+    def reboot_both(initdead_s: int) -> None:
+        power_off_both(c)
+        for node in HOST:
+            ha_cf = c.directory(node, "config") / "ha.cf"
+            ha_cf.write_text(re.sub(r"(?m)^initdead .*", f"initdead {initdead_s}", ha_cf.read_text()))
+        c.start()
+
+    try:
+        reboot_both(120)  # on a busy machine, the daemons can start more than `INITDEAD_S` apart
+        c.wait_served(by="node1", timeout=30)
+        since_boot = takewhile(lambda code: code != "daemon-started", reversed(event_codes(c, "node1")))
+        assert "claiming" not in since_boot, "no claim is needed when the nodes hear each other"
+    finally:
+        reboot_both(INITDEAD_S)
+    c.wait_served(by="node1", timeout=30)
 
 
 @scenario
