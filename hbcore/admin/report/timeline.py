@@ -28,7 +28,13 @@ FAILURE_DETAILS = {"start-failed": "unstartable", "stop-failed": "stuck", "stop-
 SPLIT_BRAIN_CODES = ("both-hold", "yielded", "peer-answers")  # a service ran on two nodes
 STALL_EVENTS = ("stalled", "abandoned", "lease-expired-stall")  # logged by a node after it has stalled
 # Alarms that a node raises as a result of being isolated.
-ISOLATION_ALARMS = ("alarm-ping-unreachable", "alarm-ping-flapping", "alarm-share", "alarm-fence-device")
+ISOLATION_ALARMS = (
+    "alarm-ping-unreachable",
+    "alarm-ping-flapping",
+    "alarm-share",
+    "alarm-fence-device",
+    "alarm-fence-redundancy",
+)
 # Alarms that are not faults of their own, because a node, service or link fault covers them.
 SECONDARY_ALARMS = (
     *SPLIT_BRAIN_CODES,

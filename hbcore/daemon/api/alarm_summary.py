@@ -24,6 +24,7 @@ _FLAG_BY_CODE = {
     "alarm-ping-unreachable": AlarmFlag.PING,
     "alarm-ping-flapping": AlarmFlag.PING,
     "alarm-fence-device": AlarmFlag.FENCE_DEVICE,
+    "alarm-fence-redundancy": AlarmFlag.FENCE_DEVICE,
     "alarm-real-server": AlarmFlag.LOAD_BALANCER,
     "alarm-director": AlarmFlag.LOAD_BALANCER,
     "alarm-no-real-server-standby": AlarmFlag.LOAD_BALANCER,

@@ -23,7 +23,7 @@ from hbcore.api.local_settings import build_local_settings
 from hbcore.api.schema import API_VERSION, Alarm, ClusterEvent, LvsDirector, Message, Protection
 from hbcore.config.mounts import Mount
 from hbcore.daemon.api import alarm_summary, replicas
-from hbcore.daemon.drivers.fencing import FenceResult
+from hbcore.daemon.drivers.fencing import FenceResult, has_working_device
 from hbcore.daemon.monitors.link_state import find_silent_links, find_unrelated_links, format_remaining_links
 from hbcore.daemon.uptime import Uptimes
 from hbcore.drbd.details import ReplicaDetails
@@ -803,7 +803,9 @@ def _collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> li
     for device, result in inputs.fence_results.items():
         if result.error:
             alarm(
-                "alarm-fence-device",
+                "alarm-fence-redundancy"
+                if has_working_device(device.node, inputs.fence_results)
+                else "alarm-fence-device",
                 f"{device.agent} {device.node}",
                 "warning",
                 node=device.node,

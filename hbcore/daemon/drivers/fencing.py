@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import shutil
 import time
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Mapping
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -191,6 +191,12 @@ def batch_devices(devices: list[FenceDevice]) -> list[list[FenceDevice]]:
         else:
             batches.append([device])
     return batches
+
+
+def has_working_device(node: str, results: Mapping[FenceDevice, FenceResult]) -> bool:
+    """True if the node can be fenced with devices whose latest operation succeeded. A batch needs all its devices."""
+    batches = batch_devices([device for device in results if device.node == node])
+    return any(all(results[device].at and not results[device].error for device in batch) for batch in batches)
 
 
 async def fence_device(device: FenceDevice) -> str:

@@ -595,6 +595,8 @@ MESSAGES: dict[str, str] = {
     "secret-fetched": "copied the missing secret file {path} from {peer}",
     "alarm-fence-device": "{node} cannot be fenced: {agent} is not responding: {error}. Failover of its exclusive "
     "groups will need manual confirmation",
+    "alarm-fence-redundancy": "fence device {agent} of {node} is not responding: {error}. {node} can still be fenced "
+    "with another device",
     "why-fencing": "waiting until its previous node is fenced",
     "why-still-answers": "not started: its previous node was confirmed off, but MAC {holder} still answers for {ip}",
     "why-being-fenced": "the node is being fenced, so nothing starts on it until the result is known",

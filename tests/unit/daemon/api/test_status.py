@@ -10,12 +10,15 @@ from msgspec.structs import replace
 
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
+from hbcore.daemon.api.alarm_summary import summarize
 from hbcore.daemon.api.status import StatusInputs, build_status, compute_alarm_flags
+from hbcore.daemon.drivers.fencing import FenceResult
 from hbcore.daemon.uptime import LocalUptime
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.membership.peer import PeerLink
-from hbcore.model.heartbeat import GroupRunState, OwnershipState
+from hbcore.model.config import FenceDevice
+from hbcore.model.heartbeat import AlarmFlag, GroupRunState, OwnershipState
 from tests.support.daemon.incidents import IncidentCollector
 from tests.support.engine.majority import cold_start, database_config
 from tests.support.engine.single_node import SingleNode, non_owner_node, owner_node
@@ -43,6 +46,28 @@ def test_config_mismatch_alarm_names_the_file_that_differs() -> None:
         assert mismatched_file(node) == file
         node.now += 100_000_000
         event = node.heartbeat(epoch=4)
+
+
+@pytest.mark.parametrize(
+    ("other", "other_result", "expected"),
+    [
+        (FenceDevice("node2", "fence_apc"), FenceResult(1.0), "alarm-fence-redundancy"),
+        (FenceDevice("node2", "fence_apc"), FenceResult(1.0, "timeout"), "alarm-fence-device"),
+        (FenceDevice("node2", "fence_apc"), FenceResult(), "alarm-fence-device"),
+        (FenceDevice("node2", "fence_apc", batch=1), FenceResult(1.0), "alarm-fence-device"),
+        (FenceDevice("node1", "fence_apc"), FenceResult(1.0), "alarm-fence-device"),
+    ],
+    ids=["working fallback", "failed fallback", "unchecked fallback", "second power supply", "device of another node"],
+)
+def test_failed_fence_device_prevents_fencing_only_without_a_working_fallback(
+    other: FenceDevice, other_result: FenceResult, expected: str
+) -> None:
+    node = owner_node()
+    failed = FenceDevice("node2", "fence_ipmilan", batch=other.batch)
+    inputs = StatusInputs(fence_results={failed: FenceResult(1.0, "timeout"), other: other_result})
+    alarms = [alarm for alarm in build_status(node.engine, inputs, node.now).alarms if "fence" in alarm.code]
+    assert {alarm.code for alarm in alarms} == {expected}
+    assert summarize(alarms, ()) == AlarmFlag.FENCE_DEVICE
 
 
 def test_nodes_of_a_cluster_without_groups_are_online() -> None:
