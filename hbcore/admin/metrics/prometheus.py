@@ -149,9 +149,10 @@ def _build_node_metrics(status: ClusterStatus) -> Iterator[Metric]:
         if node.connectivity in connectivity_values
     ]
     yield Metric("hbcore_node_network_up", network_samples)
+    # A node's devices with the same agent share a series, and only the first sample is kept, so failures come first.
     devices = [
         ({"node": device.node, "agent": device.agent}, device)
-        for device in status.fence_devices
+        for device in sorted(status.fence_devices, key=lambda device: not device.error)
         if device.checked_at is not None
     ]
     yield Metric("hbcore_fence_device_up", [Sample(labels, not device.error) for labels, device in devices])

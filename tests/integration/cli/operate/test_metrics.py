@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from hbcore.admin.metrics import prometheus
 from hbcore.admin.metrics.http_server import MetricsServer
 from hbcore.admin.metrics.prometheus import Metric, Sample
+from hbcore.api.schema import FenceDeviceStatus
 from hbcore.messages import CATALOG
 from tests.support.api.hbctl import HBCTL, NODE1, NODE2, ServerThread, runtime, served
 from tests.support.api.metrics_status import full_status, sample_director
@@ -84,6 +85,14 @@ def test_every_part_of_the_status_is_exported() -> None:
     assert {series: values.get(series) for series in expected} == expected
     omitted_if_unknown = ("hbcore_node_network_up", "hbcore_fence_device_up", "hbcore_real_server_up")
     assert [sum(series.startswith(name) for series in values) for name in omitted_if_unknown] == [1, 1, 2]
+
+
+@pytest.mark.parametrize("errors", [("", "timeout"), ("timeout", "")])
+def test_failed_fence_device_is_not_hidden_by_another_with_the_same_agent(errors: tuple[str, str]) -> None:
+    devices = [FenceDeviceStatus(node=NODE2, agent="fence_apc", checked_at=1.0, error=error) for error in errors]
+    metrics = prometheus.build_metrics(replace(full_status(), fence_devices=devices), [])
+    values = parse_metrics(prometheus.format_metrics(metrics))
+    assert [value for series, value in values.items() if series.startswith("hbcore_fence_device_up")] == [0]
 
 
 def test_metrics_and_help_texts_match_one_to_one() -> None:
