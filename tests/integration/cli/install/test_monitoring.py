@@ -87,3 +87,26 @@ def test_prometheus_alert_rules_pass_promtool_tests(installed: Path, tmp_path: P
     argv = ["promtool", "test", "rules", str(tmp_path / "alerts.yml")]
     result = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=False)
     assert result.returncode == 0, result.stdout + result.stderr
+
+
+@pytest.mark.needs("promtool")
+@pytest.mark.parametrize(("state", "expected"), [("started", 0), ("maintenance", 0), ("stopped", 1)])
+def test_dashboard_does_not_count_a_group_in_maintenance_as_down(
+    installed: Path, tmp_path: Path, state: str, expected: int
+) -> None:
+    panels = json.loads((installed / SHARE / "grafana-dashboard.json").read_text())["panels"]
+    (query,) = (t["expr"] for panel in panels for t in panel["targets"] if "hbcore_group_enabled" in t["expr"])
+    series = (
+        'hbcore_info{cluster="shop"}',
+        'hbcore_group_enabled{cluster="shop",group="web"}',
+        f'hbcore_group_state{{cluster="shop",group="web",state="{state}"}}',
+    )
+    case = {
+        "interval": "1m",
+        "input_series": [{"series": name, "values": "1"} for name in series],
+        "promql_expr_test": [{"expr": query.replace("$cluster", "shop"), "exp_samples": [{"value": expected}]}],
+    }
+    (tmp_path / "dashboard.yml").write_text(yaml.safe_dump({"tests": [case]}))
+    argv = ["promtool", "test", "rules", str(tmp_path / "dashboard.yml")]
+    result = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=False)
+    assert result.returncode == 0, result.stdout + result.stderr
