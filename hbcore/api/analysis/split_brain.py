@@ -147,7 +147,11 @@ def find_contradictions(
                 else _update_confirmation(tracked, min(first.received_at, second.received_at), now)
             )
     order: tuple[ContradictionKind, ...] = ("owners", "cut", "one-way", "placement")
-    return tuple(sorted(contradictions, key=lambda item: (order.index(item.kind), item.since)))
+    # Non-exclusive groups fail over sooner, but the banner and the advice must be about the group with data at risk.
+    exclusive = {group.name for view in views for group in view.status.groups if group.exclusive}
+    return tuple(
+        sorted(contradictions, key=lambda item: (order.index(item.kind), item.group not in exclusive, item.since))
+    )
 
 
 def _update_confirmation(contradiction: Contradiction, oldest_received_at: float, now: float) -> Contradiction:

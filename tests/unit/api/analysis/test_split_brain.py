@@ -282,6 +282,19 @@ def test_node_with_connectivity_is_the_recommended_survivor() -> None:
     assert recommend_survivor(client.all, client.found)[0] == "b"
 
 
+def test_exclusive_group_comes_first_and_decides_the_survivor() -> None:
+    def build_status(node: str, peer: str, web_since: float, db_since: float) -> ClusterStatus:
+        web = make_status(node, {peer: LOST}, {"web": node}, since=web_since, exclusive=False)
+        db = make_status(node, {peer: LOST}, {"db": node}, since=db_since)
+        return msgspec.structs.replace(web, groups=[*web.groups, *db.groups])
+
+    client = FakeClient()
+    found = client.hear(build_status("a", "b", 900, 990), build_status("b", "a", 973, 900))
+    assert found == [("owners", "db"), ("owners", "web"), ("cut", "")]
+    assert build_split_brain_alarms(client.all, client.found, client.views["a"])[0].code == "split-brain-exclusive"
+    assert recommend_survivor(client.all, client.found)[0] == "b"
+
+
 def test_acknowledgment_applies_only_to_one_occurrence_of_an_alarm() -> None:
     client = FakeClient()
     client.hear(*SPLIT_BRAIN)
