@@ -234,10 +234,9 @@ class Tmux:
     def fill(self, values: Mapping[str, str]) -> None:
         """Set the fields of the open form, by label and from top to bottom. For a choice, give part of its text."""
         for label, value in values.items():
-            self.until(lambda screen: bool(_read_field(screen)))
             seen: list[str] = []
-            while not (field := _read_field(self.screen())).startswith((f"{label}  ", f"{label} *")):
-                # The focus may wrap around once, while the advanced fields are being mounted.
+            while not (field := self._wait_for_field()).startswith((f"{label}  ", f"{label} *")):
+                # The field may be above the focus, which then wraps around once.
                 assert seen.count(field) < 2, f"no field {label}:\n{self.screen()}"
                 seen.append(field)
                 self._change_field("Enter" if field.startswith("▸") else "Down", lambda text: text.split("  ")[0])
@@ -245,16 +244,29 @@ class Tmux:
             if not field.endswith("▾"):
                 self.press("End", "C-u", *value)
                 self.until(lambda screen: _read_field(screen).endswith(f" {value}"))  # noqa: B023
-            while value not in (field := _read_field(self.screen())).removeprefix(label):
+            while field.endswith("▾") and value not in (field := self._wait_for_field()).removeprefix(label):
                 assert field not in seen, f"no choice {value}:\n{self.screen()}"
                 seen.append(field)
                 self._change_field("Right", str)
 
+    def _wait_for_field(self) -> str:
+        """Return the label and value of the focused field, which a partly drawn screen may lack."""
+        fields: list[str] = []
+
+        def has_field(screen: str) -> bool:
+            fields.append(_read_field(screen))
+            return bool(fields[-1])
+
+        self.until(has_field)
+        return fields[-1]
+
     def _change_field(self, key: str, get_part: Callable[[str], str]) -> None:
         """Press a key, and wait until a part of the focused field's text differs."""
-        before = get_part(_read_field(self.screen()))
+        before = get_part(self._wait_for_field())
         self.press(key)
         self.until(lambda screen: get_part(_read_field(screen)) not in ("", before))
+        if key == "Enter":  # the next key would skip the advanced fields while they are being mounted
+            self.until(lambda _: not _is_runnable(self.pid))
 
     def type_name(self, name: str) -> None:
         """Enter the name that a dialog requires as confirmation, and leave the field with Enter."""
