@@ -101,7 +101,8 @@ def test_power_loss_of_the_first_sender_gives_one_alert_and_one_resolution(site:
     inbox.expect("success", "node1", quiet_s=5)
     wait_healthy(c)
     for node, detail in (("node2", "off"), ("node1", "booted")):
-        (fault,) = json.loads(c.hbctl(node, "report", "--json").out)["faults"]
+        # node1 learns of its own loss from the fencing history, which its service may not have read yet.
+        (fault,) = until(lambda: json.loads(c.hbctl(node, "report", "--json").out)["faults"], 60, 1.0)  # noqa: B023
         assert (fault["kind"], fault["subject"], fault["detail"]) == ("node", "node1", detail) and fault["until"]
         if node == "node2":
             assert [outage["group"] for outage in fault["outages"] if outage["until"]] == ["website"]
