@@ -7,6 +7,7 @@ comes when node1 has finished it and node2 has begun it. The nodes' own disks ke
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -149,6 +150,8 @@ def boot_again(c: MigrationCluster, victim: Container) -> None:
     (survivor,) = (node for node in c.nodes if node is not victim)
     count = len(c.rack.resets)
     is_hbcored_in_control = "hbcored" in list_units(survivor, "active") and not is_frozen(survivor)
+    # If hbcored was stopping, the status may have come from Pacemaker, whose groups are never frozen.
+    is_hbcored_in_control = is_hbcored_in_control and "hbcored" in list_units(survivor, "active")
     if can_pacemaker_act(survivor) or (is_hbcored_in_control and victim is c.node1):
         try:
             until(lambda: (victim.name, "On") in c.rack.resets[count:], TIMEOUT_S, 0.2)
@@ -157,6 +160,9 @@ def boot_again(c: MigrationCluster, victim: Container) -> None:
             error.add_note(f"{c.rack.resets}\n{survivor.execute(report).stdout}")
             raise
     c.rack.switch.power_on(victim).result()
+    if can_pacemaker_act(survivor):  # a node that loses power again before it has rejoined needs no fencing
+        online = re.compile(rf'<node name="{victim.name}" [^>]* online="true"')
+        until(lambda: online.search(survivor.run("crm_mon --output-as=xml", check=False)), TIMEOUT_S, 0.5)
     assert_one_manager(c)
 
 
