@@ -74,12 +74,13 @@ def collect_context(snapshot: PacemakerSnapshot, operations: Sequence[OperationR
         by_resource.setdefault(strip_clone_suffix(record.resource), []).append(record)
     flags, bundled = snapshot.list_node_flags(), snapshot.mon.iterfind("resources/bundle/replica/resource")
     containers = {resource.get("id") for resource in bundled}
+    definitions = meta.index_resources(snapshot.cib)
     return ResourceContext(
         at,
         by_resource,
         collect_stop_causes(snapshot, operations, at),
-        meta.index_resources(snapshot.cib),
-        meta.index_operations(snapshot.cib),
+        definitions,
+        meta.index_operations(definitions),
         _parse_fail_counts(snapshot.mon),
         flags,
         snapshot.list_node_attributes(),

@@ -13,15 +13,14 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from xml.etree.ElementTree import Element, SubElement
 
-from hbcore.pacemaker.cib import attributes, ids
+from hbcore.pacemaker.cib import attributes, ids, roles
 from hbcore.pacemaker.cib.constraints import RESOURCE_TAGS, is_promoted_role, is_true
 
 DEFAULTS = {"target-role": "Started", "is-managed": "true", "maintenance": "false"}
 _ZERO_INTERVAL = re.compile(r"0+\s*[a-z]*|P(T?0+[A-Z])+")  # with a unit, or in ISO 8601
-# Like crm_parse_interval_spec(), ignore a fraction and the rest of a unit's name.
+# As in crm_parse_interval_spec(), the fractional part is ignored, and units are matched by prefix.
 _PLAIN_INTERVAL = re.compile(r"\s*\+?([0-9]{1,18})(?:\.[0-9]*)?\s*(ms|us|s|m|h|$)", re.IGNORECASE)
 _UNIT_US = {"us": 1, "ms": 10**3, "": 10**6, "s": 10**6, "m": 60 * 10**6, "h": 3600 * 10**6}
-_ROLE_ALIASES = {"master": "promoted", "slave": "unpromoted"}  # the names before Pacemaker 2.1
 _OVERRIDE_SCORE = "1000"  # of a set that must take precedence over shared ones, which normally have no score
 
 
@@ -90,14 +89,15 @@ def enable_member(cib: Element, group: str, member: str) -> None:
             return
 
 
-def index_operations(cib: Element) -> dict[str, list[Element]]:
+def index_operations(resources: Mapping[str, Element]) -> dict[str, list[Element]]:
     """Return the `op` elements that apply to each primitive, by its ID, including shared and inherited ones.
 
     A primitive inherits an operation from its template unless it has one with the same name and role. The scheduler
     cannot merge the two lists if either is an `id-ref`, and then uses only the primitive's.
+
+    `resources` is the result of `index_resources`.
     """
-    resources = index_resources(cib)
-    by_id = {item.get("id"): item for item in cib.iterfind("configuration/resources//operations[@id]")}
+    by_id = {item.get("id"): item for element in resources.values() for item in element.findall("operations[@id]")}
 
     def list_own(element: Element) -> list[Element]:
         return [op for item in element.findall("operations") for op in by_id.get(item.get("id-ref"), item)]
@@ -121,15 +121,14 @@ def list_monitors(operations: Iterable[Element], role: str) -> list[Element]:
     A monitor without a role applies to every role but the promoted one. The scheduler ignores a monitor whose interval
     is invalid, and all monitors that have the same interval, even if their roles differ.
     """
-    role = _normalize_role(role)
-    roles = (role,) if is_promoted_role(role) else (role, "")
+    role = roles.parse_role(role)
+
+    def applies(op: Element) -> bool:
+        return roles.parse_role(op.get("role")) == role if op.get("role") else role != roles.PROMOTED
+
     intervals = {op: _normalize_interval(op.get("interval", "")) for op in _iter_monitors(operations)}
     counts = Counter(intervals.values())
-    return [
-        op
-        for op, interval in intervals.items()
-        if interval and counts[interval] == 1 and _normalize_role(op.get("role", "")) in roles
-    ]
+    return [op for op, interval in intervals.items() if interval and counts[interval] == 1 and applies(op)]
 
 
 def is_probe_only(operations: Sequence[Element]) -> bool:
@@ -170,10 +169,6 @@ def _normalize_interval(text: str) -> int | str:
     if match := _PLAIN_INTERVAL.match(text):
         return int(match[1]) * _UNIT_US[match[2].lower()] // 1000
     return text if text.startswith("P") else 0
-
-
-def _normalize_role(role: str) -> str:
-    return _ROLE_ALIASES.get(role.lower(), role.lower())
 
 
 def _iter_pairs(element: Element, name: str) -> Iterator[tuple[Element, Element]]:
