@@ -191,7 +191,8 @@ def test_preferred_node_and_monitor_interval_are_changed_in_the_wizard(c: Cluste
     tui.shows("> Monitor every")
     tui.press("7s", "C-r")
     group_form.apply_review(tui)
-    assert all(f"{HOST['node2']} {VIP}/" in text for text in read_on_all_nodes(c, "haresources"))
+    texts = [text.removeprefix("#edited\n") for text in read_on_all_nodes(c, "haresources")]  # from an earlier test
+    assert all(text.startswith(f"{HOST['node2']} {VIP}") for text in texts)
     configs = [load_config(c.directory(node, "config")).draft for node in HOST]
     assert all(config and config.groups[0].resources[-1].policy.monitor_ns == 7 * SECOND for config in configs)
     c.wait_served(by="node2", timeout=60)
