@@ -103,9 +103,8 @@ def _add_device(conversion: Conversion, device: FenceDevice, delay_ns: int) -> s
 def _prefer_other_nodes(conversion: Conversion, device_id: str, target: str) -> None:
     """Keep a device running on a node that survives the loss of its target.
 
-    Any node should be able to use any device. But in Pacemaker 2.1.5, a node forgets a device with a cibsecret(8)
-    parameter once it has started and stopped it twice. If the device then ran on its target, fencing would fail with
-    "No fence device".
+    Pacemaker 2.1.5 unregisters a device with a cibsecret(8) parameter from a node after its second stop on that node.
+    If the device then runs on its target, fencing fails with "No fence device".
     """
     base = f"{device_id}-location"
     location = SubElement(conversion.constraints, "rsc_location", id=base, rsc=device_id)

@@ -236,7 +236,7 @@ class Tmux:
         for label, value in values.items():
             seen: list[str] = []
             while not (field := self._wait_for_field()).startswith((f"{label}  ", f"{label} *")):
-                # The field may be above the focus, which then wraps around once.
+                # Reaching an earlier field requires one wraparound, so a field may be visited twice.
                 assert seen.count(field) < 2, f"no field {label}:\n{self.screen()}"
                 seen.append(field)
                 self._change_field("Enter" if field.startswith("▸") else "Down", lambda text: text.split("  ")[0])
