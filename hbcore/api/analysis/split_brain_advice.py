@@ -233,21 +233,25 @@ def list_recovery_options(views: Sequence[NodeView], contradictions: Sequence[Co
     victim = next((node for node in worst.nodes if node not in survivor_partition.nodes), "")
     victim = victim or next(node for node in worst.nodes if node != survivor)
     view = next(view for view in views if view.node == survivor)
-    dual_owned = sorted(
-        {
-            group_display_name(contradiction.group, views)
-            for contradiction in confirmed
-            if contradiction.kind == "owners"
-        }
-    )
+    owners = {
+        group_display_name(item.group, views): _find_latest_owner(
+            item.group, [v for v in views if v.node in item.nodes]
+        )
+        for item in confirmed
+        if item.kind == "owners"
+    }
+    dual_owned = sorted(owners)
     names = {
         "victim": victim,
         "survivor": survivor,
         "groups": ", ".join(dual_owned),
         "links": ", ".join(link.name for link in view.status.links if link.peer == victim and link.state != "up")
         or "-",
-        "owner": _find_latest_owner(worst.group, [view for view in views if view.node in worst.nodes]),
+        "owner": next(iter(owners.values()), ""),
+        "owners": ", ".join(f"{group} ({owners[group]})" for group in dual_owned),
     }
+    # If each node has taken over the other's groups, a repair stops a copy on both.
+    duplicate_code = "split-repair-crossed" if len(set(owners.values())) > 1 else "split-repair-duplicate"
     votes_suffix = "-quorum" if survivor_partition.votes else ""  # with voting, a minority can start nothing
 
     def make_option(title: str, consequence: str, command: str = "", action: Action | None = None) -> RecoveryOption:
@@ -264,7 +268,7 @@ def list_recovery_options(views: Sequence[NodeView], contradictions: Sequence[Co
     has_fence_device = any(device.node == victim for device in view.status.fence_devices)
     fence_code, command = ("split-fence", "node fence") if has_fence_device else ("split-confirm-off", "fence confirm")
     return [
-        make_option("split-repair", "split-repair-duplicate" if dual_owned else "split-repair-effect"),
+        make_option("split-repair", duplicate_code if dual_owned else "split-repair-effect"),
         make_option(
             "split-stop", "split-stop-idle" if idle else "split-stop-effect", f"ssh {victim} hbctl cluster stop --force"
         ),

@@ -59,6 +59,8 @@ MESSAGES: dict[str, str] = {
     "split-repair": "Repair the network between {survivor} and {victim} (failed links: {links})",
     "split-repair-duplicate": "Once they reconnect, {owner} keeps {groups} because it took over last, and the other "
     "node stops its copy automatically. Data written by that node stays on its disk and is not merged.",
+    "split-repair-crossed": "Once they reconnect, each group stays on the node that took it over last: {owners}. The "
+    "other copy is stopped automatically. Data written by that copy stays on its node's disk and is not merged.",
     "split-repair-effect": "The nodes resynchronize within a second. No service is interrupted.",
     "split-repair-no-quorum": "Services start automatically once quorum is restored.",
     "split-stop": "Stop the cluster on {victim}",

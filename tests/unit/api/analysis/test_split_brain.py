@@ -17,6 +17,7 @@ from hbcore.api.analysis.split_brain_advice import (
     recommend_survivor,
 )
 from hbcore.api.schema import Acknowledgment, ClusterStatus
+from hbcore.messages import format_message
 
 LOST, TWO_WAY = "lost", "two-way"
 
@@ -293,6 +294,16 @@ def test_exclusive_group_comes_first_and_decides_the_survivor() -> None:
     assert found == [("owners", "db"), ("owners", "web"), ("cut", "")]
     assert build_split_brain_alarms(client.all, client.found, client.views["a"])[0].code == "split-brain-exclusive"
     assert recommend_survivor(client.all, client.found)[0] == "b"
+
+
+def test_repair_option_names_the_node_that_keeps_each_group() -> None:
+    client = FakeClient()
+    client.hear(
+        make_status("a", {"b": LOST}, {"db": "a", "mail": "a"}, epochs={"mail": 2}),
+        make_status("b", {"a": LOST}, {"db": "b", "mail": "b"}, epochs={"db": 2}),
+    )
+    repair = list_recovery_options(client.all, client.found)[0]
+    assert repair.consequence == format_message("split-repair-crossed", owners="db (b), mail (a)")
 
 
 def test_acknowledgment_applies_only_to_one_occurrence_of_an_alarm() -> None:
