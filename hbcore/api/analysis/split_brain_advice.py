@@ -173,8 +173,9 @@ def recommend_survivor(views: Sequence[NodeView], contradictions: Sequence[Contr
 
     1. With majority voting, a node in the partition that has quorum, or else in the largest partition.
     2. A node that passes its connectivity check, if another node fails it.
-    3. If a group runs on two nodes, the node that started it first.
-    4. The node that runs the most groups.
+    3. The only node that runs exclusive groups, because the other may lack their latest data.
+    4. If a group runs on two nodes, the node that started it first.
+    5. The node that runs the most groups.
     """
     partitions = find_partitions(views, contradictions)
     if partitions and partitions[0].has_majority:
@@ -199,6 +200,10 @@ def recommend_survivor(views: Sequence[NodeView], contradictions: Sequence[Contr
     dual_owned = [
         contradiction for contradiction in contradictions if contradiction.confirmed and contradiction.kind == "owners"
     ]
+    exclusive = {group.name for view in views for group in view.status.groups if group.exclusive}
+    exclusive_hosts = [view.node for view in views if view.node in nodes and exclusive & view.active_since.keys()]
+    if len(exclusive_hosts) == 1:
+        return exclusive_hosts[0], format_message("split-keep-exclusive", node=exclusive_hosts[0])
     if dual_owned:
         active_since = {
             view.node: view.active_since.get(dual_owned[0].group, float("inf"))

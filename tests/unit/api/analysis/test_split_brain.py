@@ -306,6 +306,17 @@ def test_repair_option_names_the_node_that_keeps_each_group() -> None:
     assert repair.consequence == format_message("split-repair-crossed", owners="db (b), mail (a)")
 
 
+@pytest.mark.parametrize("web_on_b", [{}, {"web": "b"}], ids=["web runs once", "web runs twice"])
+def test_only_node_with_an_exclusive_group_is_not_the_one_to_fence(web_on_b: dict[str, str]) -> None:
+    a = make_status("a", {"b": LOST}, {"web": "a", "proxy": "a", "cache": "a"}, exclusive=False)
+    b = make_status("b", {"a": LOST}, web_on_b, since=990, exclusive=False)
+    b = msgspec.structs.replace(b, groups=[*b.groups, *make_status("b", {"a": LOST}, {"db": "b"}).groups])
+    client = FakeClient()
+    client.hear(a, b)
+    assert recommend_survivor(client.all, client.found)[0] == "b"
+    assert [option.action.node for option in list_recovery_options(client.all, client.found) if option.action] == ["a"]
+
+
 def test_acknowledgment_applies_only_to_one_occurrence_of_an_alarm() -> None:
     client = FakeClient()
     client.hear(*SPLIT_BRAIN)
