@@ -18,7 +18,7 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema import ClusterStatus, GroupStatus
 
 # "owners": both nodes run the same group. "cut": neither receives the other's heartbeats. "one-way": the second
 # receives the first's, but not vice versa. "placement": they are in contact, but disagree about where a group runs.
@@ -103,7 +103,7 @@ def build_node_view(status: ClusterStatus, received_at: float, interval_s: float
     for group in status.groups:
         for node in group.nodes:
             groups_by_node.setdefault(node, set()).add(group.name)
-            if node == status.node and group.state in ACTIVE_STATES and not group.placements:  # not for clones
+            if node == status.node and _is_active(group, node) and not group.placements:  # not for clones
                 active_since[group.name] = received_at - max(0.0, status.at - (group.since or status.at))
     return NodeView(
         status,
@@ -114,6 +114,13 @@ def build_node_view(status: ClusterStatus, received_at: float, interval_s: float
         frozenset(node.name for node in status.nodes if any(reason.code == "declared-off" for reason in node.reasons)),
         interval_s,
     )
+
+
+def _is_active(group: GroupStatus, node: str) -> bool:
+    """True if the group may be running on the node. In maintenance, only its resources show that."""
+    if group.state == "maintenance":
+        return any(resource.node == node and resource.state != "stopped" for resource in group.resources)
+    return group.state in ACTIVE_STATES
 
 
 def find_contradictions(

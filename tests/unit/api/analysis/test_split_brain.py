@@ -16,7 +16,7 @@ from hbcore.api.analysis.split_brain_advice import (
     list_recovery_options,
     recommend_survivor,
 )
-from hbcore.api.schema import Acknowledgment, ClusterStatus
+from hbcore.api.schema import Acknowledgment, ClusterStatus, ResourceStatus
 from hbcore.messages import format_message
 
 LOST, TWO_WAY = "lost", "two-way"
@@ -315,6 +315,18 @@ def test_only_node_with_an_exclusive_group_is_not_the_one_to_fence(web_on_b: dic
     client.hear(a, b)
     assert recommend_survivor(client.all, client.found)[0] == "b"
     assert [option.action.node for option in list_recovery_options(client.all, client.found) if option.action] == ["a"]
+
+
+@pytest.mark.parametrize(("is_running", "victim"), [(True, "b"), (False, "a")])
+def test_group_in_maintenance_is_active_while_its_resources_run(is_running: bool, victim: str) -> None:
+    mysql = ResourceStatus(name="mysql", agent="lsb:mysql", state="started", node="a", failcount=0)
+    resource = mysql if is_running else msgspec.structs.replace(mysql, state="stopped", node=None)
+    group = msgspec.structs.replace(PARTITIONED[0].groups[0], state="maintenance", resources=[resource])
+    client = FakeClient()
+    assert client.hear(*(msgspec.structs.replace(status, groups=[group]) for status in PARTITIONED)) == [("cut", "")]
+    assert ("db" in client.views["a"].active_since) == is_running
+    options = list_recovery_options(client.all, client.found)
+    assert [option.action.node for option in options if option.action] == [victim]
 
 
 def test_acknowledgment_applies_only_to_one_occurrence_of_an_alarm() -> None:
