@@ -142,8 +142,9 @@ def group_display_name(name: str, views: Iterable[NodeView]) -> str:
 
 
 def _is_exclusive(name: str, views: Iterable[NodeView]) -> bool:
-    group = collect_groups(views).get(name)
-    return group is None or group.exclusive
+    """True unless every node that knows the group calls it non-exclusive. Their configurations may differ."""
+    flags = [group.exclusive for view in views for group in view.status.groups if group.name == name]
+    return not flags or any(flags)
 
 
 def find_acknowledgment(alarm: Alarm, statuses: Iterable[ClusterStatus]) -> Acknowledgment | None:

@@ -329,6 +329,16 @@ def test_group_in_maintenance_is_active_while_its_resources_run(is_running: bool
     assert [option.action.node for option in options if option.action] == [victim]
 
 
+@pytest.mark.parametrize("exclusive_on", ["a", "b"])
+def test_split_brain_is_exclusive_if_either_node_says_so(exclusive_on: str) -> None:
+    client = FakeClient()
+    client.hear(
+        make_status("a", {"b": LOST}, {"db": "a"}, exclusive=exclusive_on == "a"),
+        make_status("b", {"a": LOST}, {"db": "b"}, exclusive=exclusive_on == "b"),
+    )
+    assert build_split_brain_alarms(client.all, client.found, client.views["a"])[0].code == "split-brain-exclusive"
+
+
 def test_acknowledgment_applies_only_to_one_occurrence_of_an_alarm() -> None:
     client = FakeClient()
     client.hear(*SPLIT_BRAIN)
