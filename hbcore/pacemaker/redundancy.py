@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from math import inf
 from xml.etree.ElementTree import Element
 
@@ -13,7 +13,7 @@ from hbcore.api.errors import make_message
 from hbcore.api.schema import GroupStatus, Message
 from hbcore.messages.coded_text import join_reasons
 from hbcore.pacemaker.cib import attributes
-from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, is_true
+from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, is_true, match_names
 from hbcore.pacemaker.group_status import STONITH_PREFIX, ResourceContext, get_resource_id
 from hbcore.pacemaker.quorum import build_quorum, forecast_quorum
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
@@ -85,6 +85,8 @@ def list_unfenceable_nodes(
 ) -> list[str]:
     """Return the nodes that no enabled fence device covers. A guest node is fenced by stopping its container.
 
+    A node with fencing levels needs a level whose devices all cover it, because Pacemaker tries no other devices.
+
     Args:
         snapshot: The state of the cluster.
         groups: The status of all groups.
@@ -96,18 +98,36 @@ def list_unfenceable_nodes(
     if has_watchdog_fencing(snapshot):
         return []
     nodes = [node.get("name", "") for node in snapshot.mon.iterfind("nodes/node") if not node.get("id_as_resource")]
+    covered: dict[str, list[str]] = {}  # by device
     for group in groups:
         for item in group.resources:
             if not item.agent.startswith(STONITH_PREFIX) or item.disabled or group.target_state == "stopped":
                 continue
             name = get_resource_id(item)
             if (targets := _read_targets(context.definitions.get(name))) is not None:
-                nodes = [node for node in nodes if node.lower() not in targets]
+                covered[name] = [node for node in nodes if node.lower() in targets]
             elif find_placement_blocker(context.causes, [name, group.name], local_node, promoted=False):
-                return []
+                covered[name] = nodes
             else:
-                nodes = [node for node in nodes if node in unlisted]
-    return nodes
+                covered[name] = [node for node in nodes if node not in unlisted]
+
+    def is_fenceable(node: str) -> bool:
+        levels = _list_levels(snapshot.cib, node, context.node_attributes.get(node, {})) or [[name] for name in covered]
+        return any(all(node in covered.get(device, ()) for device in level) for level in levels)
+
+    return [node for node in nodes if not is_fenceable(node)]
+
+
+def _list_levels(cib: Element, node: str, node_attributes: Mapping[str, str]) -> list[list[str]]:
+    """Return the devices of each fencing level of a node. Levels that name it replace those that only match it."""
+    levels = cib.findall("configuration/fencing-topology/fencing-level")
+    selected = [level for level in levels if level.get("target", "").lower() == node.lower()] or [
+        level
+        for level in levels
+        if match_names(level.get("target-pattern", ""), [node])
+        or (level.get("target-attribute"), level.get("target-value")) in node_attributes.items()
+    ]
+    return [level.get("devices", "").split(",") for level in selected]
 
 
 def _read_targets(device: Element | None) -> set[str] | None:

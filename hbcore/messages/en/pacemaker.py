@@ -84,8 +84,8 @@ MESSAGES: dict[str, str] = {
     "pcmk-gap-disabled": "Fencing is disabled (stonith-enabled=false): after a network partition, both sides may run "
     "the same resource.",
     "pcmk-gap-no-device": "No fence device is configured: an unreachable node cannot be fenced.",
-    "pcmk-gap-node": "No fence device covers {nodes}. Failover from a node that cannot be fenced needs manual "
-    "confirmation.",
+    "pcmk-gap-node": "No fence device covers {nodes}, or each of the fencing levels has a device that does not. "
+    "Failover from a node that cannot be fenced needs manual confirmation.",
     "pcmk-gap-stopped": "No fence device is running: an unreachable node cannot be fenced.",
     # Events
     "pcmk-done": "{resource}: {task} on {node} ({seconds} s)",

@@ -70,7 +70,7 @@ def parse_locations(cib: Element, nodes: Mapping[str, Mapping[str, str]], at: fl
     ]
     aliases = _map_aliases(cib)
     for element in cib.iterfind("configuration/constraints/rsc_location"):
-        roles = dict.fromkeys(_match_names(element.get("rsc-pattern", ""), resources), element.get("role", ""))
+        roles = dict.fromkeys(match_names(element.get("rsc-pattern", ""), resources), element.get("role", ""))
         for alias, role in _list_resource_roles(element, "role"):
             roles |= dict.fromkeys(aliases.get(alias, [alias]), role)
         for name, role in roles.items():
@@ -111,7 +111,7 @@ def _apply_rule(
             )
 
 
-def _match_names(pattern: str, names: Iterable[str]) -> list[str]:
+def match_names(pattern: str, names: Iterable[str]) -> list[str]:
     """Return the names that match an `rsc-pattern`. A leading "!" inverts it.
 
     The pattern is a POSIX extended regular expression (regcomp(3)). Python interprets the common ones in the same way.

@@ -160,6 +160,38 @@ def test_node_that_no_device_covers_is_a_warning_from_the_first_status(c: Steppe
     assert list_backend_problems() == []
 
 
+@pytest.mark.parametrize(
+    ("target", "levels", "is_fenceable"),
+    [
+        ('target="a"', ["psu1,psu2"], False),
+        ('target="a"', ["psu1,deleted"], False),
+        ('target="a"', ["psu2"], False),
+        ('target-pattern="^[ab]"', ["psu1,psu2"], False),
+        ('target-attribute="rack" target-value="1"', ["psu1,psu2"], False),
+        ('target="a"', ["psu1,psu2", "psu1"], True),
+        ('target="b"', ["psu1,psu2"], True),
+    ],
+)
+def test_node_with_fencing_levels_needs_one_whose_devices_all_cover_it(
+    c: SteppedCluster, target: str, levels: list[str], is_fenceable: bool
+) -> None:
+    c.start(
+        "".join(
+            f'<primitive id="{name}" class="stonith" type="fence_legacy"><instance_attributes id="{name}-set">'
+            f'<nvpair id="{name}-hosts" name="pcmk_host_list" value="{hosts}"/></instance_attributes></primitive>'
+            for name, hosts in (("psu1", "a b c"), ("psu2", "b c"))
+        )
+    )
+    c.run("crm_attribute --name stonith-enabled --update true")
+    c.run("crm_attribute --node a --name rack --update 1")
+    topology = "".join(
+        f'<fencing-level id="level{index}" index="{index}" {target} devices="{devices}"/>'
+        for index, devices in enumerate(levels, 1)
+    )
+    edit_cib(c, "</configuration>", f"<fencing-topology>{topology}</fencing-topology></configuration>")
+    assert list_problems(c) == ({} if is_fenceable else {"pcmk-gap-node": "warning"})
+
+
 @pytest.mark.slow
 def test_running_orphan_is_a_warning(c: SteppedCluster) -> None:
     """ClusterLabs/pcs#194."""
