@@ -804,7 +804,7 @@ def _collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> li
         if result.error:
             alarm(
                 "alarm-fence-redundancy"
-                if has_working_device(device.node, inputs.fence_results)
+                if has_working_device(device.node, inputs.fence_results, keep_off=state.quorum_forced)
                 else "alarm-fence-device",
                 f"{device.agent} {device.node}",
                 "warning",

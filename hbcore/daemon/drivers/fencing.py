@@ -113,7 +113,7 @@ class Fencer:
         """
         errors = []
         for devices in batch_devices([d for d in self.results if d.node == request.node]):
-            if request.keep_off and any(device.is_storage_fence or device.is_reset_only for device in devices):
+            if request.keep_off and not _can_keep_off(devices):
                 errors.append(f"{devices[0].agent}: cannot keep the node powered off")
                 continue
             fenced = []
@@ -193,10 +193,20 @@ def batch_devices(devices: list[FenceDevice]) -> list[list[FenceDevice]]:
     return batches
 
 
-def has_working_device(node: str, results: Mapping[FenceDevice, FenceResult]) -> bool:
-    """True if the node can be fenced with devices whose latest operation succeeded. A batch needs all its devices."""
-    batches = batch_devices([device for device in results if device.node == node])
-    return any(all(results[device].at and not results[device].error for device in batch) for batch in batches)
+def _can_keep_off(batch: list[FenceDevice]) -> bool:
+    return not any(device.is_storage_fence or device.is_reset_only for device in batch)
+
+
+def has_working_device(node: str, results: Mapping[FenceDevice, FenceResult], *, keep_off: bool) -> bool:
+    """True if the node can be fenced with devices whose latest operation succeeded. A batch needs all its devices.
+
+    With `keep_off`, as under forced quorum, only devices that can keep the node powered off count.
+    """
+    return any(
+        all(results[device].at and not results[device].error for device in batch)
+        for batch in batch_devices([device for device in results if device.node == node])
+        if not keep_off or _can_keep_off(batch)
+    )
 
 
 async def fence_device(device: FenceDevice) -> str:

@@ -70,6 +70,19 @@ def test_failed_fence_device_prevents_fencing_only_without_a_working_fallback(
     assert summarize(alarms, ()) == AlarmFlag.FENCE_DEVICE
 
 
+@pytest.mark.parametrize("agent", ["fence_sbd", "fence_scsi"])
+def test_device_that_cannot_keep_a_node_off_is_no_fallback_under_forced_quorum(
+    agent: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    node = owner_node()
+    failed, fallback = FenceDevice("node2", "fence_ipmilan"), FenceDevice("node2", agent)
+    inputs = StatusInputs(fence_results={failed: FenceResult(1.0, "timeout"), fallback: FenceResult(1.0)})
+    for forced, code in ((False, "alarm-fence-redundancy"), (True, "alarm-fence-device")):
+        monkeypatch.setattr(type(node.engine.state), "quorum_forced", forced)
+        alarms = build_status(node.engine, inputs, node.now).alarms
+        assert [alarm.code for alarm in alarms if alarm.subject == "fence_ipmilan node2"] == [code]
+
+
 def test_nodes_of_a_cluster_without_groups_are_online() -> None:
     """`hbctl cluster setup` without a service waits for this."""
     sim = cold_start(replace(database_config(), groups=()))
