@@ -172,23 +172,26 @@ def recommend_survivor(views: Sequence[NodeView], contradictions: Sequence[Contr
 
     The first of these rules that applies decides:
 
-    1. With majority voting, a node in the partition that has quorum, or else in the largest partition.
+    1. With majority voting, a node in the partition that has quorum, or else in the largest partition. Quorum does not
+       decide between two nodes that both reach a third one, and so are in the same partition.
     2. A node that passes its connectivity check, if another node fails it.
     3. The only node that runs exclusive groups, because the other may lack their latest data.
     4. If a group runs on two nodes, the node that started it first.
     5. The node that runs the most groups.
     """
-    partitions = find_partitions(views, contradictions)
-    if partitions and partitions[0].has_majority:
-        return partitions[0].nodes[0], format_message("split-keep-majority", node=", ".join(partitions[0].nodes))
-    if partitions and partitions[0].votes:
-        return partitions[0].nodes[0], format_message("split-keep-no-quorum")
     nodes = {
         node
         for contradiction in contradictions
         if contradiction.confirmed and contradiction.kind in SPLIT_KINDS
         for node in contradiction.nodes
     }
+    partitions = find_partitions(views, contradictions)
+    if partitions and partitions[0].has_majority:
+        majority = partitions[0].nodes
+        if not nodes or not nodes.issubset(majority):
+            return majority[0], format_message("split-keep-majority", node=", ".join(majority))
+    elif partitions and partitions[0].votes:
+        return partitions[0].nodes[0], format_message("split-keep-no-quorum")
     connectivity = {
         view.node: node_status.connectivity
         for view in views
@@ -256,8 +259,13 @@ def list_recovery_options(views: Sequence[NodeView], contradictions: Sequence[Co
         "owner": next(iter(owners.values()), ""),
         "owners": ", ".join(f"{group} ({owners[group]})" for group in dual_owned),
     }
-    # If each node has taken over the other's groups, a repair stops a copy on both.
-    duplicate_code = "split-repair-crossed" if len(set(owners.values())) > 1 else "split-repair-duplicate"
+    frozen = {group.name for item in views for group in item.status.groups if group.state == "maintenance"}
+    if any(item.kind == "owners" and item.group in frozen for item in confirmed):
+        repair_code = "split-repair-maintenance"
+    elif len(set(owners.values())) > 1:  # each node has taken over the other's groups, so a repair stops a copy on both
+        repair_code = "split-repair-crossed"
+    else:
+        repair_code = "split-repair-duplicate" if dual_owned else "split-repair-effect"
     votes_suffix = "-quorum" if survivor_partition.votes else ""  # with voting, a minority can start nothing
 
     def make_option(title: str, consequence: str, command: str = "", action: Action | None = None) -> RecoveryOption:
@@ -274,7 +282,7 @@ def list_recovery_options(views: Sequence[NodeView], contradictions: Sequence[Co
     has_fence_device = any(device.node == victim for device in view.status.fence_devices)
     fence_code, command = ("split-fence", "node fence") if has_fence_device else ("split-confirm-off", "fence confirm")
     return [
-        make_option("split-repair", duplicate_code if dual_owned else "split-repair-effect"),
+        make_option("split-repair", repair_code),
         make_option(
             "split-stop", "split-stop-idle" if idle else "split-stop-effect", f"ssh {victim} hbctl cluster stop --force"
         ),

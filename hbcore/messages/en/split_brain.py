@@ -51,7 +51,7 @@ MESSAGES: dict[str, str] = {
     "split-keep-no-quorum": "No partition has quorum, so nothing can start. Exclusive groups may still be running. "
     "Repair the network.",
     "split-keep-ping": "Keep {node} running: it reaches its ping node or gateway, and its peer does not.",
-    "split-keep-exclusive": "Keep {node} running: no other node runs an exclusive group. Repair the network.",
+    "split-keep-exclusive": "Keep {node} running: the other side runs no exclusive group. Repair the network.",
     "split-keep-oldest": "Compare the data before you choose. {node} has been running {group} longer.",
     "split-keep-non-exclusive": "No data is at risk: {group} is non-exclusive. Repair the network.",
     "split-keep-active": "No group runs on both sides. Keep {node} running: it runs the most groups.",
@@ -62,6 +62,8 @@ MESSAGES: dict[str, str] = {
     "node stops its copy automatically. Data written by that node stays on its disk and is not merged.",
     "split-repair-crossed": "Once they reconnect, each group stays on the node that took it over last: {owners}. The "
     "other copy is stopped automatically. Data written by that copy stays on its node's disk and is not merged.",
+    "split-repair-maintenance": "A group in maintenance is not stopped automatically. After the nodes reconnect, check "
+    "{groups} on both, and stop any second copy manually.",
     "split-repair-effect": "The nodes resynchronize within a second. No service is interrupted.",
     "split-repair-no-quorum": "Services start automatically once quorum is restored.",
     "split-stop": "Stop the cluster on {victim}",

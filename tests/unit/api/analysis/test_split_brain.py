@@ -329,6 +329,29 @@ def test_group_in_maintenance_is_active_while_its_resources_run(is_running: bool
     assert [option.action.node for option in options if option.action] == [victim]
 
 
+def test_repair_does_not_promise_to_stop_a_group_in_maintenance() -> None:
+    def in_maintenance(status: ClusterStatus) -> ClusterStatus:
+        mysql = ResourceStatus(name="mysql", agent="lsb:mysql", state="started", node=status.node, failcount=0)
+        group = msgspec.structs.replace(status.groups[0], state="maintenance", resources=[mysql])
+        return msgspec.structs.replace(status, groups=[group])
+
+    client = FakeClient()
+    client.hear(*map(in_maintenance, SPLIT_BRAIN))
+    repair = list_recovery_options(client.all, client.found)[0]
+    assert repair.consequence == format_message("split-repair-maintenance", groups="db")
+
+
+@pytest.mark.parametrize(("owner", "idle"), [("a", "b"), ("b", "a")])
+def test_idle_node_is_the_one_to_fence_when_both_reach_a_third(owner: str, idle: str) -> None:
+    contacts = {"a": {"b": LOST, "c": TWO_WAY}, "b": {"a": LOST, "c": TWO_WAY}, "c": {"a": TWO_WAY, "b": TWO_WAY}}
+    statuses = [make_status(node, peers, {"db": owner}) for node, peers in contacts.items()]
+    quorum = msgspec.structs.replace(statuses[0].quorum, mode="majority", votes=2, expected=3, quorate=True)
+    client = FakeClient()
+    client.hear(*(msgspec.structs.replace(status, quorum=quorum) for status in statuses))
+    assert recommend_survivor(client.all, client.found)[0] == owner
+    assert [option.action.node for option in list_recovery_options(client.all, client.found) if option.action] == [idle]
+
+
 @pytest.mark.parametrize("exclusive_on", ["a", "b"])
 def test_split_brain_is_exclusive_if_either_node_says_so(exclusive_on: str) -> None:
     client = FakeClient()
