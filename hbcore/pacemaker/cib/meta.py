@@ -21,6 +21,9 @@ _ZERO_INTERVAL = re.compile(r"0+\s*[a-z]*|P(T?0+[A-Z])+")  # with a unit, or in 
 # As in crm_parse_interval_spec(), the fractional part is ignored, and units are matched by prefix.
 _PLAIN_INTERVAL = re.compile(r"\s*\+?([0-9]{1,18})(?:\.[0-9]*)?\s*(ms|us|s|m|h|$)", re.IGNORECASE)
 _UNIT_US = {"us": 1, "ms": 10**3, "": 10**6, "s": 10**6, "m": 60 * 10**6, "h": 3600 * 10**6}
+# As in crm_time_parse_duration(), there are no fractions. "M" means months before the "T", and minutes ("m") after it.
+_ISO_INTERVAL = re.compile(r"P(?:[0-9]{1,10}[YMWDHS])*(?:T(?:[0-9]{1,10}[YMWDHS])*)?")
+_ISO_UNIT_S = {"S": 1, "m": 60, "H": 3600, "D": 86400, "W": 7 * 86400, "M": 30 * 86400, "Y": 365 * 86400}
 _OVERRIDE_SCORE = "1000"  # of a set that must take precedence over shared ones, which normally have no score
 
 
@@ -126,7 +129,7 @@ def list_monitors(operations: Iterable[Element], role: str) -> list[Element]:
     def applies(op: Element) -> bool:
         return roles.parse_role(op.get("role")) == role if op.get("role") else role != roles.PROMOTED
 
-    intervals = {op: _normalize_interval(op.get("interval", "")) for op in _iter_monitors(operations)}
+    intervals = {op: parse_interval_ms(op.get("interval", "")) for op in _iter_monitors(operations)}
     counts = Counter(intervals.values())
     return [op for op, interval in intervals.items() if interval and counts[interval] == 1 and applies(op)]
 
@@ -164,11 +167,15 @@ def _iter_monitors(operations: Iterable[Element]) -> Iterator[Element]:
     return (op for op in monitors if not _ZERO_INTERVAL.fullmatch(op.get("interval", "0")))
 
 
-def _normalize_interval(text: str) -> int | str:
-    """Return an interval in milliseconds, or 0 if it is invalid. An ISO 8601 duration is returned unchanged."""
+def parse_interval_ms(text: str) -> int:
+    """Return a number with a unit, or an ISO 8601 duration, in milliseconds. Return 0 if it is invalid."""
     if match := _PLAIN_INTERVAL.match(text):
         return int(match[1]) * _UNIT_US[match[2].lower()] // 1000
-    return text if text.startswith("P") else 0
+    if not _ISO_INTERVAL.fullmatch(text):
+        return 0
+    date, _, time = text.partition("T")
+    parts = re.findall(r"([0-9]+)([A-Za-z])", date + time.replace("M", "m"))
+    return 1000 * sum(int(count) * _ISO_UNIT_S[unit] for count, unit in parts)
 
 
 def _iter_pairs(element: Element, name: str) -> Iterator[tuple[Element, Element]]:

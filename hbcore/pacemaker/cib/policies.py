@@ -13,7 +13,6 @@ the monitors of a resource apart by their interval.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping
 from xml.etree.ElementTree import Element, SubElement
 
@@ -21,13 +20,13 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.resource import META_PREFIX
 from hbcore.config.parsers.hbcore_yaml import MONITOR_NEVER
 from hbcore.pacemaker.cib import attributes, roles
+from hbcore.pacemaker.cib.meta import parse_interval_ms
 from hbcore.pacemaker.cib.primitives import DEFAULT_OP_TIMEOUT_S, MONITOR_INTERVAL_S
 
 DEFAULT_INTERVAL = f"{MONITOR_INTERVAL_S}s"
 PROMOTION_KEYS = ("promote", "demote", "promoted_monitor")
 _ACTIONS = {"start": "start", "stop": "stop", "status": "monitor", "promote": "promote", "demote": "demote"}  # by key
 _POLICY_ATTRIBUTES = ("migration-threshold", "failure-timeout")  # meta attributes that have a key of their own
-_UNIT_SECONDS = {"": 1, "s": 1, "sec": 1, "m": 60, "min": 60, "h": 3600, "hr": 3600, "ms": 0.001, "msec": 0.001}
 
 
 def set_policy(primitive: Element, policy: Mapping[str, str]) -> None:
@@ -67,7 +66,7 @@ def set_promoted_monitor(cib: Element, primitive: Element, interval: str = "") -
     if op is None:
         own = {"id": f"{primitive.get('id')}-monitor-promoted", "role": roles.format_role(cib, roles.PROMOTED)}
         op = SubElement(_ensure_operations(primitive), "op", {**settings, "name": "monitor", **own})
-    base_s = _parse_seconds(settings.get("interval", "")) or MONITOR_INTERVAL_S
+    base_s = parse_interval_ms(settings.get("interval", "")) / 1000 or MONITOR_INTERVAL_S
     op.set("interval", _add_unit(interval) or f"{int(base_s) + 1}s")
 
 
@@ -95,10 +94,10 @@ def remove_role_operations(primitive: Element) -> None:
 
 def require_distinct_intervals(primitive: Element) -> None:
     """Raise ControlError if two monitors have the same interval, because Pacemaker would run only one of them."""
-    seen = set[float | str]()
+    seen = set[int | str]()
     for op in _iter_ops(primitive, "monitor"):
         text = op.get("interval", "")
-        if (interval := _parse_seconds(text) or text) in seen:
+        if (interval := parse_interval_ms(text) or text) in seen:
             raise ControlError("pcmk-same-interval", name=primitive.get("id"), interval=text)
         seen.add(interval)
 
@@ -143,12 +142,6 @@ def describe_op(op: Element) -> str:
 
 def _add_unit(duration: str) -> str:
     return f"{duration}s" if duration.isdigit() else duration
-
-
-def _parse_seconds(interval: str) -> float | None:
-    """Parse a number with a unit. Return None for anything else, such as an ISO 8601 duration."""
-    match = re.fullmatch(r"([0-9]{1,9}) *([a-z]*)", interval)
-    return int(match[1]) * _UNIT_SECONDS[match[2]] if match and match[2] in _UNIT_SECONDS else None
 
 
 def _get_role(op: Element) -> str:
