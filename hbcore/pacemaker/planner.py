@@ -34,6 +34,7 @@ from hbcore.pacemaker.group_status import STONITH_PREFIX, get_resource_id
 from hbcore.pacemaker.history import OperationRecord
 from hbcore.pacemaker.postconditions import has_failures, select_resources
 from hbcore.pacemaker.quorum import forecast_quorum, is_isolated
+from hbcore.pacemaker.redundancy import can_fence
 from hbcore.pacemaker.status import Observation
 from hbcore.pacemaker.stop_reasons import (
     collect_stop_causes,
@@ -600,7 +601,7 @@ async def _plan_node_loss(lost: Sequence[str], now: Observation) -> ActionPlan:
     if actions is None or result.exit_code:
         return replace(plan, refusal=describe_refusal(result))
     for node in lost if status.protection.level != "none" and quorum.is_kept else ():
-        if not await list_fence_devices(node):
+        if not await _list_usable_devices(node, now):
             return replace(plan, warnings=[quorum.message, make_message("pcmk-no-device", node=node)])
     effects = actions_to_effects(actions, map_resources_to_groups(status), now.operations)
     return replace(plan, effects=list(effects), warnings=[quorum.message])
@@ -610,6 +611,13 @@ async def list_fence_devices(node: str) -> list[str]:
     """Return the fence devices that report that they can fence the node."""
     result = await tools.run("stonith_admin", "--list", node)
     return [line for line in result.stdout.splitlines() if line and " " not in line]  # skips the final count line
+
+
+async def _list_usable_devices(node: str, now: Observation) -> list[str]:
+    """Return the node's fence devices, or none if they complete none of its fencing levels."""
+    devices = await list_fence_devices(node)
+    attributes = next(item.attributes for item in now.status.nodes if item.name == node)
+    return devices if can_fence(now.snapshot.cib, node, attributes, devices) else []
 
 
 async def _simulate_node_failure(*nodes: str, has_quorum: bool) -> tuple[tools.ToolResult, list[Element] | None]:
@@ -635,7 +643,7 @@ async def _plan_fence(action: Action, plan: ActionPlan, now: Observation) -> Act
             plan,
             refusal=make_message("pcmk-node-unavailable" if node is None else "fence-self", node=action.node or ""),
         )
-    devices = await list_fence_devices(node.name)
+    devices = await _list_usable_devices(node.name, now)
     if not devices:
         return replace(plan, refusal=make_message("pcmk-no-device", node=node.name))
     quorum = forecast_quorum(now.snapshot, [node.name])

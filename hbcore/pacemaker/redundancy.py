@@ -85,8 +85,6 @@ def list_unfenceable_nodes(
 ) -> list[str]:
     """Return the nodes that no enabled fence device covers. A guest node is fenced by stopping its container.
 
-    A node with fencing levels needs a level whose devices all cover it, because Pacemaker tries no other devices.
-
     Args:
         snapshot: The state of the cluster.
         groups: The status of all groups.
@@ -112,10 +110,19 @@ def list_unfenceable_nodes(
                 covered[name] = [node for node in nodes if node not in unlisted]
 
     def is_fenceable(node: str) -> bool:
-        levels = _list_levels(snapshot.cib, node, context.node_attributes.get(node, {})) or [[name] for name in covered]
-        return any(all(node in covered.get(device, ()) for device in level) for level in levels)
+        devices = [name for name, targets in covered.items() if node in targets]
+        return can_fence(snapshot.cib, node, context.node_attributes.get(node, {}), devices)
 
     return [node for node in nodes if not is_fenceable(node)]
+
+
+def can_fence(cib: Element, node: str, node_attributes: Mapping[str, str], devices: Collection[str]) -> bool:
+    """True if the devices that cover a node suffice to fence it.
+
+    A node with fencing levels needs all devices of one level, because Pacemaker tries no others.
+    """
+    levels = _list_levels(cib, node, node_attributes)
+    return any(all(name in devices for name in level) for level in levels) if levels else bool(devices)
 
 
 def _list_levels(cib: Element, node: str, node_attributes: Mapping[str, str]) -> list[list[str]]:

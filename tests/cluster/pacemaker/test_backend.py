@@ -160,6 +160,28 @@ def test_whatif_predicts_node_loss_and_changes_nothing(c: Cluster) -> None:
     assert (website_owner(c), online_nodes(c)) == (before, set(NODES))
 
 
+def test_incomplete_fencing_level_is_reported_by_health_and_previews(c: Cluster) -> None:
+    def set_level(devices: str) -> None:
+        level = f'<fencing-level id="level" index="1" target="node2" devices="{devices}"/>'
+        xml = f"<fencing-topology>{level}</fencing-topology>"
+        assert c.run("node1", "cibadmin", "--modify", "--allow-create", "-o", "configuration", "-X", xml).code == 0
+
+    def is_fenceable() -> tuple[bool, bool, bool]:
+        return (
+            all(alarm["code"] != "pcmk-gap-node" for alarm in status(c)["alarms"]),
+            "pcmk-no-device" not in c.hbctl("node1", "whatif", "node2", "--json").out,
+            c.hbctl("node1", "node", "fence", "node2", "--dry-run").code == 0,
+        )
+
+    try:
+        set_level("power,deleted")
+        until(lambda: not any(is_fenceable()), START_TIMEOUT_S, 0.5)
+        set_level("power")
+        until(lambda: all(is_fenceable()), START_TIMEOUT_S, 0.5)
+    finally:
+        assert c.run("node1", "cibadmin", "--delete", "--xpath", "//fencing-topology").code == 0
+
+
 def test_unplaceable_group_shows_a_reason_for_each_node(c: Cluster) -> None:
     """ClusterLabs/pcs#18: a start had no effect, and no reason was given."""
     owner = website_owner(c)
