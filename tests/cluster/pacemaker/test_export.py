@@ -70,13 +70,10 @@ def test_exported_files_run_the_groups_fence_a_lost_node_and_can_be_undone(tmp_p
 
         with SqlWriter(c.connect) as writer:
             writer.wait_for_writes("node1", TIMEOUT_S)
-            c.node1.run("systemctl disable pacemaker")  # else it could be back before the groups have started
-            c.rack.switch.power_off(c.node1)
-            writer.wait_for_writes("node2", TIMEOUT_S)
-            c.wait_writing(c.node2)
-            assert c.rack.resets[-1:] == [("node1", "On")] and c.list_holders(LEDGER_VIP6) == ["node2"]
-            c.rack.switch.power_on(c.node1).result()
-            c.node1.run("systemctl start pacemaker")
+            with c.rack.power_loss(c.node1):
+                writer.wait_for_writes("node2", TIMEOUT_S)
+                c.wait_writing(c.node2)
+                assert c.rack.resets[-1:] == [("node1", "On")] and c.list_holders(LEDGER_VIP6) == ["node2"]
             c.wait_writing(c.node1)
             c.wait_healthy()
             assert c.list_holders(VIP) == ["node2"], "only the ledger's group fails back"

@@ -56,14 +56,13 @@ def test_database_moves_to_pacemaker_without_a_restart_and_then_survives_a_power
         assert_migrated(c)
 
         lost_at = time.monotonic()
-        c.rack.switch.power_off(c.node1)
-        writer.wait_for_writes("node2", TIMEOUT_S)
-        resumed_at = next(write.sent_at for write in writer.list_writes(lost_at) if write.node == "node2")
-        print(f"power loss: writes resumed after {resumed_at - lost_at:.0f} s")
-        c.wait_page(c.node2)
-        assert writer.find_lost() == [] and c.rack.resets[-1:] == [("node1", "On")]
-        until(lambda: c.rack.alerts, TIMEOUT_S, 0.5)
-        c.rack.switch.power_on(c.node1).result()
+        with c.rack.power_loss(c.node1):
+            writer.wait_for_writes("node2", TIMEOUT_S)
+            resumed_at = next(write.sent_at for write in writer.list_writes(lost_at) if write.node == "node2")
+            print(f"power loss: writes resumed after {resumed_at - lost_at:.0f} s")
+            c.wait_page(c.node2)
+            assert writer.find_lost() == [] and c.rack.resets[-1:] == [("node1", "On")]
+            until(lambda: c.rack.alerts, TIMEOUT_S, 0.5)
         assert_migrated(c)
         time.sleep(DUPLICATE_ALERT_S)
         print(*c.rack.alerts, sep="\n")
@@ -91,10 +90,8 @@ def test_owner_is_fenced_after_a_migration_of_three_nodes(tmp_path: Path, yaml: 
         c.wait_writing(c.node1)
         assert c.admin.run(*MIGRATE)
         assert c.list_writers() == ["node1"] and c.rack.resets == []
-        # A container boots so quickly that the fenced node could get the group back before a survivor has started it.
-        c.node1.run("systemctl disable corosync pacemaker hbtui-pacemaker")
-        c.rack.switch.power_off(c.node1)
-        until(lambda: len(c.list_writers()) > 1, TIMEOUT_S, 0.5)
-        _, survivor = c.list_writers()
-        assert survivor in (["node2"] if yaml else ["node2", "node3"])
-        assert c.list_holders(LEDGER_VIP) == [survivor] and c.rack.resets == [("node1", "On")]
+        with c.rack.power_loss(c.node1):
+            until(lambda: len(c.list_writers()) > 1, TIMEOUT_S, 0.5)
+            _, survivor = c.list_writers()
+            assert survivor in (["node2"] if yaml else ["node2", "node3"])
+            assert c.list_holders(LEDGER_VIP) == [survivor] and c.rack.resets == [("node1", "On")]

@@ -67,6 +67,21 @@ class Rack:
         self.resets: list[tuple[str, str]] = []
         self.alerts: list[dict[str, Any]] = []
         self._network = network
+        self._held: dict[str, bool] = {}  # the power state of each node that must not boot yet
+
+    @contextmanager
+    def power_loss(self, node: Container) -> Iterator[None]:
+        """Cut the node's power. If it is powered on again, it boots only when the block ends.
+
+        A server spends minutes in its firmware. A container boots so quickly that it could get its groups back before
+        a survivor has started them.
+        """
+        self._held[node.name] = False
+        self.switch.power_off(node)
+        yield
+        if self._held[node.name]:
+            self.switch.power_on(node).result()
+        del self._held[node.name]
 
     def handle_redfish(self, request: HttpRequest) -> tuple[HTTPStatus, object]:
         if request.authorization != "Basic " + base64.b64encode(f"{BMC_USER}:{BMC_PASSWORD}".encode()).decode():
@@ -75,9 +90,13 @@ class Rack:
         node = next(node for node in self._network.containers if node.name == name)
         if request.body is not None:
             self.resets.append((name, request.body["ResetType"]))
-            {"On": self.switch.power_on, "ForceOff": self.switch.power_off}[request.body["ResetType"]](node)
+            on = {"On": True, "ForceOff": False}[request.body["ResetType"]]
+            if name in self._held:
+                self._held[name] = on
+            else:
+                (self.switch.power_on if on else self.switch.power_off)(node)
         actions = {"#ComputerSystem.Reset": {"target": f"{SYSTEMS_URI}/{name}/Actions/ComputerSystem.Reset"}}
-        return HTTPStatus.OK, {"PowerState": "On" if node.pid else "Off", "Actions": actions}
+        return HTTPStatus.OK, {"PowerState": "On" if node.pid or self._held.get(name) else "Off", "Actions": actions}
 
     def handle_alert(self, request: HttpRequest) -> tuple[HTTPStatus, object]:
         self.alerts.append(request.body)
