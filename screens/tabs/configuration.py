@@ -150,6 +150,7 @@ class ConfigurationTab(TableDetailView):
     def __init__(self, model: AppModel) -> None:
         super().__init__(model, "", "tui-config-loading", "")
         self.section: Section = self.sections[0]
+        self._highlighted = ""  # the section that this tab last made active in the section bar
         self.data = LoadedConfig("")
 
     def get_label(self) -> str:
@@ -245,7 +246,8 @@ class ConfigurationTab(TableDetailView):
             self.show_section(self.sections[0])
         for tab in self.section_bar.query(Tab):
             tab.display = tab.id in self.sections
-        self.section_bar.active = self.section
+        if self._highlighted != self.section:  # otherwise a repaint would undo a click that is not yet handled
+            self._highlighted = self.section_bar.active = self.section
         self.set_class(self.section == "settings", "-long-table")
         is_loaded = self.section in self.data.loaded
         self.empty_code = f"tui-config-no-{self.section}" if is_loaded else "tui-config-loading"

@@ -10,6 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.api.schema import ClusterStatus, StateOverride
+from screens.tabs.configuration import ConfigurationTab
 from tests.support.tui.memory_cluster import NODE1, NODE2, degraded_status, healthy_status, make_group
 from tests.support.tui.pilot import NARROW, TuiDriver, running_tui
 
@@ -122,3 +123,15 @@ async def test_pages_and_dialogs_fit_a_small_terminal() -> None:
             await tui.shows(expected, "Esc")
             assert [len(line) for line in tui.lines] == [50] * 14
             await tui.press("escape")
+
+
+async def test_click_on_a_configuration_section_survives_a_repaint() -> None:
+    async with running_tui(NARROW, healthy_status()) as tui:
+        await tui.press("6")
+        await tui.shows("Constraints")
+        tab = tui.app.screen.query_one(ConfigurationTab)
+        tab.section_bar.active = "files"  # as a click does; the tab learns of it later, through a message
+        tab.update_content()
+        await tui.until(lambda: tab.section == "files")
+        await tui.press("left")
+        await tui.until(lambda: tab.section_bar.active == tab.section == "constraints")
