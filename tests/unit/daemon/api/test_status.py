@@ -20,7 +20,7 @@ from hbcore.engine.membership.peer import PeerLink
 from hbcore.model.config import FenceDevice
 from hbcore.model.heartbeat import AlarmFlag, GroupRunState, OwnershipState
 from tests.support.daemon.incidents import IncidentCollector
-from tests.support.engine.majority import cold_start, database_config
+from tests.support.engine.majority import MajoritySim, cold_start, database_config
 from tests.support.engine.single_node import SingleNode, non_owner_node, owner_node
 
 
@@ -71,16 +71,23 @@ def test_failed_fence_device_prevents_fencing_only_without_a_working_fallback(
 
 
 @pytest.mark.parametrize("agent", ["fence_sbd", "fence_scsi"])
-def test_device_that_cannot_keep_a_node_off_is_no_fallback_under_forced_quorum(
-    agent: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    node = owner_node()
+def test_device_that_cannot_keep_a_node_off_is_no_fallback_under_forced_quorum(agent: str) -> None:
+    sim = MajoritySim(database_config())
+    survivor = sim.node(1)
     failed, fallback = FenceDevice("node2", "fence_ipmilan"), FenceDevice("node2", agent)
     inputs = StatusInputs(fence_results={failed: FenceResult(1.0, "timeout"), fallback: FenceResult(1.0)})
-    for forced, code in ((False, "alarm-fence-redundancy"), (True, "alarm-fence-device")):
-        monkeypatch.setattr(type(node.engine.state), "quorum_forced", forced)
-        alarms = build_status(node.engine, inputs, node.now).alarms
-        assert [alarm.code for alarm in alarms if alarm.subject == "fence_ipmilan node2"] == [code]
+
+    def list_codes() -> list[str]:
+        assert survivor.engine is not None
+        alarms = build_status(survivor.engine, inputs, survivor.now).alarms
+        return [alarm.code for alarm in alarms if alarm.subject == "fence_ipmilan node2"]
+
+    sim.node(2).power_off()
+    sim.node(3).power_off()
+    sim.run(3)
+    assert list_codes() == ["alarm-fence-redundancy"]
+    assert survivor.run_command("force-quorum") == ""
+    assert list_codes() == ["alarm-fence-device"]
 
 
 def test_nodes_of_a_cluster_without_groups_are_online() -> None:
