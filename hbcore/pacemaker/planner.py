@@ -614,7 +614,7 @@ async def list_fence_devices(node: str) -> list[str]:
 
 
 async def _list_usable_devices(node: str, now: Observation) -> list[str]:
-    """Return the node's fence devices, or none if they complete none of its fencing levels."""
+    """Return the node's fence devices, or an empty list if every fencing level needs an unavailable device."""
     devices = await list_fence_devices(node)
     attributes = next(item.attributes for item in now.status.nodes if item.name == node)
     return devices if can_fence(now.snapshot.cib, node, attributes, devices) else []

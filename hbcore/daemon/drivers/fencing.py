@@ -200,7 +200,7 @@ def _can_keep_off(batch: list[FenceDevice]) -> bool:
 def has_working_device(node: str, results: Mapping[FenceDevice, FenceResult], *, keep_off: bool) -> bool:
     """True if the node can be fenced with devices whose latest operation succeeded. A batch needs all its devices.
 
-    With `keep_off`, as under forced quorum, only devices that can keep the node powered off count.
+    If `keep_off` is set (forced quorum), batches that cannot keep the node powered off are ignored.
     """
     return any(
         all(results[device].at and not results[device].error for device in batch)
