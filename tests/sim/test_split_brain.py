@@ -12,7 +12,9 @@ from functools import partial
 
 import pytest
 from msgspec import Struct
+from msgspec.structs import replace
 
+from hbcore.api.analysis.split_brain_advice import list_recovery_options
 from hbcore.model.config import SECOND
 from hbcore.sim import majority_scenario, scenario_file
 from hbcore.sim.cluster.machine import SimMachine
@@ -21,6 +23,7 @@ from hbcore.sim.invariants.checker import InvariantChecker
 from hbcore.sim.invariants.majority import MajorityChecker
 from hbcore.sim.rng import RandomStream
 from hbcore.sim.run import boot_machine, build_world
+from tests.support.engine.majority import MajoritySim
 from tests.support.sim.status_observer import MAX_DELAY_NS, StatusObserver
 
 pytestmark = pytest.mark.system
@@ -156,6 +159,36 @@ def test_five_node_partition_reports_exactly_the_separated_pairs() -> None:
     assert {nodes for kind, nodes, _ in observer.confirmed if kind == "cut"} == {
         (f"node{left}", f"node{right}") for left in (1, 2) for right in (3, 4, 5)
     }
+
+
+@pytest.mark.parametrize(
+    ("node_count", "owners", "blocked", "unseen", "victim", "survivors"),
+    [
+        pytest.param(3, [3], [(1, 3), (3, 1), (2, 3)], "", 3, {1}, id="owner-without-quorum-is-still-heard"),
+        pytest.param(3, [2], [(1, 2), (2, 1)], "node3", 1, {2}, id="no-status-from-the-third-node"),
+        pytest.param(5, [1, 3], [(1, 2), (2, 1), (2, 3), (3, 2)], "", 2, {1, 3}, id="idle-node-cut-from-two-owners"),
+        pytest.param(4, [4], [(2, 4), (4, 2), (3, 4), (4, 3)], "", 4, {2, 3}, id="first-node-reaches-everyone"),
+    ],
+)
+def test_advice_after_a_partial_network_failure_stops_the_right_node(
+    node_count: int, owners: list[int], blocked: list[tuple[int, int]], unseen: str, victim: int, survivors: set[int]
+) -> None:
+    """Each of `owners` runs a database. `blocked` has the sender and receiver of the heartbeats that are dropped."""
+    config = majority_scenario.build_cluster(node_count, len(owners), exclusive_groups=len(owners))
+    groups = tuple(
+        replace(group, prefer=tuple(sorted(group.prefer, key=f"node{owner}".__ne__)))
+        for group, owner in zip(config.groups, owners, strict=True)
+    )
+    sim = MajoritySim(replace(config, groups=groups))
+    observer = StatusObserver(sim.world)
+    sim.world.run(2)
+    sim.world.network.heartbeats_cut |= {(majority_scenario.DEVICE, a - 1, b - 1) for a, b in blocked}
+    sim.world.run(4)
+    views = [view for view in observer.views.values() if view.node != unseen]
+    options = list_recovery_options(views, observer.contradictions)
+    ((target, via_node),) = [(option.action.node, option.via_node) for option in options if option.action]
+    assert target == f"node{victim}"
+    assert via_node in {f"node{number}" for number in survivors}
 
 
 @pytest.mark.parametrize("seed", range(3))

@@ -74,12 +74,18 @@ def find_partitions(views: Sequence[NodeView], contradictions: Iterable[Contradi
                 tuple(sorted(partition)),
                 votes,
                 max((quorum.expected for quorum in quorums), default=0),
-                any(quorum.quorate and not quorum.forced for quorum in quorums),
+                any(_has_majority(by_name[node]) for node in partition),
             )
         )
     return sorted(
         partitions, key=lambda partition: (not partition.has_majority, -len(partition.nodes), partition.nodes)
     )
+
+
+def _has_majority(view: NodeView) -> bool:
+    """True if the node has quorum by vote. After a partial network failure, others in its partition may lack it."""
+    quorum = view.status.quorum
+    return quorum.mode != "two-node" and quorum.quorate and not quorum.forced
 
 
 def build_split_brain_alarms(
@@ -147,6 +153,10 @@ def _is_exclusive(name: str, views: Iterable[NodeView]) -> bool:
     return not flags or any(flags)
 
 
+def _runs_exclusive_group(view: NodeView, views: Sequence[NodeView]) -> bool:
+    return any(_is_exclusive(name, views) for name in view.active_since)
+
+
 def find_acknowledgment(alarm: Alarm, statuses: Iterable[ClusterStatus]) -> Acknowledgment | None:
     """Return the latest acknowledgment of `alarm`, or None. One that predates the alarm does not count."""
     matches = [
@@ -172,8 +182,8 @@ def recommend_survivor(views: Sequence[NodeView], contradictions: Sequence[Contr
 
     The first of these rules that applies decides:
 
-    1. With majority voting, a node in the partition that has quorum, or else in the largest partition. Quorum does not
-       decide between two nodes that both reach a third one, and so are in the same partition.
+    1. With majority voting, a node that has quorum, or else a node in the largest partition. Quorum does not decide
+       between two nodes that both have it, because both reach a third one.
     2. A node that passes its connectivity check, if another node fails it.
     3. The only node that runs exclusive groups, because the other may lack their latest data.
     4. If a group runs on two nodes, the node that started it first.
@@ -187,9 +197,10 @@ def recommend_survivor(views: Sequence[NodeView], contradictions: Sequence[Contr
     }
     partitions = find_partitions(views, contradictions)
     if partitions and partitions[0].has_majority:
-        majority = partitions[0].nodes
+        majority = sorted(view.node for view in views if _has_majority(view))
         if not nodes or not nodes.issubset(majority):
-            return majority[0], format_message("split-keep-majority", node=", ".join(majority))
+            survivor = min(majority, key=lambda node: _find_opponents(node, contradictions).issubset(majority))
+            return survivor, format_message("split-keep-majority", node=", ".join(majority))
     elif partitions and partitions[0].votes:
         return partitions[0].nodes[0], format_message("split-keep-no-quorum")
     connectivity = {
@@ -204,8 +215,7 @@ def recommend_survivor(views: Sequence[NodeView], contradictions: Sequence[Contr
     dual_owned = [
         contradiction for contradiction in contradictions if contradiction.confirmed and contradiction.kind == "owners"
     ]
-    exclusive = {group.name for view in views for group in view.status.groups if group.exclusive}
-    exclusive_hosts = [view.node for view in views if view.node in nodes and exclusive & view.active_since.keys()]
+    exclusive_hosts = [view.node for view in views if view.node in nodes and _runs_exclusive_group(view, views)]
     if len(exclusive_hosts) == 1:
         return exclusive_hosts[0], format_message("split-keep-exclusive", node=exclusive_hosts[0])
     if dual_owned:
@@ -239,8 +249,7 @@ def list_recovery_options(views: Sequence[NodeView], contradictions: Sequence[Co
     survivor, _ = recommend_survivor(views, confirmed)
     partitions = find_partitions(views, confirmed)
     survivor_partition = next(partition for partition in partitions if survivor in partition.nodes)
-    victim = next((node for node in worst.nodes if node not in survivor_partition.nodes), "")
-    victim = victim or next(node for node in worst.nodes if node != survivor)
+    victim = _select_victim(survivor, views, confirmed)
     view = next(view for view in views if view.node == survivor)
     owners = {
         group_display_name(item.group, views): _find_latest_owner(
@@ -259,7 +268,7 @@ def list_recovery_options(views: Sequence[NodeView], contradictions: Sequence[Co
         "owner": next(iter(owners.values()), ""),
         "owners": ", ".join(f"{group} ({owners[group]})" for group in dual_owned),
     }
-    frozen = {group.name for item in views for group in item.status.groups if group.state == "maintenance"}
+    frozen = {group.name for other in views for group in other.status.groups if group.state == "maintenance"}
     if any(item.kind == "owners" and item.group in frozen for item in confirmed):
         repair_code = "split-repair-maintenance"
     elif len(set(owners.values())) > 1:  # each node has taken over the other's groups, so a repair stops a copy on both
@@ -294,6 +303,26 @@ def list_recovery_options(views: Sequence[NodeView], contradictions: Sequence[Co
         ),
         make_option("split-wait", "split-wait-duplicate" if dual_owned else f"split-wait{votes_suffix or '-effect'}"),
     ]
+
+
+def _find_opponents(node: str, contradictions: Iterable[Contradiction]) -> set[str]:
+    """Return the nodes that are confirmed to be cut off from `node`, or to run one of its groups."""
+    splits = (item for item in contradictions if item.confirmed and item.kind in SPLIT_KINDS and node in item.nodes)
+    return {other for item in splits for other in item.nodes} - {node}
+
+
+def _select_victim(survivor: str, views: Sequence[NodeView], confirmed: Sequence[Contradiction]) -> str:
+    """Return the node to stop so that `survivor` can continue. `confirmed` has the most serious conflict first.
+
+    Of several candidates, a node without quorum is stopped first, and then the one whose loss matters least.
+    """
+    worst = confirmed[0]
+    opponents = _find_opponents(survivor, confirmed) if worst.kind == "cut" else set()
+    candidates = opponents or set(worst.nodes) - {survivor}
+    return min(
+        (view for view in views if view.node in candidates),
+        key=lambda view: (_has_majority(view), _runs_exclusive_group(view, views), len(view.active_since), view.node),
+    ).node
 
 
 def _find_latest_owner(name: str, views: Sequence[NodeView]) -> str:

@@ -138,8 +138,8 @@ MESSAGES: dict[str, str] = {
     "pcmk-temp-file-failed": "Cannot write a temporary copy of the configuration: {path}: {error}",
     "pcmk-node-unavailable": "Unknown or offline node: {node}.",
     "pcmk-fence-not-pending": "The cluster is not waiting for {node} to be fenced.",
-    "pcmk-no-device": "No fence device can fence {node}. Configure one, for example with hbctl group add "
-    "stonith:AGENT. If you have verified that {node} is powered off: hbctl fence confirm {node}",
+    "pcmk-no-device": "No fence device or complete fencing level can fence {node}. Configure one, for example with "
+    "hbctl group add stonith:AGENT. If you have verified that {node} is powered off: hbctl fence confirm {node}",
     "pcmk-power-off-warning": "{node} will be powered off immediately, without a clean shutdown. Fence device: "
     "{devices}",
     "pcmk-not-fenced": "{node} was not fenced. Details: stonith_admin --history {node}. If you have verified that it "

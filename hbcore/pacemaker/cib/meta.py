@@ -19,7 +19,7 @@ from hbcore.pacemaker.cib.constraints import RESOURCE_TAGS, is_promoted_role, is
 DEFAULTS = {"target-role": "Started", "is-managed": "true", "maintenance": "false"}
 _ZERO_INTERVAL = re.compile(r"0+\s*[a-z]*|P(T?0+[A-Z])+")  # with a unit, or in ISO 8601
 # As in crm_parse_interval_spec(), the fractional part is ignored, and units are matched by prefix.
-_PLAIN_INTERVAL = re.compile(r"\s*\+?([0-9]{1,18})(?:\.[0-9]*)?\s*(ms|us|s|m|h|$)", re.IGNORECASE)
+_PLAIN_INTERVAL = re.compile(r"\s*([0-9]{1,18})(?:\.[0-9]*)?\s*(ms|us|s|m|h|$)", re.IGNORECASE | re.ASCII)
 _UNIT_US = {"us": 1, "ms": 10**3, "": 10**6, "s": 10**6, "m": 60 * 10**6, "h": 3600 * 10**6}
 # As in crm_time_parse_duration(), there are no fractions. "M" means months before the "T", and minutes ("m") after it.
 _ISO_INTERVAL = re.compile(r"P(?:[0-9]{1,10}[YMWDHS])*(?:T(?:[0-9]{1,10}[YMWDHS])*)?")

@@ -88,6 +88,8 @@ def test_shared_and_inherited_monitors_are_checked(c: SteppedCluster, shared: st
         ('"10s"', '"PT10S"', set()),
         ('"10s"', '"P1DT1M"', set()),
         ('"11s"', '"PT10S"', {"dbs"}),
+        ('"10s"', '"+5"', {"app", "dbs"}),
+        ('"10s"', '"10\u017f"', {"app", "dbs"}),  # a letter that matches "s" if case is ignored
         ('"10s"', '"PT0.5S"', {"app", "dbs"}),
         ('"10s"', '"PT"', {"app", "dbs"}),
         ('"10s"', '"10s" role="Started"', {"dbs"}),
