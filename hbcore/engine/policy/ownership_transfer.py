@@ -73,14 +73,14 @@ def _confirm_ownership(state: EngineState, group: Group, peer_report: GroupRepor
 
 
 def _is_release_stale(state: EngineState, group: Group, peer_report: GroupReport) -> bool:
-    """True if the peer can never accept this node's release because its own epoch is at least as high.
+    """True if this node must repeat its release with a higher epoch, because neither node could acquire the group.
 
-    This happens after the stored state was lost, or when both nodes released the group.
+    This happens after the stored state was lost, or when both nodes released the group with the same epoch. A release
+    with a higher epoch is accepted instead: the peer may be shutting down, and would not take the group back.
     """
-    peer_idle = peer_report.ownership is OwnershipState.NONE or (
-        peer_report.ownership is OwnershipState.RELEASED and not state.is_preferred(group)
-    )
-    return peer_idle and peer_report.epoch >= group.ownership.epoch
+    if peer_report.ownership is OwnershipState.RELEASED:
+        return peer_report.epoch == group.ownership.epoch and not state.is_preferred(group)
+    return peer_report.ownership is OwnershipState.NONE and peer_report.epoch >= group.ownership.epoch
 
 
 def _is_unowned(state: EngineState, group: Group, inputs: DecisionInputs) -> bool:

@@ -174,6 +174,7 @@ def test_less_preferred_node_confirms_stored_ownership_only_after_three_keepaliv
         (OwnershipState.RELEASED, 0, 5, False),
         (OwnershipState.RELEASED, 1, 4, True),
         (OwnershipState.RELEASED, 1, 3, False),
+        (OwnershipState.RELEASED, 1, 5, False),
         (OwnershipState.HOLDS, 1, 5, False),
         (OwnershipState.CLAIMS, 1, 5, False),
     ],

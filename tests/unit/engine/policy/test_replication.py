@@ -10,7 +10,7 @@ from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.replicas import Replica
 from hbcore.engine.operator.repetition import find_repetition
-from hbcore.engine.policy import replication
+from hbcore.engine.policy import ownership_transfer, replication
 from hbcore.engine.policy.replication import ASK, DONE, OUTDATE_OVERRIDE
 from hbcore.engine.policy.replication_rules import select_promotion_mode
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
@@ -455,6 +455,17 @@ def test_takeover_without_a_fence_device_waits_for_a_confirmation(witness: bool)
 @with_and_without_witness
 def test_shutdown_waits_until_the_peer_is_primary(witness: bool) -> None:
     sim = ReplicatedSim(replicated_config(witness=witness))
+    sim.node(1).request_shutdown()
+    sim.until(lambda: sim.node(1).clean_exit, 10)
+    assert sim.drbd(2).primary
+
+
+def test_shutdown_hands_over_to_a_peer_whose_own_release_was_never_accepted() -> None:
+    """A release remains unaccepted if it arrives just after the rebooted owner has confirmed its stored ownership."""
+    sim = ReplicatedSim(replicated_config())
+    ownership_transfer.release_ownership(sim.state(2), sim.group(2), sim.node(2).now)
+    sim.run(5)
+    assert sim.group(2).ownership.released and sim.writers() == [1]
     sim.node(1).request_shutdown()
     sim.until(lambda: sim.node(1).clean_exit, 10)
     assert sim.drbd(2).primary
