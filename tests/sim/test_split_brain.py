@@ -191,6 +191,18 @@ def test_advice_after_a_partial_network_failure_stops_the_right_node(
     assert via_node in {f"node{number}" for number in survivors}
 
 
+def test_last_status_of_a_lost_node_does_not_make_it_the_survivor() -> None:
+    sim = MajoritySim(majority_scenario.build_cluster(3))
+    observer = StatusObserver(sim.world)
+    sim.world.run(2)
+    sim.node(1).power_off()
+    sim.world.run(3)
+    sim.world.network.heartbeats_cut |= {(majority_scenario.DEVICE, 1, 2), (majority_scenario.DEVICE, 2, 1)}
+    sim.world.run(3)
+    options = list_recovery_options(list(observer.views.values()), observer.contradictions)
+    assert options and {option.via_node for option in options} <= {"node2", "node3"}
+
+
 @pytest.mark.parametrize("seed", range(3))
 def test_no_confirmed_contradiction_remains_after_faults_are_repaired(seed: int) -> None:
     """Random runs of three or more nodes, with all kinds of faults."""

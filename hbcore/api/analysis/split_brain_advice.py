@@ -197,10 +197,16 @@ def recommend_survivor(views: Sequence[NodeView], contradictions: Sequence[Contr
     }
     partitions = find_partitions(views, contradictions)
     if partitions and partitions[0].has_majority:
-        majority = sorted(view.node for view in views if _has_majority(view))
-        if not nodes or not nodes.issubset(majority):
-            survivor = min(majority, key=lambda node: _find_opponents(node, contradictions).issubset(majority))
-            return survivor, format_message("split-keep-majority", node=", ".join(majority))
+        majority = {view.node for view in views if _has_majority(view)}
+        # Only a node that is cut off from one without quorum qualifies: any other may be off, with an outdated status.
+        candidates = [
+            view for view in views if view.node in majority and _find_opponents(view.node, contradictions) - majority
+        ]
+        if candidates:
+            survivor = min(candidates, key=lambda view: (not _runs_exclusive_group(view, views), view.node)).node
+            return survivor, format_message("split-keep-majority", node=", ".join(sorted(majority)))
+        if not nodes:
+            return min(majority), format_message("split-keep-majority", node=", ".join(sorted(majority)))
     elif partitions and partitions[0].votes:
         return partitions[0].nodes[0], format_message("split-keep-no-quorum")
     connectivity = {
@@ -240,7 +246,8 @@ def recommend_survivor(views: Sequence[NodeView], contradictions: Sequence[Contr
 
 def list_recovery_options(views: Sequence[NodeView], contradictions: Sequence[Contradiction]) -> list[RecoveryOption]:
     """Return the operator's ways to resolve the most serious confirmed conflict between nodes, least invasive first."""
-    confirmed = [contradiction for contradiction in contradictions if contradiction.confirmed]
+    known_nodes = {view.node for view in views}
+    confirmed = [item for item in contradictions if item.confirmed and known_nodes.issuperset(item.nodes)]
     if not confirmed:
         return []
     worst = confirmed[0]
@@ -314,7 +321,8 @@ def _find_opponents(node: str, contradictions: Iterable[Contradiction]) -> set[s
 def _select_victim(survivor: str, views: Sequence[NodeView], confirmed: Sequence[Contradiction]) -> str:
     """Return the node to stop so that `survivor` can continue. `confirmed` has the most serious conflict first.
 
-    Of several candidates, a node without quorum is stopped first, and then the one whose loss matters least.
+    If a group runs twice, it is one of the two owners; otherwise a node that is cut off from the survivor. Of several
+    candidates, a node without quorum is stopped first, and then the one whose loss matters least.
     """
     worst = confirmed[0]
     opponents = _find_opponents(survivor, confirmed) if worst.kind == "cut" else set()

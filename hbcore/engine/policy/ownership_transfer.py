@@ -75,8 +75,9 @@ def _confirm_ownership(state: EngineState, group: Group, peer_report: GroupRepor
 def _is_release_stale(state: EngineState, group: Group, peer_report: GroupReport) -> bool:
     """True if this node must repeat its release with a higher epoch, because neither node could acquire the group.
 
-    This happens after the stored state was lost, or when both nodes released the group with the same epoch. A release
-    with a higher epoch is accepted instead: the peer may be shutting down, and would not take the group back.
+    This happens after the stored state was lost, or on the less preferred node if both released the group with the same
+    epoch. If the peer's release has the higher epoch, it is accepted instead: a peer that is shutting down would not
+    take the group back.
     """
     if peer_report.ownership is OwnershipState.RELEASED:
         return peer_report.epoch == group.ownership.epoch and not state.is_preferred(group)

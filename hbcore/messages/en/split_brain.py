@@ -68,7 +68,8 @@ MESSAGES: dict[str, str] = {
     "split-repair-no-quorum": "Services start automatically once quorum is restored.",
     "split-stop": "Stop the cluster on {victim}",
     "split-stop-effect": "{victim} stops its services cleanly and keeps its data. {survivor} keeps running. Groups "
-    "that ran only on {victim} are down until {survivor} takes over. Groups in maintenance are not stopped.",
+    "that ran only on {victim} are down until {survivor} takes over. For an exclusive group, that can require "
+    "repairing the network, or fencing {victim}. Groups in maintenance are not stopped.",
     "split-stop-idle": "{victim} runs no groups, and {survivor} keeps running. No service is interrupted.",
     "split-fence": "Fence {victim}",
     "split-fence-effect": (

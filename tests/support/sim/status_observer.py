@@ -1,7 +1,7 @@
 """Run the TUI's split-brain detection on a simulated cluster.
 
 The observer models when each daemon publishes its status, how long the status takes to arrive, and which daemons are
-silent. It only reads the engines' state.
+silent.
 """
 
 from __future__ import annotations
@@ -60,6 +60,7 @@ class StatusObserver:
         changed = engine.generation != publisher.generation and now - publisher.published_ns >= COALESCE_NS
         if changed or now - publisher.published_ns >= SECOND:
             publisher.generation, publisher.published_ns = engine.generation, now
+            engine.state.extend_steady_state(machine.now)  # as the daemon does
             status = build_status(engine, publisher.inputs, machine.now)
             self._world.schedule(
                 int(self._delay_rng.random() * MAX_DELAY_NS),
