@@ -419,7 +419,11 @@ def prepare(
                     "resource-still-in-use", resource=resource, group=rollout.display_name(former_owners[0])
                 )
         old_groups = _parse_groups(before)
-        rollout.require_managed([name for name in rollout.groups if old_groups.get(name) != new_groups.get(name)])
+        # hbcored would refuse to load these changes (`reconfiguration.find_frozen_change`), so do not save them.
+        toggled = _list_exclusive_groups(before) ^ _list_exclusive_groups(after)
+        rollout.require_managed(
+            [name for name in rollout.groups if name in toggled or old_groups.get(name) != new_groups.get(name)]
+        )
     draft = Changeset(store, before, after, rollout, validations, node_change, needs_quorum, ha_cf=ha_cf, edited=edited)
     if draft.changed_files or node_change is not None:
         draft.require_quorum()
@@ -494,6 +498,10 @@ def get_invoking_user() -> str:
 def _compute_signature(resources: Mapping[str, Resource]) -> tuple[object, ...]:
     """Return a key that is equal for two groups with the same resources in the same order, whatever their names."""
     return tuple((resource.agent, resource.kind, resource.args, resource.address) for resource in resources.values())
+
+
+def _list_exclusive_groups(files: FileContents) -> set[str]:
+    return {group.name for group in parse_draft(files).groups if group.exclusive}
 
 
 def _parse_groups(files: FileContents) -> dict[str, dict[str, Resource]]:

@@ -66,10 +66,11 @@ def test_apache_is_upgraded_and_hbcored_restarted_while_the_address_answers(tmp_
         assert entry.code == 0 and json.loads(entry.out)["result"]["ok"], entry
         assert (c.hbctl("node2", "health").code, group_status(c, "node2")["state"]) == (1, "maintenance")
         assert VIP not in shell(c, "nft list ruleset")
-        haresources = shell(c, "cat /etc/ha.d/haresources")
-        edit = c.hbctl("node1", "group", "edit", VIP, "--drop", "site", "--yes", "--json")
-        assert edit.code == 1 and "group-in-maintenance" in edit.out + edit.err, edit
-        assert shell(c, "cat /etc/ha.d/haresources") == haresources
+        files = shell(c, "cat /etc/ha.d/haresources /etc/ha.d/hbcore.yaml")
+        for change in (("--drop", "site"), ("--exclusive",)):
+            edit = c.hbctl("node1", "group", "edit", VIP, *change, "--yes", "--json")
+            assert edit.code == 1 and "group-in-maintenance" in edit.out + edit.err, edit
+        assert shell(c, "cat /etc/ha.d/haresources /etc/ha.d/hbcore.yaml") == files
         shell(c, f"{SCRIPT} stop")
         until(lambda: group_status(c, "node2")["reasons"][0]["code"] == "maintenance-partly-running", 30)
         assert c.run("node1", SCRIPT, "status").code == 3
