@@ -420,7 +420,7 @@ def prepare(
                 )
         old_groups = _parse_groups(before)
         # hbcored would refuse to load these changes (`reconfiguration.find_frozen_change`), so do not save them.
-        toggled = _list_exclusive_groups(before) ^ _list_exclusive_groups(after)
+        toggled = _find_exclusive_groups(parse_draft(before)) ^ _find_exclusive_groups(parse_draft(after))
         rollout.require_managed(
             [name for name in rollout.groups if name in toggled or old_groups.get(name) != new_groups.get(name)]
         )
@@ -437,7 +437,7 @@ def _require_no_lockout(rollout: Rollout, new_config: ClusterConfig) -> None:
 
     From then on, the owner's writes would fail until it has registered a key of its own.
     """
-    exclusive_after = {group.name for group in new_config.groups if group.exclusive}
+    exclusive_after = _find_exclusive_groups(new_config)
     for group in rollout.groups.values():
         is_exclusive = group.exclusive or group.name in exclusive_after
         if is_exclusive and group.node and (others := new_config.storage_fenced_nodes - {group.node}):
@@ -500,8 +500,8 @@ def _compute_signature(resources: Mapping[str, Resource]) -> tuple[object, ...]:
     return tuple((resource.agent, resource.kind, resource.args, resource.address) for resource in resources.values())
 
 
-def _list_exclusive_groups(files: FileContents) -> set[str]:
-    return {group.name for group in parse_draft(files).groups if group.exclusive}
+def _find_exclusive_groups(config: ClusterConfig) -> set[str]:
+    return {group.name for group in config.groups if group.exclusive}
 
 
 def _parse_groups(files: FileContents) -> dict[str, dict[str, Resource]]:
