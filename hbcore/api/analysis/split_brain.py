@@ -117,7 +117,7 @@ def build_node_view(status: ClusterStatus, received_at: float, interval_s: float
 
 
 def _is_active(group: GroupStatus, node: str) -> bool:
-    """True if the group may be running on the node. In maintenance, the states of its resources are used."""
+    """True if the group may be running on the node. In maintenance mode, this is derived from its resources."""
     if group.state == "maintenance":
         return any(resource.node == node and resource.state != "stopped" for resource in group.resources)
     return group.state in ACTIVE_STATES

@@ -198,15 +198,15 @@ def recommend_survivor(views: Sequence[NodeView], contradictions: Sequence[Contr
     partitions = find_partitions(views, contradictions)
     if partitions and partitions[0].has_majority:
         majority = {view.node for view in views if _has_majority(view)}
-        # Only a node that is cut off from one without quorum qualifies: any other may be off, with an outdated status.
+        # A lost node's last status still reports quorum, so require a confirmed conflict with a node that lacks quorum.
         candidates = [
             view for view in views if view.node in majority and _find_opponents(view.node, contradictions) - majority
         ]
+        reason = format_message("split-keep-majority", node=", ".join(sorted(majority)))
         if candidates:
-            survivor = min(candidates, key=lambda view: (not _runs_exclusive_group(view, views), view.node)).node
-            return survivor, format_message("split-keep-majority", node=", ".join(sorted(majority)))
+            return min(candidates, key=lambda view: (not _runs_exclusive_group(view, views), view.node)).node, reason
         if not nodes:
-            return min(majority), format_message("split-keep-majority", node=", ".join(sorted(majority)))
+            return min(majority), reason
     elif partitions and partitions[0].votes:
         return partitions[0].nodes[0], format_message("split-keep-no-quorum")
     connectivity = {
@@ -321,8 +321,9 @@ def _find_opponents(node: str, contradictions: Iterable[Contradiction]) -> set[s
 def _select_victim(survivor: str, views: Sequence[NodeView], confirmed: Sequence[Contradiction]) -> str:
     """Return the node to stop so that `survivor` can continue. `confirmed` has the most serious conflict first.
 
-    If a group runs twice, it is one of the two owners; otherwise a node that is cut off from the survivor. Of several
-    candidates, a node without quorum is stopped first, and then the one whose loss matters least.
+    If a group is active on two nodes, the candidates are those nodes. Otherwise they are the nodes that cannot reach
+    the survivor. A node without quorum is preferred, then one without exclusive groups, then the one with the fewest
+    active groups.
     """
     worst = confirmed[0]
     opponents = _find_opponents(survivor, confirmed) if worst.kind == "cut" else set()

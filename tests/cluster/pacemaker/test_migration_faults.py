@@ -150,7 +150,7 @@ def boot_again(c: MigrationCluster, victim: Container) -> None:
     (survivor,) = (node for node in c.nodes if node is not victim)
     count = len(c.rack.resets)
     is_hbcored_in_control = "hbcored" in list_units(survivor, "active") and not is_frozen(survivor)
-    # Check again: if hbcored stopped meanwhile, `is_frozen` queried Pacemaker and returned False.
+    # Recheck the unit, because `is_frozen` returns False if hbcored stops between the two queries.
     is_hbcored_in_control = is_hbcored_in_control and "hbcored" in list_units(survivor, "active")
     if can_pacemaker_act(survivor) or (is_hbcored_in_control and victim is c.node1):
         try:

@@ -352,6 +352,6 @@ def test_15_properties_defaults_and_node_attributes_are_set(c: SampleCluster, tm
     open_form(tmux, "e", "resource-stickiness")
     submit(tmux, {"resource-stickiness": "1"}, "move app node1 → node2")
     assert c.read_values("rsc_defaults") == {"resource-stickiness": "1"} and c.locate("web") == ["node2"]
-    tmux.press("Home")  # the edited row has moved up, and the view may have followed it only as far as needed
+    tmux.press("Home")  # after the edit, the first rows may be scrolled out of view
     act(tmux, "no-quorum-policy", "DC")
     assert c.read_mon("summary/cluster_options[@no-quorum-policy='stop']")

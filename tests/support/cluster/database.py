@@ -27,7 +27,7 @@ class Topology(NamedTuple):
 
 
 PAIR = Topology("two nodes", ("node1", "node2"))
-PAIR_WITH_WITNESS = Topology("two and a witness", ("node1", "node2"), ("node3",))
+PAIR_WITH_WITNESS = Topology("two nodes and a witness", ("node1", "node2"), ("node3",))
 THREE_NODES = Topology("three nodes", ("node1", "node2", "node3"))
 TOPOLOGIES = (PAIR, PAIR_WITH_WITNESS, THREE_NODES)
 
