@@ -247,6 +247,9 @@ class ResourcePolicy(Struct, frozen=True):
     restarts: int = 3  # in-place restarts allowed within `failure_timeout_ns`; the next failure moves the group
     failure_timeout_ns: int = 600 * SECOND  # how long a failure counts
     on_fail: OnFail = OnFail.RESTART
+    settle_ns: int = 10 * SECOND  # how long after a successful start the status may still say "stopped"
+    has_status: bool = True  # False for a script without a status action, which is then never probed or monitored
+    per_node: bool = False  # every node may run its own instance, so several exclusive groups may contain it
 
 
 DEFAULT_RESOURCE_POLICY = ResourcePolicy()
@@ -487,6 +490,9 @@ def _resource_settings(resource: Resource) -> dict[str, object]:
         "max-restarts": policy.restarts,
         "failure-timeout-ns": policy.failure_timeout_ns,
         "on-fail": policy.on_fail.value,
+        "settle-ns": policy.settle_ns,
+        "has-status": policy.has_status,
+        "per-node": policy.per_node,
         **_omit_empty({"check": resource.check and _check_settings(resource.check), "secret-files": resource.secrets}),
     }
 
