@@ -570,6 +570,8 @@ class GroupWizard(ModalScreen[None]):
     async def replace_service(self, service: WizardResource, choice: WizardResource) -> None:
         """Give a resource another agent, and keep its check and policy."""
         settings = {key: value for key, value in service.values.items() if not key.startswith(ARGUMENT)}
+        for key in ("policy.has_status", "policy.per_node"):  # they describe the previous agent
+            settings.pop(key, None)
         service.kind, service.agent, service.values = choice.kind, choice.agent, settings | choice.values
         service.problems = None
         if self.catalog.can_promote and self.catalog.needs_promotion(choice.program) and len(self.draft.resources) == 1:

@@ -13,7 +13,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.config import exclusivity, members, timing
-from hbcore.config.mounts import CLUSTER_FILE_SYSTEMS, to_device_path
+from hbcore.config.mounts import CLUSTER_FILE_SYSTEMS, mounts_block_device, to_device_path
 from hbcore.config.parsers.constraints import apply_constraints
 from hbcore.config.parsers.ha_cf import HaCf
 from hbcore.config.parsers.haresources import GroupLine, format_resource
@@ -260,7 +260,16 @@ def _apply_policies(group: GroupLine, options: GroupOptions, report: ProblemRepo
         else:
             check = entry.check and replace(entry.check, name=entry.check.name or resource.name)
             resources[resource.name] = replace(resource, policy=entry.policy, check=check)
+            _check_declarations(resources[resource.name], entry.line, report)
     return tuple(resources.values())
+
+
+def _check_declarations(resource: Resource, line: int, report: ProblemReport) -> None:
+    """Reject `has_status: false` and `per_node: true` for the kinds of resource of which they cannot be true."""
+    if not resource.policy.has_status and not resource.may_be_script:
+        report.error(line, "has-status-not-script", resource=resource.name)
+    if resource.policy.per_node and (resource.drbd_resource or mounts_block_device(resource)):
+        report.error(line, "per-node-storage", resource=resource.name)
 
 
 def _check_local_node(parsed: ParsedFiles, local_node: str | None, report: ProblemReport) -> None:

@@ -9,9 +9,10 @@ from collections.abc import Iterable, Iterator
 
 from msgspec import Struct
 
-from hbcore.model.config import GroupDef
+from hbcore.model.config import GroupDef, Resource
 
 CLUSTER_FILE_SYSTEMS = ("gfs2", "ocfs2")  # several nodes may mount these at the same time
+_DEVICELESS_FILE_SYSTEMS = ("tmpfs", "ramfs", "overlay", "none", "glusterfs", "ceph", "9p", "virtiofs")
 DISK_DIR_BY_TAG = {"UUID": "by-uuid", "LABEL": "by-label", "PARTUUID": "by-partuuid", "PARTLABEL": "by-partlabel"}
 
 
@@ -43,6 +44,18 @@ def iter_mounts(groups: Iterable[GroupDef]) -> Iterator[Mount]:
         for resource in group.resources:
             if (parts := resource.filesystem) is not None:
                 yield Mount(group, *parts)
+
+
+def mounts_block_device(resource: Resource) -> bool:
+    """True for a Filesystem resource on a disk or a disk image, as opposed to a share, a bind mount or memory."""
+    if resource.filesystem is None:
+        return False
+    device, _, fstype = resource.filesystem
+    if is_network_share(device) or not {"bind", "rbind"}.isdisjoint(resource.mount_options):
+        return False
+    if to_device_path(device).startswith("/dev/"):
+        return True
+    return fstype not in _DEVICELESS_FILE_SYSTEMS and not fstype.startswith("fuse.")
 
 
 def is_network_share(device: str) -> bool:

@@ -318,18 +318,30 @@ class Resource(Struct, frozen=True):
         """The device, directory and type of a Filesystem resource, "" where omitted. None for other resources."""
         if self.kind.rpartition(":")[2] != "Filesystem":
             return None
-        parameters = ("device", "directory", "fstype")  # in the order of the positional arguments
-        if self.agent == "script" and self.args:
-            named = dict(zip(parameters, self.args, strict=False))
-        else:
-            named = dict(arg.split("=", 1) for arg in self.args if "=" in arg)
-        device, directory, fstype = (named.get(name, "") for name in parameters)
-        return device, directory, fstype
+        named = self.parameters
+        return named.get("device", ""), named.get("directory", ""), named.get("fstype", "")
+
+    @property
+    def mount_options(self) -> list[str]:
+        """The options that a Filesystem resource passes to mount(8)."""
+        return self.parameters.get("options", "").split(",")
+
+    @property
+    def parameters(self) -> dict[str, str]:
+        """The NAME=VALUE arguments, or the positional arguments of a heartbeat wrapper under their OCF names."""
+        if self.agent == "script" and self.kind in WRAPPER_PARAMETERS:
+            return dict(zip(WRAPPER_PARAMETERS[self.kind], self.args, strict=False))
+        return dict(arg.split("=", 1) for arg in self.args if "=" in arg)
 
     @property
     def drbd_resource(self) -> str:
         """The name of the DRBD resource that `drbddisk::NAME` promotes; "" for other resources."""
         return self.args[0] if self.agent == "script" and self.kind == DRBD_AGENT and self.args else ""
+
+    @property
+    def may_be_script(self) -> bool:
+        """True if its agent is looked up in resource.d or init.d. A host may resolve a plain name to another agent."""
+        return self.agent in ("script", "lsb") and not self.drbd_resource
 
     @property
     def key(self) -> str:

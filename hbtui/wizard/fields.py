@@ -206,6 +206,8 @@ def build_resource_fields(
     settings = [*(_build_check_fields(kind, CHECK) if has_checks else ()), *_build_resource_policy_fields()]
     if has_meta:
         settings += _build_pacemaker_fields(resource)
+    elif resource.kind in ("service", "agent"):
+        settings += _build_hbcored_fields(resource)
     if resource.kind not in ("service", "agent"):
         settings = [replace(field, advanced=True) for field in settings]
     return [*(f for f in arguments if not f.advanced), *settings, *(f for f in arguments if f.advanced)]
@@ -286,6 +288,22 @@ def _build_resource_policy_fields() -> list[FormField]:
         FormField("policy.status", "Monitor timeout", help="By default, at least what the agent recommends."),
     )
     return fields + [replace(field, hint="default", advanced=True, validate=validate_duration) for field in durations]
+
+
+def _build_hbcored_fields(resource: WizardResource) -> list[FormField]:
+    """Return the settings of a service that Pacemaker does not have."""
+    fields = [
+        FormField("policy.settle", "Settle time", hint="10s", validate=validate_duration,
+                  help="How long its status may still say stopped after a start."),
+        FormField("policy.per_node", "Per node", kind="choice", choices=(("", _("no")), ("true", _("yes"))),
+                  help="Whether every node may run its own instance. Never for a service with shared data."),
+    ]  # fmt: skip
+    if resource.kind == "service":
+        fields.append(
+            FormField("policy.has_status", "Has status", kind="choice", choices=(("", _("yes")), ("false", _("no"))),
+                      help="A script without a status action is never probed or monitored.")
+        )  # fmt: skip
+    return [replace(field, advanced=True) for field in fields]
 
 
 def _build_pacemaker_fields(resource: WizardResource) -> list[FormField]:

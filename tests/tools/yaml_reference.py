@@ -296,6 +296,8 @@ def _render_policy_table(policy: ResourcePolicy) -> str:
         "start": "The timeout of the `start` operation",
         "stop": "The timeout of the `stop` operation",
         "status": "The timeout of the `status` operation",
+        "settle": "How long `status` may still say stopped after a successful `start`. After that, the start has "
+        "failed",
         "failure_timeout": "How long a failure counts",
     }
     rows = {
@@ -306,6 +308,18 @@ def _render_policy_table(policy: ResourcePolicy) -> str:
             "The number of restarts in place within `failure_timeout`",
         ),
         "on_fail": (_format_literals(hbcore_yaml.ON_FAIL_CHOICES), f"`{policy.on_fail}`", "The reaction to a failure"),
+        "has_status": (
+            "`true`, `false`",
+            "`true`",
+            "`false` declares that a script in `resource.d` or `init.d` has no `status` action. It is never probed or "
+            "monitored, and counts as running from its start to its stop. This is the risk `no-status`",
+        ),
+        "per_node": (
+            "`true`, `false`",
+            "`false`",
+            "`true` declares that every node may run its own instance. Several exclusive groups may contain the "
+            "service if each declares this. Not for addresses, file systems on block devices, or DRBD",
+        ),
         "check": (
             "name or definition",
             NO_DEFAULT,

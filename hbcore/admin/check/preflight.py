@@ -314,6 +314,7 @@ def _check_agents(
                 scripts[resource.kind] = agent.path
                 check_agent(agent, resource, group.location.line, findings)
                 _check_start_timeout(agent, resource, group, findings)
+                _check_status_action(agent, resource, group, findings)
                 promotable.check_promotion(agent, resource, group.location.line, findings)
             elif resource.kind not in missing_kinds and (check_host or (resource.agent == "script" and agent.path)):
                 missing_kinds.add(resource.kind)
@@ -347,6 +348,13 @@ def _check_start_timeout(agent: ResolvedAgent, resource: Resource, group: GroupD
                 group=group.display_name,
                 resource=resource.name,
             )
+
+
+def _check_status_action(agent: ResolvedAgent, resource: Resource, group: GroupDef, findings: ProblemReport) -> None:
+    """Reject `has_status: false` for a plain name that stands for an OCF agent or a load balancer on this host."""
+    is_script = agent.kind in (AgentClass.HEARTBEAT, AgentClass.LSB)
+    if not resource.policy.has_status and resource.may_be_script and not is_script:
+        findings.error(group.location.line, "has-status-not-script", resource=resource.name)
 
 
 def _check_permissions(path: Path, line: int, findings: ProblemReport) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 
+from hbcore.config.parsers.hbcore_yaml import POLICY_FLAG_KEYS, POLICY_TIME_KEYS
 from hbcore.config.syntax.values import format_time
 from hbcore.messages import format_message
 from hbcore.model.config import DEFAULT_RESOURCE_POLICY, GroupDef, OnFail, ResourcePolicy
@@ -21,7 +22,7 @@ def describe_failure_handling(groups: Sequence[GroupDef]) -> list[MessageSpec]:
 
 
 def _get_failure_key(policy: ResourcePolicy) -> Hashable:
-    if not policy.monitor_ns:
+    if not policy.monitor_ns or not policy.has_status:
         return ()
     return (
         policy.monitor_ns,
@@ -37,7 +38,7 @@ def _describe_failure_policy(policy: ResourcePolicy, names: str) -> MessageSpec:
         "restarts": policy.restarts,
         "failure_timeout": format_time(policy.failure_timeout_ns),
     }
-    if not policy.monitor_ns:
+    if not policy.monitor_ns or not policy.has_status:
         return "behavior-service-unmonitored", args
     if policy.on_fail is OnFail.IGNORE:
         return "behavior-service-ignore", args
@@ -96,8 +97,8 @@ def list_custom_settings(group: GroupDef) -> Iterator[tuple[str, str]]:
 
 def _list_settings(policy: ResourcePolicy) -> Iterator[tuple[str, str, str]]:
     """Yield each setting's name in hbcore.yaml, its value and its default."""
-    for name in ("monitor", "start", "stop", "status", "failure_timeout"):
+    for name in POLICY_TIME_KEYS:
         value_ns, default_ns = getattr(policy, f"{name}_ns"), getattr(DEFAULT_RESOURCE_POLICY, f"{name}_ns")
         yield name, format_time(value_ns) if value_ns else "never", format_time(default_ns)
-    yield "restarts", str(policy.restarts), str(DEFAULT_RESOURCE_POLICY.restarts)
-    yield "on_fail", str(policy.on_fail), str(DEFAULT_RESOURCE_POLICY.on_fail)
+    for name in ("restarts", "on_fail", *POLICY_FLAG_KEYS):
+        yield name, str(getattr(policy, name)).lower(), str(getattr(DEFAULT_RESOURCE_POLICY, name)).lower()

@@ -15,7 +15,7 @@ from hbcore.admin.export.conversion import Conversion, add_attributes, format_du
 from hbcore.agents import lookup, ocf
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent
-from hbcore.model.config import Address, GroupDef, OnFail, Resource, SourceLocation
+from hbcore.model.config import DEFAULT_RESOURCE_POLICY, Address, GroupDef, OnFail, Resource, SourceLocation
 from hbcore.pacemaker.cib import policies
 from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
 from hbcore.paths import get_config_dir
@@ -74,6 +74,7 @@ def _build_member(conversion: Conversion, group: GroupDef, resource: Resource, p
         ]
         primitive = conversion.build_primitive(resource_id, spec, location, secret_names)
     _apply_policy(primitive, resource)
+    _report_unsupported_policy(conversion, resource, location)
     if resource in group.disabled:
         add_attributes(primitive, "meta_attributes", {"target-role": "Stopped"})
     if resource.check is not None:
@@ -162,6 +163,15 @@ def _uses_instance_name(agent: ResolvedAgent) -> bool:
         with contextlib.suppress(OSError):  # a missing agent has been reported
             return b"RESOURCE_INSTANCE" in agent.path.read_bytes()
     return False
+
+
+def _report_unsupported_policy(conversion: Conversion, resource: Resource, location: SourceLocation) -> None:
+    if not resource.policy.has_status:
+        conversion.error(location, "export-no-status", resource=resource.name)
+    if resource.policy.per_node:
+        conversion.error(location, "export-per-node", resource=resource.name)
+    if resource.policy.settle_ns > DEFAULT_RESOURCE_POLICY.settle_ns:
+        conversion.warning(location, "export-settle", resource=resource.name)
 
 
 def _apply_policy(primitive: Element, resource: Resource) -> None:

@@ -15,8 +15,9 @@ from hbcore.api.requests.group import EditGroup
 from hbcore.api.requests.resource import META_PREFIX, PolicySettings
 from hbcore.api.schema import ConfigFinding
 from hbcore.config.parsers import hbcore_yaml, params
-from hbcore.config.syntax.values import ParseFailure, format_config_time, parse_int, parse_long_time_ns
+from hbcore.config.syntax.values import ParseFailure, format_config_time, parse_bool, parse_int, parse_long_time_ns
 from hbcore.messages.coded_text import coded
+from hbcore.model.config import DEFAULT_RESOURCE_POLICY
 from hbcore.redact import mask_secrets
 
 Policy = dict[str, str]  # values by key in hbcore.yaml; "" restores the default
@@ -30,6 +31,14 @@ _POLICY_KEYS = {  # by field of `PolicySettings`
     "failure_timeout": "failure_timeout",
     "restarts": "restarts",
     "on_fail": "on_fail",
+    "settle": "settle",
+    "has_status": "has_status",
+    "per_node": "per_node",
+}
+_PACEMAKER_REFUSALS = {  # the message code for each key that only hbcored has
+    "settle": "pcmk-no-settle",
+    "has_status": "pcmk-needs-status",
+    "per_node": "pcmk-no-per-node",
 }
 _PACEMAKER_POLICY_KEYS = {
     "promote_timeout": "promote",
@@ -254,15 +263,27 @@ def _is_pacemaker_key(key: str) -> bool:
 
 def _parse_policy_value(key: str, value: str, option: str, *, is_pacemaker: bool) -> str:
     refuse_pacemaker_options({option: _is_pacemaker_key(key) and not is_pacemaker})
+    if is_pacemaker and key in _PACEMAKER_REFUSALS:
+        raise ControlError(_PACEMAKER_REFUSALS[key], option=option)
     if not value or (key, value) == ("monitor", hbcore_yaml.MONITOR_NEVER) or key.startswith(META_PREFIX):
         return value
     if key == "on_fail":
         if value not in hbcore_yaml.ON_FAIL_CHOICES:
             raise ControlError("option-choice", option=option, allowed=", ".join(hbcore_yaml.ON_FAIL_CHOICES))
         return value
+    if key in hbcore_yaml.POLICY_FLAG_KEYS:
+        flag = parse_bool(value)
+        if isinstance(flag, ParseFailure):
+            raise ControlError("option-choice", option=option, allowed="true, false")
+        return format_policy_flag(key, flag=flag)
     if key == "restarts":
         return str(_require_valid(parse_int(value, 0, hbcore_yaml.MAX_RESTARTS), option))
     return parse_duration(value, option)
+
+
+def format_policy_flag(key: str, *, flag: bool) -> str:
+    """Return "true" or "false" for a boolean key of a policy, or "" if `flag` is its default."""
+    return "" if flag == getattr(DEFAULT_RESOURCE_POLICY, key) else str(flag).lower()
 
 
 def parse_duration(value: str, option: str) -> str:

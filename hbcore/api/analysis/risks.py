@@ -34,6 +34,7 @@ RISK_BY_GAP = {
     "H8": "stale-data",
     "H8-allowed": "stale-data",
     "unfenced": UNFENCED_NODE,
+    "no-status": "no-status",
     "blind": "unanswered-probes",
     "suspended": "ping-unreachable",
     "pcmk-gap-disabled": "fencing-disabled",

@@ -33,6 +33,9 @@ class PolicySettings(OptionSet, frozen=True, kw_only=True):
         on_fail: What a failure causes: "restart", "move" or "ignore".
         restarts: The number of restarts on one node, after which the next failure moves the group.
         failure_timeout: The duration for which a failure counts.
+        settle: The duration after a successful start for which the status may still say "stopped" (hbcored only).
+        has_status: "false" for a script without a status action, which is never probed or monitored (hbcored only).
+        per_node: "true" for a service of which every node may run its own instance (hbcored only).
         promote_timeout: The timeout of the promote operation. This and the following settings require Pacemaker.
         demote_timeout: The timeout of the demote operation.
         promoted_monitor_interval: The duration between status checks of a promoted instance.
@@ -46,6 +49,9 @@ class PolicySettings(OptionSet, frozen=True, kw_only=True):
     on_fail: str | None = None
     restarts: str | None = None
     failure_timeout: str | None = None
+    settle: str | None = None
+    has_status: str | None = None
+    per_node: str | None = None
     promote_timeout: str | None = None
     demote_timeout: str | None = None
     promoted_monitor_interval: str | None = None

@@ -106,8 +106,9 @@ GROUP_KEYS = (
     "hooks",
     "resources",
 )
-POLICY_TIME_KEYS = ("monitor", "start", "stop", "status", "failure_timeout")
-POLICY_KEYS = (*POLICY_TIME_KEYS, "restarts", "on_fail", "check", "params", "disabled")
+POLICY_TIME_KEYS = ("monitor", "start", "stop", "status", "settle", "failure_timeout")
+POLICY_FLAG_KEYS = ("has_status", "per_node")
+POLICY_KEYS = (*POLICY_TIME_KEYS, "restarts", "on_fail", *POLICY_FLAG_KEYS, "check", "params", "disabled")
 RESERVED_KEYS = ("two_node", "no_quorum", "arbiter", "links", "nodes", "ping", "cluster")
 GUARD_CHOICES = tuple(g.value for g in GuardMode)
 FAILBACK_CHOICES = ("auto", "manual", "after 10s")  # "after" accepts any duration
@@ -403,6 +404,10 @@ def _parse_policy(resource: str, node: yaml.Node, definitions: CheckDefinitions,
     on_fail, _ = parse_choice(entries, "on_fail", ON_FAIL_CHOICES, report)
     if on_fail:
         overrides["on_fail"] = OnFail(on_fail)
+    for key in POLICY_FLAG_KEYS:
+        flag, _ = _parse_boolean(entries, key, report)
+        if flag is not None:
+            overrides[key] = flag
     check = definitions.parse_resource_check(entries.get("check"))
     policy = replace(DEFAULT_RESOURCE_POLICY, **overrides)
     disabled = bool(_parse_boolean(entries, "disabled", report)[0])

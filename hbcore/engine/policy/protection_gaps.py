@@ -33,6 +33,8 @@ def find_protection_gaps(state: EngineState, group: Group, key_bits: int, now_ns
         gaps.append(("H8-allowed", ()))
     elif replication.is_unprotected(state, group):
         gaps.append(("H8", ()))
+    if not all(resource.policy.has_status for resource in group.definition.resources):
+        gaps.append(("no-status", ()))
     return gaps
 
 

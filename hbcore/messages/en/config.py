@@ -463,6 +463,9 @@ YAML = {
     "disabled-first": "{resource} is the first resource of {group}, so it cannot be disabled: stop the group instead",
     "policy-on-vip": "{resource} is a virtual IP, which needs no monitor or timeout settings because the kernel "
     "reports changes immediately: remove the line",
+    "has-status-not-script": "{resource} always has a status: remove `has_status: false`, which is only for scripts in "
+    "resource.d and init.d",
+    "per-node-storage": "{resource} is a disk, and using it on two nodes could corrupt it: remove `per_node: true`",
     "policy-monitor-interval": "{resource} cannot be monitored more than once per second: use `monitor: 1` or more, or "
     "`never`",
     "yaml-group-name": "{title} is not a valid group name: use a letter followed by up to 31 letters, digits, `-`, "

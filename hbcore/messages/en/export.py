@@ -25,6 +25,10 @@ REFUSALS = {
     "export-drbd": "DRBD resource {name} relies on hbcored's fence-peer handler, without which stale data could be "
     "promoted: export the configuration without this group, and add it with ocf:linbit:drbd and DRBD's crm-fence-peer "
     "handler",
+    "export-no-status": "{resource} has `has_status: false`, but Pacemaker probes every resource on every node: give "
+    "the script a status action",
+    "export-per-node": "{resource} has `per_node: true`, but Pacemaker stops a resource that it finds on several "
+    "nodes: export the configuration without it, and add it as a clone",
     "export-exclusive-unfenced": "group {group} must never run twice, but without fencing, Pacemaker would start it "
     "as soon as its node is unreachable: add a fence device for each node with `hbctl fence add`",
     "export-unfenced-nodes": "there is no fence device for {nodes}, and Pacemaker recovers nothing until a lost node "
@@ -62,6 +66,8 @@ DIFFERENCES = {
     "export-failback-delay": "Pacemaker cannot delay a failback: group {group} returns as soon as its preferred node "
     "is online",
     "export-group-check": "check {name} has no equivalent: group {group} stays on a node on which it would fail",
+    "export-settle": "`settle` is omitted: Pacemaker monitors {resource} directly after its start action, which must "
+    "therefore wait until the service runs",
     "export-resource-check": "the check of {resource} has no equivalent: only its agent monitors it",
     "export-link-check": "check {name} becomes a clone of ocf:heartbeat:ethmonitor, which needs arping and bc on "
     "every node",

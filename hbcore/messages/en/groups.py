@@ -65,6 +65,11 @@ MESSAGES: dict[str, str] = {
     "help-resource-on-fail": "after a failure, restart it in place (default), move its group, or only report it",
     "help-resource-restarts": "number of restarts on one node before the next failure moves the group",
     "help-resource-failure-timeout": "how long a failure counts toward --restarts",
+    "help-resource-settle": "how long its status may still say stopped after a start (default: 10s; hbcored only)",
+    "help-resource-has-status": "false for a script without a status action: it is never probed or monitored (hbcored "
+    "only)",
+    "help-resource-per-node": "true if every node may run its own instance, so that several exclusive groups may "
+    "contain it (hbcored only)",
     "usage-parameter": "parameter {position} is not written as NAME=VALUE",
     "usage-resource-set": "specify a parameter as NAME=VALUE, or an option such as --monitor-interval",
     "resource-exists": "{group} already has resource {resource}, with other settings or in another position. Use "

@@ -259,6 +259,10 @@ MESSAGES: dict[str, str] = {
     "group add",
     "pcmk-primitive-rename": "{group} is a single resource and cannot be renamed.",
     "pcmk-option": "{option} is not supported with Pacemaker.",
+    "pcmk-no-settle": "{option} requires hbcored. With Pacemaker, the start action must wait until the service runs.",
+    "pcmk-needs-status": "{option} requires hbcored. Pacemaker probes every resource, so a script needs a status "
+    "action.",
+    "pcmk-no-per-node": "{option} requires hbcored. With Pacemaker, give the service its own group with --clone yes.",
     "pcmk-schema-violation": "Rejected by Pacemaker's schema: {reason}",
     "pcmk-address-used": "{ip} is already used by {group}.",
     "pcmk-no-script": "Script {kind} not found in /etc/init.d.",

@@ -15,6 +15,7 @@ MESSAGES: dict[str, str] = {
     "risk-title-weak-key": "weak key",
     "risk-title-stale-data": "DRBD may serve stale data",
     "risk-title-unfenced-node": "node without a fence device",
+    "risk-title-no-status": "script without a status",
     "risk-title-unanswered-probes": "unanswered address probes",
     "risk-title-ping-unreachable": "ping node unreachable",
     "risk-title-fencing-disabled": "fencing disabled",
@@ -34,6 +35,7 @@ MESSAGES: dict[str, str] = {
     "risk-fix-stale-data": "run `hbctl check` on both nodes and add the lines that it prints to DRBD's configuration. "
     "Remove any `stale_data: allow` from hbcore.yaml",
     "risk-fix-unfenced-node": "add a fence device with `hbctl fence add`",
+    "risk-fix-no-status": "give the script a status action, then run `hbctl resource set RESOURCE --has-status true`",
     "risk-fix-fencing-disabled": "add fence devices, then run `pcs property set stonith-enabled=true`",
     "risk-fix-fencing-stopped": "find the cause with `hbctl fence test`",
     "risk-fix-manual-failover": "add a fence device for each node that has none with `hbctl fence add`, and remove "

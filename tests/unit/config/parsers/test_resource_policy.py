@@ -25,6 +25,11 @@ def test_policy_applies_to_its_resource_and_others_keep_defaults() -> None:
     assert mysql == DEFAULT_RESOURCE_POLICY
 
 
+def test_settle_time_and_declarations_are_parsed() -> None:
+    httpd, _ = parse_policies(yaml_with_policy("{settle: 45, has_status: no, per_node: true}"))
+    assert httpd == ResourcePolicy(settle_ns=45 * SECOND, has_status=False, per_node=True)
+
+
 def test_monitor_never_disables_monitoring() -> None:
     assert parse_policies(yaml_with_policy("{monitor: never}"))[0] == ResourcePolicy(monitor_ns=0)
 
@@ -55,6 +60,7 @@ def test_only_a_non_default_policy_changes_the_group_digest() -> None:
         ("{restarts: many}", "many"),
         ("{restarts: 3x}", "restarts must be an integer from 0 to"),
         ("{on_fail: reboot}", "restart, move, ignore"),
+        ("{has_status: maybe}", "true or false"),
         ("{onfail: move}", "on_fail"),
         ("{interval: 10}", "unknown key interval"),
         ("move", "key: value"),
