@@ -14,6 +14,7 @@ from typing import Any
 
 import msgspec
 
+from hbcore import __version__
 from hbcore.api.methods import METHODS, NOTIFICATIONS
 from hbcore.api.requests.base import QueryRequest
 from hbcore.api.requests.registry import load_request_types
@@ -129,13 +130,15 @@ def _find_referenced_types(schemas: list[Any], types: dict[str, Any]) -> set[str
     return names
 
 
-def main(argv: list[str]) -> int:
+def main(argv: list[str], release: str = __version__) -> int:
+    """Print the schema, or write it to the given file. From release 1.0 on, refuse to write a breaking change."""
     text = json.dumps(export_schema(), indent=1, ensure_ascii=False) + "\n"
     if not argv:
         sys.stdout.write(text)
         return 0
     path = Path(argv[0])
-    if path.exists() and (breaking_changes := find_breaking_changes(json.loads(path.read_text()), export_schema())):
+    is_stable = path.exists() and not release.startswith("0.")
+    if is_stable and (breaking_changes := find_breaking_changes(json.loads(path.read_text()), export_schema())):
         sys.stderr.writelines(
             f"{line}\n"
             for line in [

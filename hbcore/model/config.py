@@ -521,7 +521,7 @@ def _omit_empty(settings: dict[str, object]) -> dict[str, object]:
 def _digest(settings: dict[str, object]) -> int:
     """Return the first 32 bits of the SHA-256 of `settings`, encoded as msgpack with sorted keys.
 
-    Heartbeats carry these digests, so the keys and values are part of the protocol. After the first release, include a
+    Heartbeats carry these digests, so the keys and values are part of the protocol. From version 1.0 on, include a
     new setting only if it differs from its default. Otherwise nodes report a mismatch during a rolling upgrade.
     """
     return int.from_bytes(hashlib.sha256(msgpack.encode(settings, order="deterministic")).digest()[:4], "big")

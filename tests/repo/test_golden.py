@@ -52,7 +52,7 @@ def test_format_matches_golden_file(name: str) -> None:
 
 def test_no_stable_name_was_removed() -> None:
     recorded, names = golden_lines(INTERFACES_FILE), interfaces.collect_names()
-    assert interfaces.find_removed(recorded, names) == [], "read docs/reference/stability.md before `make golden`"
+    assert interfaces.find_removed(recorded, names) == [], "before version 1.0, run `make golden`"
     names["hbctl status"].remove("--json")
     assert interfaces.find_removed(recorded, names) == ["hbctl status: --json"]
 

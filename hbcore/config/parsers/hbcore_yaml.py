@@ -242,7 +242,6 @@ def _parse_times(entries: dict[str, yaml.Node], report: ProblemReport) -> dict[s
 def _parse_group(
     name: str, node: yaml.Node, definitions: CheckDefinitions, report: ProblemReport
 ) -> GroupOptions | None:
-    node = _reject_renamed_key(node, "weight", "exclusive", report, {"light": "false"}, "true")
     entries = parse_mapping(node, report, f"group {name}", GROUP_KEYS, ())
     exclusive, exclusive_line = _parse_boolean(entries, "exclusive", report)
     guard, guard_line = parse_choice(entries, "guard", GUARD_CHOICES, report)
@@ -299,23 +298,6 @@ def _parse_group(
         stale_data=StaleData(stale_data or StaleData.CONFIRM),
         stale_data_line=stale_data_line,
     )
-
-
-def _reject_renamed_key(
-    node: yaml.Node, old: str, new: str, report: ProblemReport, new_values: dict[str, str], default: str
-) -> yaml.Node:
-    """Report the key `old` with the line to write instead, and return the mapping `node` without that key.
-
-    The suggested value is the entry of `new_values` for the old value, or else `default`.
-    """
-    if not isinstance(node, yaml.MappingNode):
-        return node
-    for key, value in node.value:
-        if key.value == old:
-            word = value.value if isinstance(value, yaml.ScalarNode) else ""
-            report.error(get_line(key), "yaml-key-renamed", key=old, new=new, value=new_values.get(word, default))
-    kept = [(key, value) for key, value in node.value if key.value != old]
-    return yaml.MappingNode(node.tag, kept, node.start_mark, node.end_mark)
 
 
 def _parse_boolean(entries: dict[str, yaml.Node], key: str, report: ProblemReport) -> tuple[bool | None, int]:
@@ -382,7 +364,6 @@ def _parse_node_list(entries: dict[str, yaml.Node], key: str, report: ProblemRep
 
 
 def _parse_policy(resource: str, node: yaml.Node, definitions: CheckDefinitions, report: ProblemReport) -> PolicyEntry:
-    node = _reject_renamed_key(node, "forget", "failure_timeout", report, {}, "SECONDS")
     entries = parse_mapping(node, report, f"resource {resource}", POLICY_KEYS, ())
     overrides: dict[str, Any] = {}
     monitor = entries.get("monitor")

@@ -415,7 +415,6 @@ YAML = {
     "yaml-key-duplicate": "{key} appears twice in {section}: remove one",
     "yaml-key-unsupported": "{key} in {section} is not supported in this version: remove it",
     "yaml-key-unknown": "unknown key {key} in {section}; did you mean {closest}?",
-    "yaml-key-renamed": "{key} has been replaced by {new}: use `{new}: {value}`",
     "yaml-not-boolean": "{key} must be true or false",
     "yaml-choice": "{key} cannot be {value}; did you mean {closest}? Valid values: {allowed}",
     "yaml-not-node-list": "{key} takes a list of nodes: use `{suggestion}`",

@@ -1,4 +1,4 @@
-"""Rolling upgrades and downgrades between the latest tag (HEAD until there is one) and the working tree.
+"""Rolling upgrades and downgrades between the latest tag since 1.0 (HEAD until there is one) and the working tree.
 
 Judged by the client and by a capture on the switch.
 """
@@ -69,8 +69,8 @@ def git(*arguments: str) -> str:
 
 @contextmanager
 def installed(hosts: Iterable[str]) -> Iterator[Releases]:
-    """Install the latest tag, or HEAD while there is none, in a folder that the lab's nodes can read."""
-    former = git("describe", "--tags", "--abbrev=0") or git("rev-parse", "HEAD")
+    """Install the latest tag since 1.0, or HEAD while there is none, in a folder that the lab's nodes can read."""
+    former = git("describe", "--tags", "--abbrev=0", "--exclude=v0.*") or git("rev-parse", "HEAD")
     if not former:
         pytest.skip("this copy of the source is not a git repository")
     (ROOT / "build").mkdir(exist_ok=True)

@@ -102,17 +102,3 @@ def test_group_failback_setting_decides_when_auto_failback_is_off(said: str, fai
     )
     assert config.has_auto_failback(config.groups[0]) is failback
     assert config.groups[0].failback_delay_ns == delay_s * SECOND
-
-
-@pytest.mark.parametrize(
-    ("options", "line", "replacement"),
-    [
-        ("weight: light", 4, "`exclusive: false`"),
-        ("weight: heavy", 4, "`exclusive: true`"),
-        ("weight: [light]", 4, "`exclusive: true`"),
-        ("resources:\n      httpd: {forget: 60}", 5, "`failure_timeout: SECONDS`"),
-    ],
-)
-def test_renamed_key_is_rejected_with_its_replacement(options: str, line: int, replacement: str) -> None:
-    (text,) = config_errors("", f"groups:\n  10.0.0.1:\n    {options}\n")
-    assert text.startswith(f"hbcore.yaml:{line}: error: ") and replacement in text, text
