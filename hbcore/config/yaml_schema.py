@@ -114,7 +114,7 @@ def _build_resource() -> Schema:
         **times,
         restarts=_integer(0, hbcore_yaml.MAX_RESTARTS),
         on_fail=_choice(hbcore_yaml.ON_FAIL_CHOICES),
-        **dict.fromkeys(hbcore_yaml.POLICY_FLAG_KEYS, _boolean()),
+        **dict.fromkeys(hbcore_yaml.POLICY_FLAGS, _boolean()),
         check={"anyOf": [_NULL, _SCALAR, _ref("check")]},
         params=_mapping(_SCALAR, params.PARAMETER_NAME),
         disabled=_boolean(),

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 
-from hbcore.config.parsers.hbcore_yaml import POLICY_FLAG_KEYS, POLICY_TIME_KEYS
+from hbcore.config.parsers.hbcore_yaml import POLICY_FLAGS, POLICY_TIME_KEYS
 from hbcore.config.syntax.values import format_time
 from hbcore.messages import format_message
 from hbcore.model.config import DEFAULT_RESOURCE_POLICY, GroupDef, OnFail, ResourcePolicy
@@ -100,5 +100,5 @@ def _list_settings(policy: ResourcePolicy) -> Iterator[tuple[str, str, str]]:
     for name in POLICY_TIME_KEYS:
         value_ns, default_ns = getattr(policy, f"{name}_ns"), getattr(DEFAULT_RESOURCE_POLICY, f"{name}_ns")
         yield name, format_time(value_ns) if value_ns else "never", format_time(default_ns)
-    for name in ("restarts", "on_fail", *POLICY_FLAG_KEYS):
+    for name in ("restarts", "on_fail", *POLICY_FLAGS):
         yield name, str(getattr(policy, name)).lower(), str(getattr(DEFAULT_RESOURCE_POLICY, name)).lower()

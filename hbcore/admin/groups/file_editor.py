@@ -210,7 +210,7 @@ class GroupFileEditor:
             return ResourceConfigInfo(name=resource.name)
         data = group_data.get("resources", {}).get(entry.resource, {})
         policy = {key: value for key, value in data.items() if key not in ("check", "params", "disabled")}
-        for key in policy.keys() & hbcore_yaml.POLICY_FLAG_KEYS:  # a boolean has several spellings
+        for key in policy.keys() & hbcore_yaml.POLICY_FLAGS:  # a boolean has several spellings
             policy[key] = settings.format_policy_flag(key, flag=getattr(entry.policy, key))
         return ResourceConfigInfo(
             name=resource.name,

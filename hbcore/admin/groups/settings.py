@@ -271,7 +271,7 @@ def _parse_policy_value(key: str, value: str, option: str, *, is_pacemaker: bool
         if value not in hbcore_yaml.ON_FAIL_CHOICES:
             raise ControlError("option-choice", option=option, allowed=", ".join(hbcore_yaml.ON_FAIL_CHOICES))
         return value
-    if key in hbcore_yaml.POLICY_FLAG_KEYS:
+    if key in hbcore_yaml.POLICY_FLAGS:
         flag = parse_bool(value)
         if isinstance(flag, ParseFailure):
             raise ControlError("option-choice", option=option, allowed="true, false")

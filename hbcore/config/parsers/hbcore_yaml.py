@@ -107,8 +107,8 @@ GROUP_KEYS = (
     "resources",
 )
 POLICY_TIME_KEYS = ("monitor", "start", "stop", "status", "settle", "failure_timeout")
-POLICY_FLAG_KEYS = ("has_status", "per_node")
-POLICY_KEYS = (*POLICY_TIME_KEYS, "restarts", "on_fail", *POLICY_FLAG_KEYS, "check", "params", "disabled")
+POLICY_FLAGS = ("has_status", "per_node")
+POLICY_KEYS = (*POLICY_TIME_KEYS, "restarts", "on_fail", *POLICY_FLAGS, "check", "params", "disabled")
 RESERVED_KEYS = ("two_node", "no_quorum", "arbiter", "links", "nodes", "ping", "cluster")
 GUARD_CHOICES = tuple(g.value for g in GuardMode)
 FAILBACK_CHOICES = ("auto", "manual", "after 10s")  # "after" accepts any duration
@@ -385,7 +385,7 @@ def _parse_policy(resource: str, node: yaml.Node, definitions: CheckDefinitions,
     on_fail, _ = parse_choice(entries, "on_fail", ON_FAIL_CHOICES, report)
     if on_fail:
         overrides["on_fail"] = OnFail(on_fail)
-    for key in POLICY_FLAG_KEYS:
+    for key in POLICY_FLAGS:
         flag, _ = _parse_boolean(entries, key, report)
         if flag is not None:
             overrides[key] = flag
