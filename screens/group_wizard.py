@@ -644,14 +644,10 @@ class GroupWizard(ModalScreen[None]):
         self.paint()
 
     def find_problems(self, page: Page) -> Problems:
-        """Return the nodes' findings for a page, with what their inventories say about its service."""
+        """Return the nodes' findings for a page."""
         if not isinstance(page, WizardResource):
             return self.draft.problems
-        problems = page.problems or Problems()
-        if nodes := self.catalog.list_nodes_starting(page.program):
-            text = format_message("tui-wizard-starts-at-boot", nodes=self.model.shorten_names(", ".join(nodes)))
-            return Problems(problems.errors, {SERVICE_KEY: text} | problems.warnings)
-        return problems
+        return page.problems or Problems()
 
     def show_problems(self) -> None:
         """Show the findings beside their fields, and errors in values that have been entered."""

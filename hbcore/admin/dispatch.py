@@ -97,11 +97,13 @@ class ChangePlan(msgspec.Struct, frozen=True):
         apply: Makes the change and waits for it to take effect, reporting progress through its argument. It is called
             only if the preview has changes and no errors, and raises `ControlError` on failure.
         base_changed_code: The message code of the refusal if the confirmed preview had another `base`.
+        running_on: The nodes on which the resources that it adds already run, the best one to keep them first.
     """
 
     preview: DraftResult
     apply: Callable[[ProgressCallback], ApplyResult]
     base_changed_code: str = "review-changed"
+    running_on: Sequence[str] = ()
 
     def add_findings(self, findings: Sequence[ConfigFinding]) -> ChangePlan:
         """Return this plan with further findings, which concern all nodes."""

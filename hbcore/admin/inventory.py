@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from hbcore.admin.check.promotable import requires_promotion
+from hbcore.admin.check.units import format_unit_spec
 from hbcore.admin.doctor.collect import capture_output
 from hbcore.agents import metadata, ocf
 from hbcore.agents.lookup import INIT_DIR, UNIT_DIRS
@@ -22,7 +23,11 @@ from hbcore.config.parsers.haresources import OCF_ADDRESS_AGENTS
 from hbcore.drbd import tools as drbd_tools
 from hbcore.drbd.config import list_resources
 from hbcore.host.procfs import ROOT, list_directory
-from hbcore.host.services import is_enabled_at_boot
+from hbcore.host.services import (
+    has_systemd,
+    list_loaded_instances,
+    query_units,
+)
 
 LSBLK_COLUMNS = ("path", "fstype", "label", "uuid", "size", "mountpoint")  # see lsblk(8)
 MAX_DISKS = 500
@@ -62,17 +67,31 @@ def list_services(config_dir: Path, root: Path = ROOT) -> Iterator[ServiceInfo]:
     """
     for name in filter(_is_valid_in_haresources, iter_executables(config_dir / "resource.d")):
         yield ServiceInfo(name=name, summary=metadata.read_summary(config_dir / "resource.d" / name))
-    has_systemd = (root / "run/systemd/system").is_dir()  # sd_booted(3)
-    if has_systemd:
-        paths = (path for unit_dir in reversed(UNIT_DIRS) for path in list_directory(root / str(unit_dir).lstrip("/")))
-        files = {path.name: path for path in paths if path.name.endswith(".service") and "@" not in path.name}
-    else:
-        init_dir = root / str(INIT_DIR).lstrip("/")
-        files = {name: init_dir / name for name in iter_executables(init_dir)}
-    for name in sorted(filter(_is_valid_in_haresources, files))[:MAX_DIR_ENTRIES]:
-        spec = f"systemd:{name.removesuffix('.service')}" if has_systemd else name
-        is_enabled = is_enabled_at_boot(name, root, has_systemd)
-        yield ServiceInfo(name=spec, enabled_at_boot=is_enabled, summary=metadata.read_summary(files[name]))
+    if has_systemd(root):
+        yield from _list_units(root)
+        return
+    init_dir = root / str(INIT_DIR).lstrip("/")
+    for name in sorted(filter(_is_valid_in_haresources, iter_executables(init_dir))):
+        yield ServiceInfo(name=name, summary=metadata.read_summary(init_dir / name))
+
+
+def _list_units(root: Path) -> Iterator[ServiceInfo]:
+    """Yield the services that have a unit file, and the instances of templates.
+
+    Loading every unit would take seconds, so only those beside a template are tested for being wrappers. Any other
+    wrapper is refused when it is validated.
+    """
+    paths = (path for unit_dir in reversed(UNIT_DIRS) for path in list_directory(root / str(unit_dir).lstrip("/")))
+    files = {path.name: path for path in paths if path.name.endswith(".service")}
+    units = query_units(name for name in files if name.replace(".service", "@.service") in files)
+    units |= query_units([*list_loaded_instances(), *(name for unit in units.values() for name in unit.instances)])
+    names = {*units, *(name for name in files if "@." not in name)}
+    for name in sorted(filter(_is_valid_in_haresources, names))[:MAX_DIR_ENTRIES]:
+        spec = format_unit_spec(name)
+        if unit := units.get(name):
+            yield ServiceInfo(name=spec, summary=unit.description, restriction="wrapper" if unit.is_wrapper else "")
+        else:
+            yield ServiceInfo(name=spec, summary=metadata.read_summary(files[name]))
 
 
 def _is_valid_in_haresources(name: str) -> bool:

@@ -18,6 +18,7 @@ from hbcore.admin.check.preflight import format_problems, get_local_node_name, h
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema import ClusterEvent, Message
 from hbcore.host.process import instance_lock
+from hbcore.host.services import has_systemd
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.paths import LOCK_FILE, get_config_dir, get_runtime_dir
@@ -54,11 +55,7 @@ def list_config_errors(config_dir: Path) -> list[str]:
 # -- systemd -----------------------------------------------------------------------------------------------------------
 
 
-def has_systemd() -> bool:
-    return Path("/run/systemd/system").is_dir()  # sd_booted(3)
-
-
-def run_command(*argv: str) -> str:
+def run_command(*argv: str, timeout_s: float = COMMAND_TIMEOUT_S) -> str:
     """Run a system administration command and return its output. Raises ControlError if it fails."""
     environment = {**os.environ, "PATH": f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/sbin"}
     try:
@@ -68,7 +65,7 @@ def run_command(*argv: str) -> str:
             capture_output=True,
             errors="replace",
             env=environment,
-            timeout=COMMAND_TIMEOUT_S,
+            timeout=timeout_s,
             check=False,
         )
     except (OSError, subprocess.TimeoutExpired) as error:

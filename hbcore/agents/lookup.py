@@ -11,7 +11,7 @@ unit. Nothing is ever executed here.
 from __future__ import annotations
 
 import difflib
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
 from msgspec import Struct
@@ -19,7 +19,7 @@ from msgspec import Struct
 from hbcore.agents import ocf
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.search_path import check_executable, check_interpreter, iter_executables
-from hbcore.model.config import DRBD_AGENT, Resource
+from hbcore.model.config import DRBD_AGENT, GroupDef, Resource
 
 INIT_DIR = Path("/etc/init.d")
 LDIRECTORD, IPVSADM = "ldirectord", "ipvsadm"
@@ -201,6 +201,34 @@ def _find_systemd_unit(resource: Resource, paths: AgentPaths) -> ResolvedAgent |
                 return ResolvedAgent(AgentClass.SYSTEMD, directory / name, (), unit)
     suggestion = _suggest_unit(unit.rpartition(".")[0].partition("@")[0], paths.unit_dirs)
     return MissingAgent("unit-missing", unit, suggestion=suggestion)
+
+
+def find_unit_name(agent: ResolvedAgent | MissingAgent) -> str:
+    """Return the name of the systemd unit that an agent stands for, or "". The unit need not exist.
+
+    Under systemd, an init script passes its operations to the unit of the same name, also if it is called through a
+    link in `resource.d` (/lib/lsb/init-functions).
+    """
+    if isinstance(agent, MissingAgent):
+        return ""
+    if agent.kind is AgentClass.SYSTEMD:
+        return agent.name
+    if agent.kind is AgentClass.LSB or agent.path.resolve().parent == INIT_DIR.resolve():
+        return f"{agent.path.name.removesuffix('.sh')}.service"
+    return ""
+
+
+def map_units(groups: Iterable[GroupDef], paths: AgentPaths) -> dict[Resource, str]:
+    """Return the result of `find_unit_name` for each resource that has one."""
+    resources = (resource for group in groups for resource in group.resources if resource.address is None)
+    return {resource: name for resource in resources if (name := find_unit_name(find_agent(resource, paths)))}
+
+
+def list_similar_units(resource: Resource) -> list[str]:
+    """Return the names that a unit for the same service as the resource might have."""
+    if resource.agent == "systemd":
+        return [resource.kind]
+    return [f"{name}.service" for name in list_service_names(resource.kind.rpartition(":")[2]) if "/" not in name]
 
 
 def list_drop_ins() -> dict[str, Path]:

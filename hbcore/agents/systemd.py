@@ -39,6 +39,7 @@ Restart=no
 """
 HBCORED_UNIT = "hbcored.service"
 HANG_CONFIRM_S = 0.5  # a process in state D before and after this delay is hung, not just doing disk I/O
+PENDING_POLL_S = 0.2
 MAX_JOB_RESULTS = 64  # results are buffered, because JobRemoved can be processed before the job's path is known
 
 # Errors of GetUnitProcesses that count as "no processes": the unit is not loaded, or systemd is older than 233.
@@ -66,7 +67,8 @@ class SystemdDriver:
             drop_in_dir: The unit directory in which drop-ins are installed.
             run_query: Runs a read-only command and returns its output. It is used to quote a failed unit's journal;
                 None disables that.
-            adopts_units: Install the drop-in of a unit that "status" finds running. False for a health check.
+            adopts_units: "status" waits for a pending unit, and installs the drop-in of a running one. False for a
+                health check.
         """
         self._adopts_units = adopts_units
         self._address, self._drop_in_dir, self._run_query = bus_address, drop_in_dir, run_query
@@ -130,19 +132,37 @@ class SystemdDriver:
         return OperationOutcome.FAILED if outcome is OperationOutcome.RUNNING else outcome, code, args
 
     async def _monitor(self, unit: str) -> UnitResult:
-        """Return the status. A running unit gets the drop-in too, because an adopted one is never started."""
+        """Return the status. A running unit gets the drop-in too, because an adopted one is never started.
+
+        As in Pacemaker, a unit that is starting or stopping is pending, not failed, so this waits for the result.
+        """
         result = await self._status(unit)
-        if self._adopts_units and result[0] is OperationOutcome.RUNNING:
+        if not self._adopts_units:
+            return result
+        while await self._is_pending(unit, result):
+            await asyncio.sleep(PENDING_POLL_S)
+            result = await self._status(unit)
+        if result[0] is OperationOutcome.RUNNING:
             with contextlib.suppress(DBusError):  # a refused reload says nothing about the unit
                 await self._install_drop_in(unit)
         return result
 
-    async def _status(self, unit: str) -> UnitResult:
+    async def _is_pending(self, unit: str, status: UnitResult) -> bool:
+        outcome, code, _ = status
+        if outcome is OperationOutcome.STOPPED:  # at boot, an enabled unit is inactive while its start job waits
+            job_id, _ = await self._read_property(unit, "Job")
+            return bool(job_id)
+        return outcome is OperationOutcome.UNKNOWN and code == "unit-state"
+
+    async def _read_property(self, unit: str, name: str) -> Any:
         (path,) = await self._call(MANAGER_PATH, MANAGER_INTERFACE, "LoadUnit", "s", [unit])
-        (state,) = await self._call(
-            path, "org.freedesktop.DBus.Properties", "Get", "ss", [f"{SYSTEMD_NAME}.Unit", "ActiveState"]
+        (reply,) = await self._call(
+            path, "org.freedesktop.DBus.Properties", "Get", "ss", [f"{SYSTEMD_NAME}.Unit", name]
         )
-        active_state = str(state.value)
+        return reply.value
+
+    async def _status(self, unit: str) -> UnitResult:
+        active_state = str(await self._read_property(unit, "ActiveState"))
         result: UnitResult = (
             exit_status.classify_unit_state(active_state),
             "unit-state",

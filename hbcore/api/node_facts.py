@@ -158,7 +158,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
         files: The digests of the configuration files.
         unknown_owners: The unknown owners of files in the groups' file systems.
         audited: Whether auditd logs every nftables commit, of which hbcored makes 20 per second.
-        unchecked: What could not be inspected: "daemon" or "firewall".
+        unchecked: What could not be inspected: "daemon", "firewall" or "systemd".
     """
 
     node: BoundedText

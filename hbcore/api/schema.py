@@ -1492,14 +1492,12 @@ class ServiceInfo(ApiStruct, frozen=True, kw_only=True):
 
     Attributes:
         name: The service as it would be written in haresources.
-        enabled_at_boot: The service is enabled to start at boot, outside the cluster's control.
         summary: A one-line description; "" if it has none.
-        restriction: Why an OCF agent is unsuitable for a group: "address" if a virtual IP must be written directly
-            instead, or "promotable" if it works only with promotion. Otherwise "".
+        restriction: Why it is unsuitable for a group: "address" if a virtual IP must be written directly instead,
+            "promotable" if it works only with promotion, or "wrapper" if it only starts other units. Otherwise "".
     """
 
     name: str
-    enabled_at_boot: bool = False
     summary: str = ""
     restriction: str = ""
 

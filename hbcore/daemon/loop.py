@@ -44,6 +44,7 @@ from hbcore.daemon.monitors.link_state import PeerLinkMonitor, find_unrelated_li
 from hbcore.daemon.monitors.migration import MigrationMonitor
 from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
 from hbcore.daemon.monitors.secrets import SecretMonitor
+from hbcore.daemon.monitors.units import watch_units
 from hbcore.daemon.reload_log import LoggedState, ReloadLogFilter
 from hbcore.daemon.state_writer import StateWriter
 from hbcore.daemon.tasks import DaemonTasks
@@ -339,6 +340,7 @@ class DaemonLoop:
             self._disk.watch(),
             self._config_worker.watch(self._log),
             self._watch_installation(),
+            self._watch_units(),
             self._mounts.watch(),
             self._secrets.watch(self._peers.fetch_secrets, self._log),
             self._fencer.watch(),
@@ -441,6 +443,12 @@ class DaemonLoop:
         while True:
             self._inputs.install_error = await installation.check_imports()
             await asyncio.sleep(installation.CHECK_INTERVAL_S)
+
+    async def _watch_units(self) -> None:
+        state = self._engine.state
+        if not state.is_witness:
+            async for warnings in watch_units(state.config.groups, AgentPaths(Path(self._hello.config_dir))):
+                self._inputs.unit_warnings = warnings
 
     def _is_communicating(self) -> bool:
         """True once a peer's heartbeat has arrived or initdead has passed, as in the legacy heartbeat daemon."""

@@ -1,31 +1,190 @@
-"""Find out whether a system service is enabled or running, without asking the service manager.
+"""Ask systemd about units: whether they run, and what could start them.
 
-The `root` argument is the directory that contains /etc and /sys.
+The properties come from `systemctl show`, which needs no system bus for root (org.freedesktop.systemd1(5)). Every query
+raises OSError if systemd does not answer. A host without systemd has no units.
 """
 
 from __future__ import annotations
 
-import os
+import errno
+import re
+import shlex
+import subprocess
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 
-from hbcore.host.procfs import list_directory, read_text
+from msgspec import Struct
+
+from hbcore.host.procfs import ROOT
+
+QUERY_TIMEOUT_S = 20.0  # systemd does not answer while it reloads
+_START_COMMANDS = ("ExecStartPre", "ExecStart", "ExecStartPost")
+_REQUIREMENTS = ("Requires", "BindsTo")
+_DEPENDENTS = ("WantedBy", "RequiredBy", "BoundBy", "UpheldBy")
+_STATES = ("Id", "LoadState", "ActiveState", "UnitFileState", "Description")
+_PROPERTIES = (
+    *_STATES,
+    *_START_COMMANDS,
+    *_REQUIREMENTS,
+    *_DEPENDENTS,
+    "ExecStop",
+    "Wants",
+    "ConsistsOf",
+    "TriggeredBy",
+)
+_NO_OP_COMMAND = re.compile(r"\{ path=(\S*/)?true ;")
 
 
-def is_enabled_at_boot(unit: str, root: Path, has_systemd: bool = True) -> bool:
-    """True if the service starts at boot, based on the symlinks from `systemctl enable` or update-rc.d."""
-    if has_systemd:
-        dependency_dirs = (
-            f for f in list_directory(root / "etc/systemd/system") if f.suffix in (".wants", ".requires")
+class SystemdUnit(Struct, frozen=True, kw_only=True):
+    """What systemd knows about a unit.
+
+    Attributes:
+        name: Its primary name, which differs from the requested one for an alias.
+        description: Its Description=.
+        is_active: It is running, starting or stopping.
+        is_enabled: It starts at boot, and `systemctl disable` prevents that.
+        is_wrapper: It runs nothing itself, so its state says nothing about the services that it pulls in.
+        instances: For a wrapper, those services.
+        requirements: The units whose stop would stop it too.
+        dependents: The loaded units that pull it in when they start.
+        triggers: The loaded sockets, timers and path units that activate it.
+    """
+
+    name: str
+    description: str
+    is_active: bool
+    is_enabled: bool
+    is_wrapper: bool
+    instances: tuple[str, ...]
+    requirements: tuple[str, ...]
+    dependents: tuple[str, ...]
+    triggers: tuple[str, ...]
+
+
+class UnitActivation(Struct, frozen=True):
+    """A unit, and the other units through which systemd could start it unasked.
+
+    Attributes:
+        unit: The unit.
+        triggers: Its triggers that are active or enabled.
+        dependents: The enabled services that pull it in at boot, as postgresql.service does with its instances.
+    """
+
+    unit: SystemdUnit
+    triggers: tuple[SystemdUnit, ...]
+    dependents: tuple[SystemdUnit, ...]
+
+
+def has_systemd(root: Path = ROOT) -> bool:
+    return (root / "run/systemd/system").is_dir()  # sd_booted(3)
+
+
+def query_units(names: Iterable[str]) -> dict[str, SystemdUnit]:
+    """Return the units that exist, by the name requested. Templates are skipped, because they have no state."""
+    requested = [name for name in dict.fromkeys(names) if name and "@." not in name]
+    if not requested or not has_systemd():
+        return {}
+    output = _run_systemctl("show", f"--property={','.join(_PROPERTIES)}", "--", *requested)
+    blocks = output.strip().split("\n\n")
+    if len(blocks) != len(requested):
+        raise OSError(errno.EPROTO, "unexpected output", "systemctl")
+    return {name: unit for name, block in zip(requested, blocks, strict=True) if (unit := parse_unit(block))}
+
+
+def query_activations(names: Collection[str]) -> dict[str, UnitActivation]:
+    """Return what could start each of the units that the cluster manages. They may start each other."""
+    units = query_units(names)
+    related = {name for unit in units.values() for name in (*unit.triggers, *_select_services(unit.dependents))}
+    others = query_units(sorted(related - {unit.name for unit in units.values()})).values()
+    return {
+        name: UnitActivation(
+            unit,
+            tuple(other for other in others if other.name in unit.triggers and (other.is_active or other.is_enabled)),
+            tuple(other for other in others if other.name in _select_services(unit.dependents) and other.is_enabled),
         )
-        return any(os.path.lexists(directory / unit) for directory in dependency_dirs)
-    name = unit.removesuffix(".service")
-    return any(True for level in "2345" for _ in (root / f"etc/rc{level}.d").glob(f"S[0-9][0-9]{name}"))
+        for name, unit in units.items()
+    }
 
 
-def is_unit_running(unit: str, root: Path) -> bool:
-    """True if the unit's cgroup contains a process. This does not query systemd."""
-    for hierarchy in ("sys/fs/cgroup", "sys/fs/cgroup/systemd"):
-        cgroup = root / hierarchy / "system.slice" / unit
-        if "populated 1" in read_text(cgroup / "cgroup.events") or read_text(cgroup / "cgroup.procs").strip():
-            return True
-    return False
+def list_loaded_instances() -> list[str]:
+    """Return the instances of service templates that systemd has loaded. They have no unit file of their own."""
+    output = _run_systemctl("list-units", "--all", "--plain", "--full", "--no-legend", "*@*.service")
+    return [line.split()[0] for line in output.splitlines() if line.strip()]
+
+
+def is_enabled_at_boot(*names: str) -> bool:
+    """True if one of these units is enabled."""
+    return any(unit.is_enabled for unit in query_units(names).values())
+
+
+def has_runlevel_link(script: str, root: Path = ROOT) -> bool:
+    """True if SysV init starts the script at boot. `root` contains /etc."""
+    return any(True for level in "2345" for _ in (root / f"etc/rc{level}.d").glob(f"S[0-9][0-9]{script}"))
+
+
+def parse_unit(text: str) -> SystemdUnit | None:
+    """Parse the output of `systemctl show` for one unit. Return None if the unit does not exist."""
+    properties: defaultdict[str, list[str]] = defaultdict(list)
+    for line in text.splitlines():
+        key, _, value = line.partition("=")
+        if value:
+            properties[key].append(value)
+
+    def list_names(*keys: str) -> tuple[str, ...]:
+        return tuple(sorted({name for key in keys for value in properties[key] for name in shlex.split(value)}))
+
+    name, load_state, active_state, file_state, description = ("".join(properties[key]) for key in _STATES)
+    if load_state == "not-found":
+        return None
+    dependents = list_names(*_DEPENDENTS)
+    is_init_script = file_state == "generated" and name.endswith(".service")  # systemd-sysv-generator(8)
+    is_wrapper = load_state == "loaded" and _runs_nothing(name, properties)
+    return SystemdUnit(
+        name=name,
+        description=description,
+        is_active=active_state not in ("inactive", "failed"),
+        is_enabled=file_state == "enabled" or (is_init_script and "multi-user.target" in dependents),
+        is_wrapper=is_wrapper,
+        instances=tuple(_select_services(list_names("Wants", *_REQUIREMENTS))) if is_wrapper else (),
+        requirements=list_names(*_REQUIREMENTS),
+        dependents=dependents,
+        triggers=list_names("TriggeredBy"),
+    )
+
+
+def _runs_nothing(name: str, properties: Mapping[str, list[str]]) -> bool:
+    """True for a target, and for a service whose start command does nothing, unless it exists for its stop command.
+
+    Having no process is not the criterion: nfs-server.service has none, because it starts kernel threads.
+    """
+
+    def has_effect(*keys: str) -> bool:
+        return any(not _NO_OP_COMMAND.match(command) for key in keys for command in properties[key])
+
+    if not name.endswith(".service"):
+        return name.endswith(".target")
+    if has_effect(*_START_COMMANDS):
+        return False
+    return bool(properties["ConsistsOf"]) or not has_effect("ExecStop")
+
+
+def _select_services(names: Iterable[str]) -> Iterator[str]:
+    return (name for name in names if name.endswith(".service"))
+
+
+def _run_systemctl(*args: str) -> str:
+    try:
+        result = subprocess.run(
+            ["systemctl", *args],
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            errors="replace",
+            timeout=QUERY_TIMEOUT_S,
+            check=False,
+        )
+    except subprocess.TimeoutExpired:
+        raise OSError(errno.ETIMEDOUT, "timed out", "systemctl") from None
+    if result.returncode:
+        raise OSError(errno.EIO, " ".join(result.stderr.split()), "systemctl")
+    return result.stdout

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from hbcore.messages.en import (
+    adoption,
     agents,
     alerts,
     api,
@@ -57,6 +58,7 @@ from hbcore.messages.i18n import translate_template
 _CATALOG_MODULES = (
     config,
     engine,
+    adoption,
     agents,
     api,
     cli,

@@ -46,10 +46,6 @@ class ResourceCatalog:
     def list_nodes_without(self, name: str) -> list[str]:
         return [node for node, installed in self._services_by_node.items() if name not in installed]
 
-    def list_nodes_starting(self, name: str) -> list[str]:
-        """Return the nodes that start a service at boot, and would thus run it even without its group."""
-        return [node for node, found in self._services_by_node.items() if name in found and found[name].enabled_at_boot]
-
     def format_availability(self, name: str) -> str:
         """Return where a service is installed. A node that has sent no inventory is never assumed to have it."""
         if missing := self.list_nodes_without(name):

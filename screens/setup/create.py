@@ -93,7 +93,8 @@ def build_service_fields(networks: Sequence[str], services: Sequence[str]) -> li
             return format_message("tui-create-subnet", networks=", ".join(networks))
         return None
 
-    installed = [name for name in COMMON_SERVICES if name in services or f"systemd:{name}" in services]
+    names = dict.fromkeys(service.removeprefix("systemd:") for service in services)
+    installed = [name for common in COMMON_SERVICES for name in names if name.partition("@")[0] == common]
     return [
         FormField("address", "Virtual IP", example=choose_example_address(networks), validate=validate_address,
                   help="An unused address for clients to connect to. It moves with the service."),

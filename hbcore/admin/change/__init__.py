@@ -5,6 +5,9 @@
 calls to the nodes. hbctl uses these modules directly, while the daemon runs them in the helper process
 `hbcore.admin.worker` on behalf of API clients and peers.
 
+`adoption` decides what happens to the existing copies of the services that a change adds, and `adoption_step` does that
+before the change is written.
+
 On a Pacemaker cluster, `hbcore.admin.cib_worker` and `cib` serve the same API methods by patching the CIB.
 
 `reload_keys` makes the local hbcored load a replaced authkeys.

@@ -25,7 +25,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.admin.check import preflight
+from hbcore.admin.check import preflight, units
 from hbcore.admin.check.addresses import find_used_addresses
 from hbcore.admin.check.clones import check_clone_member
 from hbcore.admin.diff import format_diff
@@ -343,6 +343,7 @@ def _check_resource(spec: PrimitiveSpec) -> Sequence[Problem]:
     findings, resource, agent = ProblemReport(""), _spec_to_resource(spec), _find_agent(spec)
     if isinstance(agent, ResolvedAgent) and resource is not None:
         preflight.check_agent(agent, resource, 0, findings)
+        units.check_units([units.ConfiguredAgent(agent, resource, 0)], findings)
     elif isinstance(agent, MissingAgent) and agent.code == "script-missing":
         suggestion = (
             f"systemd:{agent.suggested_unit.removesuffix('.service')}" if agent.suggested_unit else agent.suggestion

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from hbcore.admin.change import changeset
+from hbcore.admin.change.adoption_step import add_adoption
 from hbcore.admin.change.changeset import Changeset
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
@@ -45,12 +46,16 @@ def plan_file_change(
             context.config_dir, context.store, before, files, local_only=context.local_only, ha_cf=change, edited=edited
         )
 
+    def complete(plan: ChangePlan) -> ChangePlan:
+        if draft.rollout is not None:
+            plan = add_adoption(plan, context, draft.rollout, before, after)
+        return plan.add_findings(_check_new_addresses(draft))
+
     draft = prepare(after, ha_cf).add_forecast()
     preview = build_preview(draft, context)
     timing = draft.transition.find_intermediate_timing() if draft.transition else None
-    warnings = _check_new_addresses(draft)
     if timing is None:
-        return ChangePlan(preview, lambda on_progress: _apply(draft, context, on_progress)).add_findings(warnings)
+        return complete(ChangePlan(preview, lambda on_progress: _apply(draft, context, on_progress)))
     editor = SettingsEditor(decode_file(after), decode_file(after, "hbcore.yaml"))
     editor.force_timing(timing.keepalive_ns, timing.deadtime_ns)
     edits = [*(ha_cf.edits if ha_cf else ()), build_sync_edit(editor.ha_cf, TIMERS)]
@@ -62,7 +67,7 @@ def plan_file_change(
         raise ControlError("change-timing-no-path", reason=reason, **timers)
     preview = msgspec.structs.replace(preview, steps=[*preview.steps, make_message("review-timing-steps", **timers)])
     plan = ChangePlan(preview, lambda on_progress: _apply_in_two_steps(first_step, after, context, on_progress))
-    return plan.add_findings(warnings)
+    return complete(plan)
 
 
 def _check_new_addresses(draft: Changeset) -> list[ConfigFinding]:

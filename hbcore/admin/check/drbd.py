@@ -10,7 +10,7 @@ import asyncio
 import os
 import re
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -18,8 +18,11 @@ from hbcore.admin.install.components import is_packaged
 from hbcore.config.mounts import iter_mounts, to_device_path
 from hbcore.config.syntax.lines import shorten
 from hbcore.drbd.config import HANDLER_PROGRAM, ConfigReport, examine_resource, format_settings
-from hbcore.host.procfs import ROOT, read_text
-from hbcore.host.services import is_enabled_at_boot
+from hbcore.host.procfs import read_text
+from hbcore.host.services import (
+    has_systemd,
+    is_enabled_at_boot,
+)
 from hbcore.model.config import DRBD_AGENT, ClusterConfig, GroupDef, Problem, Severity, StaleData
 from hbcore.paths import get_runtime_dir, get_state_dir
 
@@ -42,7 +45,14 @@ def find_problems(
     if any(group.drbd_resources for group in groups):
         with ThreadPoolExecutor(1) as executor:  # the calling thread may already run an event loop
             reports = executor.submit(lambda: asyncio.run(examine_all())).result()
-    return tuple(diagnose_groups(config, groups, reports, config_dir))
+    return tuple(diagnose_groups(config, groups, reports, config_dir, set(filter(_is_disabled, reports))))
+
+
+def _is_disabled(name: str) -> bool:
+    try:
+        return has_systemd() and not is_enabled_at_boot("drbd.service", f"drbd@{name}.target")
+    except OSError:  # `hbctl doctor` reports that systemd does not answer
+        return False
 
 
 def diagnose_groups(
@@ -50,15 +60,18 @@ def diagnose_groups(
     groups: Sequence[GroupDef],
     reports: Mapping[str, ConfigReport],
     config_dir: Path,
-    root: Path = ROOT,
+    disabled: Container[str] = (),
 ) -> Iterator[Problem]:
-    """Yield the problems of `groups`, given the report of each of their DRBD resources. `root` contains /etc."""
+    """Yield the problems of `groups`, given the report of each of their DRBD resources.
+
+    `disabled` has the DRBD resources that systemd does not bring up at boot.
+    """
     for group in groups:
         yield from _check_mounted_devices(group, reports)
         for name in group.drbd_resources:
             yield from _check_resource(group, name, reports[name])
             if reports[name].readable:
-                yield from _check_startup(group, name, reports[name], root)
+                yield from _check_startup(group, name, reports[name], disabled)
         if group.drbd_resources:
             yield from _check_own_files(group, config, config_dir)
     script = config_dir / "resource.d" / DRBD_AGENT
@@ -89,13 +102,12 @@ def _check_resource(group: GroupDef, name: str, report: ConfigReport) -> Iterato
         yield _make_problem(group, Severity.NOTE, "ping-interval", name=name, file=report.location, **times)
 
 
-def _check_startup(group: GroupDef, name: str, report: ConfigReport, root: Path) -> Iterator[Problem]:
+def _check_startup(group: GroupDef, name: str, report: ConfigReport, disabled: Container[str]) -> Iterator[Problem]:
     if report.promotes_at_boot:
         yield _make_problem(group, Severity.WARNING, "promoted-at-boot", name=name, file=report.location)
     if not report.wait_timeout_s:
         yield _make_problem(group, Severity.WARNING, "waits-at-boot", name=name, file=report.location)
-    units = ("drbd.service", f"drbd@{name}.target")
-    if (root / "run/systemd/system").is_dir() and not any(is_enabled_at_boot(unit, root) for unit in units):
+    if name in disabled:
         yield _make_problem(group, Severity.WARNING, "not-enabled", name=name)
 
 

@@ -23,7 +23,7 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.admin.check import fence_agents, mounts, promotable, secrets, unicast
+from hbcore.admin.check import fence_agents, mounts, promotable, secrets, unicast, units
 from hbcore.agents import metadata, ocf
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import NO_DIRECTOR_FILE, UNIT_DIRS, AgentPaths, MissingAgent, ResolvedAgent, find_agent
@@ -307,11 +307,13 @@ def _check_agents(
     search_paths = AgentPaths(config_dir) if check_host else AgentPaths(config_dir, None, (), Path("/nonexistent"))
     scripts: dict[str, Path] = {}
     missing_kinds: set[str] = set()
+    installed: list[units.ConfiguredAgent] = []
     for group in config.groups:
         for resource in (r for r in group.resources if r.address is None and r.kind not in config.nodes):
             agent = find_agent(resource, search_paths)
             if isinstance(agent, ResolvedAgent):
                 scripts[resource.kind] = agent.path
+                installed.append(units.ConfiguredAgent(agent, resource, group.location.line))
                 check_agent(agent, resource, group.location.line, findings)
                 _check_start_timeout(agent, resource, group, findings)
                 _check_status_action(agent, resource, group, findings)
@@ -319,6 +321,8 @@ def _check_agents(
             elif resource.kind not in missing_kinds and (check_host or (resource.agent == "script" and agent.path)):
                 missing_kinds.add(resource.kind)
                 report_missing_agent(agent, group.location.line, config_dir, findings)
+    if check_host:
+        units.check_units(installed, findings)
     return scripts, findings.finish()
 
 

@@ -17,7 +17,7 @@ from pathlib import Path
 from hbcore.admin import local_daemon
 from hbcore.admin.check import drbd, preflight
 from hbcore.admin.firewall import list_required_packets
-from hbcore.agents.lookup import list_service_names
+from hbcore.agents.lookup import list_service_names, list_similar_units
 from hbcore.api.client.public import ControlError
 from hbcore.api.node_facts import (
     MAX_ITEMS,
@@ -44,13 +44,20 @@ from hbcore.config.mounts import iter_mounts
 from hbcore.host.firewall import inspect_nftables
 from hbcore.host.net import procfs_net
 from hbcore.host.procfs import ROOT, find_udp_port_owners, list_directory, list_processes, read_text
-from hbcore.host.services import is_enabled_at_boot, is_unit_running
+from hbcore.host.services import (
+    has_runlevel_link,
+    has_systemd,
+    is_enabled_at_boot,
+    query_activations,
+    query_units,
+)
 from hbcore.messages import format_message
-from hbcore.model.config import ClusterConfig, Problem, Resource, Severity
+from hbcore.model.config import ClusterConfig, Problem, Severity
 
 QUERY_TIMEOUT_S = 3.0  # for each external command and for the daemon
 MAX_READ_BYTES = 4 << 20
 NOBODY_UID = 65534  # the owner that NFS shows for unmapped users (exports(5), idmapd(8))
+SERVICE_ALARMS = ("alarm-unit-enabled", "alarm-unit-triggered")  # `NodeFacts.services` has the same facts
 SUGGESTIONS = ("drbd-check-ping-interval",)
 OTHER_CLUSTER_MANAGERS = (
     "heartbeat",
@@ -90,6 +97,16 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
     processes = dict(list_processes(root))
     local_ips = sorted(procfs_net.list_local_addresses(root / "proc"))
     display_names = config.display_names if config else {}  # as in `services`, even if hbcored has not reloaded
+    services: list[ServiceFact] = []
+    managers = [ClusterManagerFact(name, True) for name in OTHER_CLUSTER_MANAGERS if name in processes.values()]
+    is_enabled = True
+    try:
+        services = list(find_managed_services(config, root, set(processes.values()))) if config else []
+        managers = list(find_other_managers(root, set(processes.values())))
+        is_enabled = not has_systemd(root) or is_enabled_at_boot("hbcored.service")
+    except OSError:
+        unchecked.append("systemd")
+    alarms = [alarm for alarm in status.alarms if alarm.code not in SERVICE_ALARMS] if status else []
     base_facts = NodeFacts(
         node=node,
         uname=uname,
@@ -99,17 +116,16 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
         resolved_addresses=resolve_hostname(node),
         addresses=local_ips[:MAX_ITEMS],
         macs=list_mac_addresses(root)[:MAX_ITEMS],
-        managers=list(find_other_managers(root, set(processes.values())))[:MAX_ITEMS],
+        managers=managers,
+        services=services[:MAX_ITEMS],
         daemon_running=daemon_error != "no-daemon",
-        enabled_at_boot=not (root / "run/systemd/system").is_dir() or is_enabled_at_boot("hbcored.service", root),
+        enabled_at_boot=is_enabled,
         files=list(compute_file_digests(config_dir)),
         unchecked=unchecked,
         local_groups=[display_names.get(g.name, g.name) for g in status.groups if g.node == status.node][:MAX_ITEMS]
         if status
         else [],
-        alarms=[AlarmFact(a.code, a.severity, a.text[:MAX_TEXT_CHARS]) for a in status.alarms][:MAX_ITEMS]
-        if status
-        else [],
+        alarms=[AlarmFact(a.code, a.severity, a.text[:MAX_TEXT_CHARS]) for a in alarms][:MAX_ITEMS],
         down_groups=list(find_down_groups(status))[:MAX_ITEMS] if status else [],
         audited=is_netfilter_audited(root, set(processes.values())),
         links=[LinkFact(link.name, link.state, link.reason or "") for link in status.links][:MAX_ITEMS]
@@ -126,7 +142,6 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
     config_facts = {
         "nodes": list(config.nodes),
         "pings": list(config.pings),
-        "services": list(find_managed_services(config, root, set(processes.values())))[:MAX_ITEMS],
         "users": list(find_service_users(config))[:MAX_ITEMS],
         "held_groups": list(find_held_groups(config, node, set(local_ips)))[:MAX_ITEMS],
         "missing_mount_points": list(find_missing_mount_points(config, root))[:MAX_ITEMS],
@@ -208,29 +223,35 @@ def find_managed_services(config: ClusterConfig, root: Path, running: set[str]) 
     Every systemd unit that may be the same service is checked. Without systemd, the init script and the process names
     in `running` are checked instead.
     """
-    has_systemd = (root / "run/systemd/system").is_dir()
-    for group in config.groups:
-        for resource in (r for r in group.resources if r.address is None):
-            names = _get_service_names(resource)
-            for name in names:
-                unit = name if "." in name else f"{name}.service"
-                enabled, active = is_enabled_at_boot(unit, root, has_systemd), is_unit_running(unit, root)
-                program_running = not has_systemd and bool({name[:15], f"{name}d"[:15]} & running)
-                if enabled or active or program_running:
-                    yield ServiceFact(
-                        group.display_name,
-                        resource.name,
-                        unit if has_systemd else name,
-                        enabled,
-                        active or program_running,
-                    )
+    candidates = [
+        (group.display_name, resource.name, unit)
+        for group in config.groups
+        for resource in group.resources
+        if resource.address is None and not resource.policy.per_node
+        for unit in list_similar_units(resource)
+    ]
+    if has_systemd(root):
+        facts = _describe_units(candidates)
+    else:
+        facts = (_describe_init_script(*candidate, root, running) for candidate in candidates)
+    return (fact for fact in dict.fromkeys(facts) if fact.enabled or fact.running)
 
 
-def _get_service_names(resource: Resource) -> tuple[str, ...]:
-    """Return the common names of a resource's service. A systemd resource has only its unit name."""
-    if resource.agent == "systemd":
-        return (resource.kind,)
-    return tuple(name for name in list_service_names(resource.kind.rpartition(":")[2]) if "/" not in name)
+def _describe_units(candidates: list[tuple[str, str, str]]) -> Iterator[ServiceFact]:
+    """Describe the unit of each (group, resource, unit), and the units that could start it."""
+    activations = query_activations([name for _, _, name in candidates])
+    for group, resource, name in candidates:
+        if activation := activations.get(name):
+            for unit in (activation.unit, *activation.triggers):
+                yield ServiceFact(group, resource, unit.name, unit.is_enabled, unit.is_active and not unit.is_wrapper)
+            for unit in activation.dependents:
+                yield ServiceFact(group, resource, unit.name, enabled=True, running=False)
+
+
+def _describe_init_script(group: str, resource: str, unit: str, root: Path, running: set[str]) -> ServiceFact:
+    name = unit.removesuffix(".service")
+    is_running = bool({name[:15], f"{name}d"[:15]} & running)
+    return ServiceFact(group, resource, name, has_runlevel_link(name, root), is_running)
 
 
 def find_service_users(config: ClusterConfig) -> Iterator[UserFact]:
@@ -287,9 +308,14 @@ def find_occupied_ports(root: Path, ports: set[int]) -> Iterator[OccupiedPort]:
 
 
 def find_other_managers(root: Path, running: set[str]) -> Iterator[ClusterManagerFact]:
-    has_systemd = (root / "run/systemd/system").is_dir()
+    if has_systemd(root):
+        units = query_units(f"{name}.service" for name in OTHER_CLUSTER_MANAGERS)
+        # By primary name, because heartbeat.service may be an alias of hbcored.service.
+        enabled = {unit.name.removesuffix(".service") for unit in units.values() if unit.is_enabled}
+    else:
+        enabled = {name for name in OTHER_CLUSTER_MANAGERS if has_runlevel_link(name, root)}
     for name in OTHER_CLUSTER_MANAGERS:
-        if name in running or is_enabled_at_boot(f"{name}.service", root, has_systemd):
+        if name in running or name in enabled:
             yield ClusterManagerFact(name, name in running)
 
 

@@ -88,7 +88,7 @@ class GroupFileEditor:
             after["hbcore.yaml"] = encode_text(files.yaml)
         plan = plan_file_change(self._context, self._before, after).add_findings(self.notes)
         diffs = {name: list(map(self._mask_new_secret_paths, lines)) for name, lines in plan.preview.files.items()}
-        return ChangePlan(replace(plan.preview, files=diffs), plan.apply)
+        return replace(plan, preview=replace(plan.preview, files=diffs))
 
     def _mask_new_secret_paths(self, line: str) -> str:
         """Hide the random part of each new secret's path. Applying a change plans it again, with other paths."""

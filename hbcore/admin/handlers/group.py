@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from hbcore.admin.change.cib import CibDraft, plan_cib_change
 from hbcore.admin.dispatch import AdminContext, ChangePlan, plan_change, plan_pacemaker_change
 from hbcore.admin.groups import cib_editor
@@ -16,7 +18,10 @@ from hbcore.pacemaker.cib import groups
 def plan_add(request: AddGroup, context: AdminContext) -> ChangePlan:
     editor = GroupFileEditor(context)
     editor.add_group(request)
-    return editor.plan()
+    plan = editor.plan()
+    if plan.running_on and not request.settings.prefer:  # a running service has its data on that node
+        return plan_add(replace(request, settings=replace(request.settings, prefer=plan.running_on[0])), context)
+    return plan
 
 
 @plan_change.register

@@ -46,7 +46,10 @@ from hbcore.api.server.auth import GROUP_ROLES, lookup_gid
 from hbcore.config.load import parse_draft
 from hbcore.host.firewall.inspect_nftables import read_ruleset
 from hbcore.host.net.procfs_net import list_local_addresses
-from hbcore.host.services import is_enabled_at_boot
+from hbcore.host.services import (
+    has_systemd,
+    is_enabled_at_boot,
+)
 from hbcore.paths import get_runtime_dir
 
 # -- Queries -----------------------------------------------------------------------------------------------------------
@@ -138,7 +141,7 @@ def _plan_install(
         (files.remove if request.remove else files.install)(pending, prefix)
         for name in new_groups:
             service.run_command("groupadd", "--system", name)
-        if request.prefix == "/" and service.has_systemd():
+        if request.prefix == "/" and has_systemd():
             service.run_command("systemctl", "daemon-reload")
         messages = [make_message("install-groups")] if new_groups else []
         if new_groups and service.find_pid():  # it looked the groups up when it started
@@ -158,7 +161,7 @@ def _plan_install(
 def plan_start(request: StartDaemon, context: AdminContext) -> ChangePlan:
     node = get_local_node_name()
     start = not service.find_pid()
-    enable = request.enable and not is_enabled_at_boot(service.UNIT_NAME, Path("/"))
+    enable = request.enable and not is_enabled_at_boot(service.UNIT_NAME)
     if start or enable:
         service.check_unit()
     if start and (errors := service.list_config_errors(context.config_dir)):

@@ -32,13 +32,13 @@ from hbcore.api.requests.provision import (
     ReadKeepalivedFiles,
     ReadStatus,
     RehearseFailover,
-    ReleaseUnits,
     SurveyHost,
 )
 from hbcore.api.schema import Action, ApplyResult, ClusterStatus, DraftResult
 from hbcore.host.net import procfs_net
-from hbcore.host.procfs import ROOT
-from hbcore.host.services import is_enabled_at_boot, is_unit_running
+from hbcore.host.services import (
+    has_systemd,
+)
 from hbcore.messages.coded_text import coded, join_sentences
 
 PROBE_TIMEOUT_S = 8.0  # the hosts may start their probes seconds apart
@@ -56,11 +56,11 @@ def survey_host(request: SurveyHost, context: AdminContext) -> HostSurvey:
         version=__version__,
         is_root=is_root,
         is_pacemaker=context.is_pacemaker,
-        has_systemd=service.has_systemd(),
+        has_systemd=has_systemd(),
         daemon_running=is_root and bool(service.find_pid()),
         gateway=route[0] if route else "",
         subnets=list(_list_subnets()),
-        services=[entry.name for entry in list_services(context.config_dir)],
+        services=[entry.name for entry in list_services(context.config_dir) if not entry.restriction],
     )
 
 
@@ -135,22 +135,6 @@ def read_keepalived_files(request: ReadKeepalivedFiles, context: AdminContext) -
             text = coded(problem.code, **dict(problem.args))
             raise ControlError("problem-at", location=problem.location.file, text=text)
     return {path: text.encode("utf-8", "surrogateescape") for path, text in texts.items()}
-
-
-@plan_change.register
-def plan_release(request: ReleaseUnits, context: AdminContext) -> ChangePlan:
-    commands = [("disable", unit) for unit in request.disable if is_enabled_at_boot(unit, ROOT)]
-    commands += [("stop", unit) for unit in request.stop if is_unit_running(unit, ROOT)]
-    if request.stop and service.find_pid():
-        raise ControlError("setup-daemon-started", node=get_local_node_name())
-
-    def apply(on_progress: ProgressCallback) -> ApplyResult:
-        for verb, unit in commands:
-            service.run_command("systemctl", verb, "--", unit)
-        return ApplyResult(changed=True)
-
-    steps = [make_message(f"setup-step-{verb}", unit=unit) for verb, unit in commands]
-    return ChangePlan(DraftResult(command=context.command, steps=steps), apply)
 
 
 @plan_change.register

@@ -35,6 +35,7 @@ from hbcore.host.firewall.guard_ruleset import TABLE
 from hbcore.host.net.interface_table import InterfaceTable
 from hbcore.host.netlink.client import NetlinkClient
 from hbcore.host.procfs import read_text
+from hbcore.host.services import has_systemd
 from hbcore.host.vip_placement import is_link_local
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import ClusterConfig, Problem
@@ -178,7 +179,7 @@ def check_node(plan: MigrationPlan, files: Mapping[str, bytes]) -> None:
 
 
 def _check_pacemaker(node: str, files: Mapping[str, bytes]) -> None:
-    if not service.has_systemd():
+    if not has_systemd():
         raise ControlError("start-no-systemd", node=node)
     for unit in PACEMAKER_UNITS:
         if service.read_unit_property("LoadState", unit) != "loaded":

@@ -90,7 +90,7 @@ def begin(request: BeginMigration) -> None:
     """Run the step "record". Raises ControlError on failure."""
     with storage.lock():
         check_begin(request)
-        was_enabled = is_enabled_at_boot(service.UNIT_NAME, Path("/"))
+        was_enabled = is_enabled_at_boot(service.UNIT_NAME)
         record = MigrationRecord(
             step="record", is_done=False, reached="record", was_enabled=was_enabled, plan=request.plan
         )

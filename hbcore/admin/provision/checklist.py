@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from hbcore.admin.doctor.rules import MISSING_AGENT_CODES, DoctorFinding
 from hbcore.admin.provision.plan import ProvisionStep
-from hbcore.api.requests.provision import ReleaseUnits
+from hbcore.api.requests.adoption import ReleaseServices
 from hbcore.messages import format_message
 from hbcore.model.config import Severity
 
@@ -24,7 +24,7 @@ SUBJECTS: dict[str, tuple[str, ...]] = {
     "network": ("dr-port", "dr-tunnel", "dr-unchecked-firewall", "setup-heartbeats", "setup-no-ucast", "device-"),
     "managers": ("dr-manager", "dr-keepalived", "setup-former-peer"),
     "address": ("setup-address", "vip-"),
-    "services": ("dr-service", "dr-mount", "dr-uid", "dr-unknown-owner", *MISSING_AGENT_CODES),
+    "services": ("adopt-", "unit-", "dr-service", "dr-mount", "dr-uid", "dr-unknown-owner", *MISSING_AGENT_CODES),
     "other": ("",),
 }
 
@@ -80,6 +80,6 @@ def _convert_findings(findings: Sequence[DoctorFinding]) -> Iterator[CheckIssue]
 
 def _list_planned(steps: Sequence[ProvisionStep]) -> Iterator[CheckIssue]:
     for step in steps:
-        if isinstance(step.request, ReleaseUnits):
+        if isinstance(step.request, ReleaseServices):
             text = format_message("setup-will-fix", text=step.text)
             yield CheckIssue("services", step.node, "planned", "setup-will-fix", text)

@@ -47,7 +47,7 @@ def plan_installation(hosts: Sequence[Host], texts: Mapping[str, str]) -> tuple[
     for host in hosts:
         if host.survey.daemon_running or any(drafts[host.node].get(name) != data for name, data in host.files.items()):
             raise ControlError("import-host-configured", node=host.node)
-    found = check_hosts(hosts, drafts)[0]
+    found = check_hosts(hosts, drafts)
     findings = [
         replace(finding, severity=Severity.WARNING) if finding.code == "dr-keepalived-failback" else finding
         for finding in found

@@ -70,13 +70,17 @@ def plan_new_node(
     if not is_configured:
         _check_replaceable(host, member, overwrite=overwrite)
     on_progress(make_message("setup-checking"))
-    found, releases = check_hosts([member, host], {member.node: files, host.node: host_files})
+    found = check_hosts([member, host], {member.node: files, host.node: host_files})
     findings = [f for f in found if f.node == host.node or f.fix == "fix-setup-firewall"]
     findings = [*_list_refusals(change), *(f for f in findings if f.code != "node-not-fenced")]  # see `_verify`
+    summary: list[Message] = []
     steps: list[ProvisionStep] = []
     if not plan.has_errors(findings):
+        services = plan.plan_services([host], host_files, is_cluster_running=True)
+        findings += plan.list_service_warnings(services)
+        summary = services.summary
         steps += () if is_configured else plan.plan_files(host, host_files)
-        steps += (*plan.plan_unit(host), *plan.plan_release(host, releases[host.node]))
+        steps += (*plan.plan_unit(host), *plan.plan_release(host, services))
         if change.changed:
             description = make_message("node-step-load", nodes=", ".join(draft.nodes))
             steps.append(ProvisionStep(member.node, cluster, request, change.base, [description]))
@@ -85,6 +89,7 @@ def plan_new_node(
         nodes=draft.nodes,
         findings=findings,
         steps=steps,
+        summary=summary,
         files=change.files,
         verify=lambda report, timeout_s: _verify(member, host, parse_draft(files), findings, report, timeout_s),
     )

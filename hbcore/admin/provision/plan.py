@@ -7,17 +7,20 @@ from collections.abc import Callable, Iterator, Sequence
 
 from msgspec import Struct
 
+from hbcore.admin.change import adoption
+from hbcore.admin.change.adoption import AdoptionPlan, ClusterPlacement
 from hbcore.admin.channel import AdminChannel
 from hbcore.admin.dispatch import ProgressCallback
 from hbcore.admin.doctor.rules import DoctorFinding
-from hbcore.admin.provision.hosts import Host, attribute_errors
+from hbcore.admin.provision.hosts import Host, attribute_errors, run_on_each
 from hbcore.api.errors import ControlError, make_message
+from hbcore.api.requests.adoption import ReleaseServices
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.config_files import InstallFiles
 from hbcore.api.requests.host import InstallService, StartDaemon
-from hbcore.api.requests.provision import ReadStatus, ReleaseUnits
+from hbcore.api.requests.provision import ReadStatus
 from hbcore.api.schema import ClusterStatus, DraftResult, Message
-from hbcore.config.load import CONFIG_FILES
+from hbcore.config.load import CONFIG_FILES, parse_draft
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.messages.coded_text import coded, join_sentences
 from hbcore.model.config import Severity
@@ -67,6 +70,7 @@ class ProvisionPlan(Struct, frozen=True, kw_only=True):
         files: The lines to show of each configuration file that is written.
         verify: Waits, after the steps, until the result works. It takes a progress callback and a timeout in seconds,
             and raises ControlError if that does not happen.
+        summary: Where the services run now, and which copies are kept.
     """
 
     nodes: list[str]
@@ -74,6 +78,7 @@ class ProvisionPlan(Struct, frozen=True, kw_only=True):
     steps: list[ProvisionStep]
     files: dict[str, list[str]]
     verify: Callable[[ProgressCallback, float], ProvisionOutcome]
+    summary: list[Message] = []
 
     @property
     def has_errors(self) -> bool:
@@ -83,7 +88,9 @@ class ProvisionPlan(Struct, frozen=True, kw_only=True):
     def stopped_units(self) -> list[str]:
         """The running services that the plan stops."""
         requests = (step.request for step in self.steps)
-        return sorted({unit for request in requests if isinstance(request, ReleaseUnits) for unit in request.stop})
+        return sorted(
+            {ref.name for request in requests if isinstance(request, ReleaseServices) for ref in request.stop}
+        )
 
     def run_steps(self, on_step: Callable[[int], object], on_progress: ProgressCallback, reason: str = "") -> None:
         """Run the steps in order, calling `on_step` with the index of each first. Raises ControlError if one fails."""
@@ -140,10 +147,33 @@ def plan_unit(host: Host) -> Iterator[ProvisionStep]:
         yield ProvisionStep(host.node, host.channel, InstallService(), draft.base, [make_message("setup-step-unit")])
 
 
-def plan_release(host: Host, request: ReleaseUnits) -> Iterator[ProvisionStep]:
+def plan_services(hosts: Sequence[Host], files: FileContents, *, is_cluster_running: bool) -> AdoptionPlan:
+    """Plan how the hosts' services come under the control of the configuration in `files`.
+
+    If the cluster is not running yet, each group starts on its preferred node, which keeps its copies.
+    """
+    config = parse_draft(files)
+    inspection = adoption.build_inspection(files)
+    servers = [host for host in hosts if host.node not in config.witnesses]
+    replies = run_on_each(servers, lambda host: host.channel.query(inspection)) if servers else []
+    placement = ClusterPlacement(
+        owners={} if is_cluster_running else {group.name: group.prefer[0] for group in config.groups},
+        running={host.node: config.groups for host in servers if host.survey.daemon_running},
+    )
+    copies = {host.node: reply for host, reply in zip(servers, replies, strict=True)}
+    return adoption.plan_adoption(inspection, copies, placement)
+
+
+def list_service_warnings(services: AdoptionPlan) -> Iterator[DoctorFinding]:
+    for node, warnings in services.warnings.items():
+        for warning in warnings:
+            yield DoctorFinding(node, Severity.WARNING, warning.code, "", text=warning.text)
+
+
+def plan_release(host: Host, services: AdoptionPlan) -> Iterator[ProvisionStep]:
     """Yield the step that leaves the host's services to the cluster, if necessary."""
-    if request != ReleaseUnits() and (draft := preview(host.node, host.channel, request)).changed:
-        yield ProvisionStep(host.node, host.channel, request, draft.base, draft.steps)
+    if request := services.releases.get(host.node):
+        yield ProvisionStep(host.node, host.channel, request, "", adoption.describe_release(request))
 
 
 def plan_start(host: Host) -> Iterator[ProvisionStep]:

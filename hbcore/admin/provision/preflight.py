@@ -17,7 +17,7 @@ from hbcore.admin.doctor.examine import ExaminedNode, diagnose_nodes, examine_no
 from hbcore.admin.doctor.rules import DoctorFinding
 from hbcore.admin.provision.hosts import Host, attribute_errors, run_on_each
 from hbcore.api.node_facts import NodeFacts
-from hbcore.api.requests.provision import InspectDraft, ProbeAddress, ProbeHeartbeats, ReleaseUnits
+from hbcore.api.requests.provision import InspectDraft, ProbeAddress, ProbeHeartbeats
 from hbcore.config.load import parse_draft
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.model.config import ClusterConfig, Media, Severity
@@ -26,18 +26,14 @@ from hbcore.model.config import ClusterConfig, Media, Severity
 MISSING_INTERFACE_CODES = ("device-missing", "vip-device-missing", "vip-no-subnet")
 
 
-def check_hosts(
-    hosts: Sequence[Host], drafts: Mapping[str, FileContents]
-) -> tuple[list[DoctorFinding], dict[str, ReleaseUnits]]:
+def check_hosts(hosts: Sequence[Host], drafts: Mapping[str, FileContents]) -> list[DoctorFinding]:
     """Check the hosts with the configuration that each would have, given by node name in `drafts`.
 
     Returns:
-        The findings, the most severe first, and for each node the request that fixes its services. What that request
-        fixes is not among the findings.
+        The findings, the most severe first. Enabled and running units are left to `plan.plan_services`.
     """
     config = parse_draft(drafts[hosts[0].node])
     examined = run_on_each(hosts, lambda host: examine_node(host.channel, InspectDraft(files=dict(drafts[host.node]))))
-    releases = {node.facts.node: _plan_release(node.facts, config) for node in examined}
     first, *peers = (_keep_relevant_facts(node, config) for node in examined)
     findings = [
         _adapt_finding(finding)
@@ -55,15 +51,7 @@ def check_hosts(
         findings += _probe_heartbeats(hosts, config)
     if not any(host.survey.daemon_running for host in hosts):
         findings += _probe_addresses(hosts, config, facts)
-    return rules.sort_findings(findings), releases
-
-
-def _plan_release(facts: NodeFacts, config: ClusterConfig) -> ReleaseUnits:
-    units = [s for s in facts.services if rules.is_systemd_unit(s) and facts.node not in config.witnesses]
-    return ReleaseUnits(
-        disable=[service.unit for service in units if service.enabled],
-        stop=[service.unit for service in units if service.running and not facts.daemon_running],
-    )
+    return rules.sort_findings(findings)
 
 
 def _keep_relevant_facts(node: ExaminedNode, config: ClusterConfig) -> ExaminedNode:

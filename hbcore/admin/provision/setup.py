@@ -97,20 +97,26 @@ def plan_setup(
         if host.survey.daemon_running:
             _check_running_cluster(hosts, plan.read_status(host))
     on_progress(make_message("setup-checking"))
-    findings, releases = check_hosts(hosts, drafts)
+    findings = check_hosts(hosts, drafts)
     findings += _warn_of_former_peers(hosts, newcomers)
+    summary: list[Message] = []
     steps: list[ProvisionStep] = []
     if not plan.has_errors(findings):
+        is_running = any(host.survey.daemon_running for host in hosts)
+        services = plan.plan_services(hosts, files, is_cluster_running=is_running)
+        findings += plan.list_service_warnings(services)
+        summary = services.summary
         # In name order, so that the first host accepts only one of two concurrent setups.
         for host in sorted(newcomers, key=lambda host: host.node):
             steps += plan.plan_files(host, drafts[host.node])
         steps += (step for host in hosts for step in plan.plan_unit(host))
-        steps += (step for host in hosts for step in plan.plan_release(host, releases[host.node]))
+        steps += (step for host in hosts for step in plan.plan_release(host, services))
         steps += (step for host in hosts for step in plan.plan_start(host))
     return ProvisionPlan(
         nodes=[host.node for host in hosts],
         findings=findings,
         steps=steps,
+        summary=summary,
         files={name: _list_settings(data) for name in VERSIONED_FILES if newcomers and (data := files.get(name))},
         verify=partial(_verify, hosts, parse_draft(files), options),
     )

@@ -21,7 +21,8 @@ class GroupSettings(OptionSet, frozen=True, kw_only=True):
     """The settings of a group. Null leaves a setting unchanged, and an empty value removes it.
 
     Attributes:
-        prefer: The preferred node. A new group of hbcored defaults to the node with the fewest groups.
+        prefer: The preferred node. A new group of hbcored defaults to the node where its services already run, or
+            else to the one with the fewest groups.
         name: The group's name.
         note: A comment on the group.
         exclusive: Whether the group must never run on two nodes at once (hbcored only).

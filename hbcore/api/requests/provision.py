@@ -14,7 +14,6 @@ from hbcore.api.schema import ApiStruct, ClusterStatus
 
 MAX_ITEMS = 512  # 32 nodes with 16 links
 _Ipv4Address = Annotated[str, Meta(pattern=r"\A\d{1,3}(\.\d{1,3}){3}\Z")]
-_Units = Annotated[list[Annotated[str, Meta(pattern=r"\A\w[\w:.@\\-]{0,254}\Z")]], Meta(max_length=MAX_ITEMS)]
 
 
 class HostSubnet(ApiStruct, frozen=True, kw_only=True):
@@ -107,18 +106,6 @@ class _SetupStep(ChangeRequest, frozen=True, kw_only=True):
 
     def list_arguments(self) -> Iterator[str]:
         return iter(())
-
-
-class ReleaseUnits(_SetupStep, frozen=True, kw_only=True):
-    """Leave systemd units to the cluster.
-
-    Attributes:
-        disable: The units that must not start at boot.
-        stop: The units to stop. This is refused while hbcored is running, because it may have started them.
-    """
-
-    disable: _Units = []
-    stop: _Units = []
 
 
 class RehearseFailover(_SetupStep, frozen=True, kw_only=True):

@@ -46,7 +46,7 @@ def run_plan(invocation: Invocation, plan: ProvisionPlan, *, announced: tuple[st
         for message in step.descriptions
     ]
     report = {"changed": False, "nodes": plan.nodes, "joined": None, "files": plan.files, "findings": findings}
-    report |= {"steps": steps, "messages": [], "missing": []}
+    report |= {"summary": plan.summary, "steps": steps, "messages": [], "missing": []}
     try:
         if plan.has_errors:
             errors = [finding for finding in plan.findings if finding.severity is Severity.ERROR]
@@ -79,6 +79,7 @@ def _format_plan(plan: ProvisionPlan) -> Iterator[str]:
     yield from (line for finding in plan.findings for line in format_finding(finding))
     for name, lines in plan.files.items():
         yield from (name, *lines)
+    yield from (message.text for message in plan.summary)
     if plan.steps:
         yield format_message("setup-steps")
     yield from (f"  {step.node}: {message.text}" for step in plan.steps for message in step.descriptions)

@@ -25,6 +25,7 @@ from hbcore.config.mounts import Mount
 from hbcore.daemon.api import alarm_summary, replicas
 from hbcore.daemon.drivers.fencing import FenceResult, has_working_device
 from hbcore.daemon.monitors.link_state import find_silent_links, find_unrelated_links, format_remaining_links
+from hbcore.daemon.monitors.units import UnitWarning
 from hbcore.daemon.uptime import Uptimes
 from hbcore.drbd.details import ReplicaDetails
 from hbcore.engine import controller
@@ -91,6 +92,7 @@ class StatusInputs(Struct):
     fence_results: Mapping[FenceDevice, FenceResult] = field(default_factory=dict)  # Fencer.results
     differing_secrets: Mapping[str, list[str]] = field(default_factory=dict)  # SecretMonitor.differing
     install_error: str = ""  # why a new daemon could not start, from installation.check_imports
+    unit_warnings: list[UnitWarning] = field(default_factory=list)
     is_migrating: bool = False  # a migration to Pacemaker, or its rollback, is incomplete
     missing_devices: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # InterfaceMonitor.missing_devices
     duplicate_macs: tuple[bytes, ...] = ()  # MAC addresses of another host that uses this node's name
@@ -794,6 +796,8 @@ def _collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> li
         alarm(
             "alarm-restart-would-fail", state.node_name, "critical", node=state.node_name, reason=inputs.install_error
         )
+    for warning in inputs.unit_warnings:
+        alarm(warning.code, warning.subject, "warning", 0, node=state.node_name, **warning.args)
     if inputs.is_migrating:
         alarm("alarm-migration", "", "warning")
     if inputs.new_hostname:

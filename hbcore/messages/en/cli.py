@@ -16,7 +16,8 @@ MESSAGES: dict[str, str] = {
     "help-maintenance-node": "apply only to the named node (default: the whole cluster)",
     "help-group-resource": "as in haresources: 192.168.100.100/24/eth0, Filesystem::/dev/sdb1::/srv::ext4, "
     "systemd:apache2, ocf:heartbeat:mysql::datadir=/srv/mysql",
-    "help-group-prefer": "preferred node (default for a new group: the node with the fewest groups)",
+    "help-group-prefer": "preferred node (default for a new group: where its services already run, or else the node "
+    "with the fewest groups)",
     "help-group-set-name": "name of the group, as in `hbctl group move web node2`",
     "help-group-note": "comment to write above the group in haresources",
     "help-group-auto-exclusive": "let the group's resources determine whether it is exclusive (default for a new one)",

@@ -73,8 +73,6 @@ MESSAGES: dict[str, str] = {
     "setup-step-write": "write the configuration and the key",
     "setup-step-replace": "replace the configuration, keeping the old files as NAME{suffix}",
     "setup-step-unit": "install hbcored.service, and the groups haclient and haviewer",
-    "setup-step-disable": "disable {unit} at boot",
-    "setup-step-stop": "stop {unit} until the cluster starts it",
     "setup-step-start": "enable and start hbcored",
     "setup-step-test": "move {group} to every other node and back",
     "setup-then-test": "The failover test interrupts the service briefly at each move.",
@@ -84,7 +82,6 @@ MESSAGES: dict[str, str] = {
     "setup-checking": "Checking the hosts and the network...",
     "setup-waiting": "Waiting for the nodes to join and the groups to start...",
     "setup-resume": "{error}. Repeat the command to continue.",
-    "setup-daemon-started": "hbcored was started on {node} in the meantime",
     "setup-start-manually": "The configuration is installed. Start hbcored on {nodes}, also at boot, and repeat the "
     "command to verify the cluster.",
     "setup-timeout": "The configuration is installed, but is not working after {seconds} s: {reason} Run `hbctl doctor "

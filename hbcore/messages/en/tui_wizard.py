@@ -17,7 +17,6 @@ MESSAGES: dict[str, str] = {
     "tui-wizard-name-bad": "Start with a letter, and use up to 32 letters, digits, dots, dashes and underscores.",
     "tui-wizard-unknown-group": "No other group is named {name}.",
     "tui-wizard-separator": "The wizard cannot store a value that contains ::NAME=. Use hbctl resource set.",
-    "tui-wizard-starts-at-boot": "Starts at boot on {nodes}. Disable that, so that only the cluster starts it.",
     # Search
     "tui-wizard-search": "Add resource",
     "tui-wizard-search-service": "Choose a service or agent",
@@ -29,5 +28,6 @@ MESSAGES: dict[str, str] = {
     "tui-wizard-about-disk": "Mounts a shared disk or an NFS export",
     "tui-wizard-about-balancer": "Spreads connections over real servers (LVS)",
     "tui-wizard-restricted-address": "Adds a Virtual IP, which replaces this agent",
+    "tui-wizard-restricted-wrapper": "Not usable: only starts other units, so choose an instance",
     "tui-wizard-restricted-promotable": "Not usable in a group: needs a promotable Pacemaker clone",
 }

@@ -108,15 +108,23 @@ async def test_unit_reactivated_after_stop_is_not_reported_stopped(
         ("reloading", OperationOutcome.RUNNING),
         ("inactive", OperationOutcome.STOPPED),
         ("failed", OperationOutcome.STOPPED),
-        ("activating", OperationOutcome.UNKNOWN),
-        ("deactivating", OperationOutcome.UNKNOWN),
     ],
 )
-async def test_unit_state_maps_to_outcome_and_transitional_states_are_unknown(
+async def test_unit_state_maps_to_outcome(
     units: SystemdDriver, there: FakeSystemd, state: str, outcome: OperationOutcome
 ) -> None:
     there.state = state
     assert (await units.run(UNIT, "status", 5))[0] is outcome
+
+
+@pytest.mark.parametrize("state", ["activating", "deactivating", "inactive"])
+async def test_status_waits_for_a_pending_unit(units: SystemdDriver, there: FakeSystemd, state: str) -> None:
+    there.state = state
+    there.queued_job = 7
+    status = asyncio.create_task(units.run(UNIT, "status", 20))
+    assert (await units.run(UNIT, "status", 0.3))[:2] == (OperationOutcome.UNKNOWN, "unit-timeout")
+    there.state = "active"
+    assert (await status)[0] is OperationOutcome.RUNNING
 
 
 @pytest.mark.parametrize(("ours", "mode"), [(0, "replace"), (1, "replace"), (2, "ignore-dependencies")])

@@ -27,6 +27,7 @@ class FakeSystemd:
         signal_before_reply: Send JobRemoved before the method reply that names the job.
         state_after_job: If set, the unit's state after a job, regardless of the job's result.
         own_unit_state: The state of hbcored's own unit: 0 if not loaded, 1 if it has no job, higher if it has one.
+        queued_job: The ID of a job that waits to run on the unit, or 0.
         processes: The PIDs that GetUnitProcesses reports.
         calls: The method calls received, each as its name and arguments separated by spaces.
     """
@@ -39,6 +40,7 @@ class FakeSystemd:
         self.state_after_job = ""
         self.job_started = asyncio.Event()
         self.own_unit_state = 0
+        self.queued_job = 0
         self.processes: list[int] = []
         self.calls: list[str] = []
         self._job_count = 0
@@ -60,6 +62,8 @@ class FakeSystemd:
                 return Message.new_error(message, f"{SYSTEMD_NAME}.NoSuchUnit", "Unit hbcored.service not loaded.")
             case "GetUnit":
                 return Message.new_method_return(message, "o", [f"{MANAGER_PATH}/unit/hbcored"])
+            case "Get" if message.body[1] == "Job" and message.path != f"{MANAGER_PATH}/unit/hbcored":
+                return Message.new_method_return(message, "v", [Variant("(uo)", [self.queued_job, "/"])])
             case "Get" if message.body[1] == "Job":
                 return Message.new_method_return(message, "v", [Variant("(uo)", [self.own_unit_state - 1, "/"])])
             case "Get":

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import shutil
 import socket
 import string
 import subprocess
@@ -55,9 +54,9 @@ def hbctl(*args: str, stdin: str = "", **env: str) -> subprocess.CompletedProces
 
 @pytest.fixture
 def root(tmp_path: Path) -> Path:
-    """The root directory of a systemd host on which nothing is enabled or running."""
+    """The root directory of a host without systemd, on which nothing is enabled or running."""
     host_root = tmp_path / "machine"
-    for folder in ("run/systemd/system", "etc/systemd/system/multi-user.target.wants", "proc"):
+    for folder in ("etc/rc3.d", "proc"):
         (host_root / folder).mkdir(parents=True)
     return host_root
 
@@ -70,10 +69,6 @@ def managed_services(root: Path, tmp_path: Path) -> set[tuple[str, bool, bool]]:
     return {(s.unit, s.enabled, s.running) for s in collect.find_managed_services(config, root, running)}
 
 
-def enable(root: Path, unit: str) -> None:
-    (root / "etc/systemd/system/multi-user.target.wants" / unit).symlink_to(f"/lib/systemd/system/{unit}")
-
-
 def add_process(root: Path, pid: int, name: str) -> None:
     (root / "proc" / str(pid)).mkdir(parents=True)
     (root / "proc" / str(pid) / "comm").write_text(f"{name}\n")
@@ -84,20 +79,7 @@ def test_disabled_and_stopped_service_is_not_collected(root: Path, tmp_path: Pat
     assert managed_services(root, tmp_path) == set()
 
 
-def test_enabled_or_running_units_are_collected(root: Path, tmp_path: Path) -> None:
-    enable(root, "httpd.service")  # an alias of apache2
-    group = root / "sys/fs/cgroup/system.slice/nginx.service"
-    group.mkdir(parents=True)
-    (group / "cgroup.events").write_text("populated 0\nfrozen 0\n")
-    assert managed_services(root, tmp_path) == {("httpd.service", True, False)}
-    (group / "cgroup.events").write_text("populated 1\nfrozen 0\n")
-    assert managed_services(root, tmp_path) == {("httpd.service", True, False), ("nginx.service", False, True)}
-
-
 def test_without_systemd_services_are_found_from_rc_links_and_processes(root: Path, tmp_path: Path) -> None:
-    shutil.rmtree(root / "run/systemd")
-    enable(root, "apache2.service")  # ignored without systemd
-    (root / "etc/rc3.d").mkdir()
     (root / "etc/rc3.d/K01apache2").symlink_to("../init.d/apache2")
     assert managed_services(root, tmp_path) == set()
     (root / "etc/rc3.d/S01apache2").symlink_to("../init.d/apache2")
@@ -107,7 +89,7 @@ def test_without_systemd_services_are_found_from_rc_links_and_processes(root: Pa
 
 
 def test_other_cluster_managers_are_detected(root: Path) -> None:
-    enable(root, "keepalived.service")
+    (root / "etc/rc3.d/S01keepalived").touch()
     add_process(root, 10, "corosync")
     running = {name for _, name in procfs.list_processes(root)}
     assert set(collect.find_other_managers(root, running)) == {

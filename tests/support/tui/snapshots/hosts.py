@@ -50,7 +50,7 @@ def _build_plan(*nodes: str) -> CheckedPlan:
     )
     files = {"ha.cf": [f"node {' '.join(nodes)}", "mcast eth0 225.0.0.1"]}
     plan = ProvisionPlan(nodes=list(nodes), findings=[], steps=steps, files=files, verify=lambda *_: outcome)
-    text = format_message("setup-will-fix", text=format_message("setup-step-disable", unit="nginx"))
+    text = format_message("setup-will-fix", text=format_message("adopt-disable", unit="nginx"))
     checklist = Checklist(list(nodes), list(SUBJECTS), [CheckIssue("services", nodes[-1], "planned", "", text)])
     return CheckedPlan(checklist, plan, services=["systemd:nginx"], networks=["192.168.100.0/24"], holders=nodes[:1])
 

@@ -38,7 +38,7 @@ def load(directory: Path) -> ClusterConfig:
 
 def diagnose(directory: Path, report: ConfigReport = GOOD) -> list[Problem]:
     config = load(directory)
-    return list(diagnose_groups(config, config.groups, {"r0": report}, directory, directory.parent))
+    return list(diagnose_groups(config, config.groups, {"r0": report}, directory))
 
 
 def list_codes(directory: Path, report: ConfigReport = GOOD) -> list[str]:
@@ -118,10 +118,9 @@ def test_host_problems_are_reported(tmp_path: Path) -> None:
     assert list_codes(directory) == []
     assert list_codes(directory, replace(GOOD, hosts=("node1", "node3"))) == ["other-hosts"]
     assert list_codes(directory, replace(GOOD, promotes_at_boot=True)) == ["promoted-at-boot"]
-    (tmp_path / "run/systemd/system").mkdir(parents=True)
-    assert list_codes(directory) == ["not-enabled"]
-    (wanted := tmp_path / "etc/systemd/system/multi-user.target.wants").mkdir(parents=True)
-    (wanted / "drbd.service").touch()
+    config = load(directory)
+    (problem,) = diagnose_groups(config, config.groups, {"r0": GOOD}, directory, disabled={"r0"})
+    assert problem.code == "drbd-check-not-enabled"
     (directory / "resource.d").mkdir(exist_ok=True)
     (directory / "resource.d/drbddisk").write_text("#!/bin/sh\n")
     assert list_codes(directory) == ["script-unused"]

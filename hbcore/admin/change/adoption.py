@@ -1,0 +1,226 @@
+"""Decide how services that are already installed, enabled or running come under cluster control.
+
+Setup, `node add` and every configuration change use these rules (docs/decisions/0046-adopting-services.md). The caller
+sends `build_inspection` to each node, passes the replies to `plan_adoption`, and applies the resulting requests before
+any daemon loads the resources. A daemon then finds at most one copy, on the node that the preview has named.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from hbcore.api.errors import make_message
+from hbcore.api.requests.adoption import InspectServices, ReleaseServices, ResourceRef, ServiceCopy
+from hbcore.api.schema import ConfigFinding, Message
+from hbcore.config.cluster import FILE_NAMES
+from hbcore.config.load import parse_draft
+from hbcore.host.storage.config_versions import FileContents
+from hbcore.messages.coded_text import coded
+from hbcore.model.config import GroupDef, Resource
+
+
+class ClusterPlacement(Struct, frozen=True, kw_only=True):
+    """Where groups run before and after a change.
+
+    Attributes:
+        owners: The node on which each group will run, by group ID. A group without one keeps no copy.
+        running: The groups that the cluster runs now, with their old definitions, by node.
+        deferred: The groups that keep their old definition until they next start.
+        frozen_nodes: The nodes on which nothing may be stopped.
+    """
+
+    owners: Mapping[str, str]
+    running: Mapping[str, Sequence[GroupDef]] = {}
+    deferred: Collection[str] = ()
+    frozen_nodes: Collection[str] = ()
+
+    def is_managed(self, group: str, resource: Resource, node: str) -> bool:
+        """True if the cluster already runs this service on the node: in any group, or here with other parameters."""
+        running = self.running.get(node, ())
+        previous = {(r.name, r.kind, r.filesystem) for old in running if old.name == group for r in old.resources}
+        is_edited = (resource.name, resource.kind, resource.filesystem) in previous
+        return is_edited or any(_contains_service(old, resource) for old in running)
+
+
+class AdoptionPlan(Struct, frozen=True):
+    """What a change does with the existing copies of its new resources.
+
+    Attributes:
+        owners: `ClusterPlacement.owners`, except that a group starts where its DRBD resource is already Primary.
+        summary: Where each resource runs now, which copy is kept, and what the cluster restarts.
+        releases: The request for each node that has something to stop or disable.
+        warnings: The warnings about each node.
+        running_on: The nodes that have copies, those with the most first. Per-node services do not count.
+    """
+
+    owners: Mapping[str, str]
+    summary: list[Message]
+    releases: dict[str, ReleaseServices]
+    warnings: dict[str, list[ConfigFinding]]
+    running_on: list[str]
+
+
+def build_inspection(files: FileContents, old_groups: Sequence[GroupDef] = ()) -> InspectServices:
+    """Return the query for the resources that `files` add to `old_groups`, except addresses and notifiers."""
+    known = {(group.name, r.agent, r.kind, r.args) for group in old_groups for r in group.resources}
+    refs = [
+        ResourceRef(group=group.name, name=resource.name)
+        for group in parse_draft(files).groups
+        for resource in _list_services(group)
+        if (group.name, resource.agent, resource.kind, resource.args) not in known
+    ]
+    return InspectServices(files={name: files.get(name) for name in FILE_NAMES}, resources=refs)
+
+
+def plan_adoption(
+    inspection: InspectServices, copies: Mapping[str, Sequence[ServiceCopy]], placement: ClusterPlacement
+) -> AdoptionPlan:
+    """Plan the adoption, given each node's reply to `inspection` in `copies`, whose order breaks ties."""
+    return _AdoptionPlanner(inspection, copies, placement).build_plan()
+
+
+def describe_release(request: ReleaseServices) -> list[Message]:
+    """Return the steps of a request, in the order of their execution."""
+    return [
+        *(make_message("adopt-enable", unit=unit) for unit in request.enable),
+        *(make_message("adopt-disable", unit=unit) for unit in request.disable),
+        *(make_message("adopt-stop", name=unit) for unit in request.stop_triggers),
+        *(make_message("adopt-stop", name=ref.name) for ref in request.stop),
+    ]
+
+
+class _AdoptionPlanner:
+    def __init__(
+        self, inspection: InspectServices, copies: Mapping[str, Sequence[ServiceCopy]], placement: ClusterPlacement
+    ) -> None:
+        self._inspection = inspection
+        self._copies = copies
+        self._groups = {group.name: group for group in parse_draft(inspection.files).groups}
+        self._resources = {
+            ResourceRef(group=group.name, name=resource.name): resource
+            for group in self._groups.values()
+            for resource in group.resources
+        }
+        # The nodes on which each new resource runs outside the cluster's control.
+        self._found_on: dict[ResourceRef, list[str]] = {ref: [] for ref in inspection.resources}
+        for node, found in self._copies.items():
+            for copy in found:
+                ref = copy.resource
+                if copy.state == "running" and not placement.is_managed(ref.group, self._resources[ref], node):
+                    self._found_on[ref].append(node)
+        active = {group.name for groups in placement.running.values() for group in groups}
+        primaries = {
+            ref.group: nodes[0]
+            for ref, nodes in self._found_on.items()
+            if nodes and self._resources[ref].drbd_resource and ref.group not in active
+        }
+        self._placement = replace(placement, owners={**placement.owners, **primaries})
+
+    def build_plan(self) -> AdoptionPlan:
+        summary = [self._summarize(ref) for ref, nodes in self._found_on.items() if nodes]
+        for name in dict.fromkeys(ref.group for ref in self._inspection.resources):
+            summary += self._announce_restart(self._groups[name])
+        releases = {node: self._plan_release(node) for node in self._copies}
+        exclusive_copies = [nodes for ref, nodes in self._found_on.items() if not self._resources[ref].policy.per_node]
+        counts = Counter(node for node in self._copies for nodes in exclusive_copies if node in nodes)
+        return AdoptionPlan(
+            self._placement.owners,
+            summary,
+            {node: request for node, request in releases.items() if describe_release(request)},
+            {node: [w for copy in found for w in self._warn(copy, node)] for node, found in self._copies.items()},
+            [node for node, _ in counts.most_common()],
+        )
+
+    def _must_stop(self, ref: ResourceRef, node: str) -> bool:
+        resource = self._resources[ref]
+        if node not in self._found_on[ref] or node in self._placement.frozen_nodes:
+            return False
+        if resource.policy.per_node or resource.drbd_resource:  # only the daemon can demote DRBD safely
+            return False
+        local_groups = (group for name, group in self._groups.items() if self._placement.owners.get(name) == node)
+        return not any(_contains_service(group, resource) for group in local_groups)
+
+    def _list_kept(self, ref: ResourceRef) -> list[str]:
+        return [node for node in self._found_on[ref] if not self._must_stop(ref, node)]
+
+    def _summarize(self, ref: ResourceRef) -> Message:
+        nodes = ", ".join(self._found_on[ref])
+        if kept := self._list_kept(ref):
+            return make_message("adopt-keeps", resource=ref.name, nodes=nodes, kept=", ".join(kept))
+        return make_message("adopt-keeps-none", resource=ref.name, nodes=nodes)
+
+    def _announce_restart(self, group: GroupDef) -> Iterator[Message]:
+        """Announce the engine's rule that a resource which runs before its predecessors is stopped first."""
+        node = self._placement.owners.get(group.name, "")
+        if group.name in self._placement.deferred or node in self._placement.frozen_nodes:
+            return
+        predecessor = ""
+        for resource in _list_services(group):
+            found_on = self._found_on.get(ResourceRef(group=group.name, name=resource.name), [])
+            if node not in found_on and not self._placement.is_managed(group.name, resource, node):
+                predecessor = predecessor or resource.name
+            elif predecessor:
+                yield make_message("adopt-restarts", resource=resource.name, node=node, predecessor=predecessor)
+
+    def _plan_release(self, node: str) -> ReleaseServices:
+        copies = [copy for copy in self._copies[node] if not self._resources[copy.resource].policy.per_node]
+        stop = [copy.resource for copy in reversed(copies) if self._must_stop(copy.resource, node)]
+        kept = [copy for copy in copies if copy.state == "running" and copy.resource not in stop]
+        triggers = _merge(copy.active_triggers for copy in copies)
+        needed = triggers if node in self._placement.frozen_nodes else _merge(copy.required_triggers for copy in kept)
+        return ReleaseServices(
+            files=self._inspection.files,
+            enable=_merge(copy.siblings for copy in copies),
+            disable=_merge(copy.enabled_units for copy in copies),
+            stop_triggers=[name for name in triggers if name not in needed],
+            stop=stop,
+        )
+
+    def _warn(self, copy: ServiceCopy, node: str) -> Iterator[ConfigFinding]:
+        ref = copy.resource
+        resource = self._resources[ref]
+        group = self._groups[ref.group]
+        owner = self._placement.owners.get(group.name)
+
+        def make_warning(code: str, **args: str) -> ConfigFinding:
+            text = coded(code, resource=ref.name, **args)
+            location = f"haresources:{group.location.line}"
+            return ConfigFinding(severity="warning", code=code, text=text, location=location, values=[ref.name])
+
+        if copy.hides_data and resource.filesystem and not self._placement.is_managed(group.name, resource, node):
+            device, directory, _ = resource.filesystem
+            yield make_warning("adopt-hides-data", device=device, directory=directory)
+        if resource.policy.per_node:
+            return
+        if copy.state == "unknown":
+            yield make_warning("adopt-state-unknown")
+        if copy.dependents:
+            yield make_warning("adopt-dependents", units=", ".join(copy.dependents))
+        if copy.similar_units:
+            yield make_warning("adopt-similar-units", units=" ".join(copy.similar_units))
+        if owner and group.exclusive and self._must_stop(ref, node) and not self._list_kept(ref):
+            yield make_warning("adopt-starts-elsewhere", node=node, owner=owner)
+
+
+def _list_services(group: GroupDef) -> list[Resource]:
+    return [resource for resource in group.resources if resource.address is None and not resource.is_notifier]
+
+
+def _contains_service(group: GroupDef, resource: Resource) -> bool:
+    return _identify_service(resource) in map(_identify_service, group.resources)
+
+
+def _identify_service(resource: Resource) -> tuple[str, ...]:
+    """Return a key that is the same for `nginx`, `lsb:nginx` and `systemd:nginx`, and for mounts of one directory."""
+    if resource.filesystem is not None:
+        _, directory, _ = resource.filesystem
+        return (directory,)
+    return (resource.kind.removesuffix(".service"), *resource.args)
+
+
+def _merge(lists: Iterable[list[str]]) -> list[str]:
+    return list(dict.fromkeys(name for names in lists for name in names))

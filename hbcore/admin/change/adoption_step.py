@@ -1,0 +1,115 @@
+"""Put the adoption of services (`hbcore.admin.change.adoption`) in front of a change to a running cluster.
+
+The step wraps a finished plan. It needs the cluster's status and a way to send requests to the peers, but does not
+depend on how the configuration is distributed.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping, Sequence
+
+import msgspec
+from msgspec.structs import replace
+
+from hbcore.admin import dispatch
+from hbcore.admin.change import adoption
+from hbcore.admin.change.adoption import AdoptionPlan, ClusterPlacement
+from hbcore.admin.change.rollout import Rollout, query_peers
+from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
+from hbcore.api.errors import ControlError, make_message
+from hbcore.api.requests.adoption import InspectServices, ReleaseServices, ServiceCopy
+from hbcore.api.schema import ApplyResult, ClusterStatus, ConfigFinding, DraftResult, Message
+from hbcore.config.load import parse_draft
+from hbcore.host.storage.config_versions import FileContents
+from hbcore.messages.coded_text import coded
+from hbcore.model.config import GroupDef
+
+
+def add_adoption(
+    plan: ChangePlan, context: AdminContext, rollout: Rollout, before: FileContents, after: FileContents
+) -> ChangePlan:
+    """Return `plan`, preceded by the release of the resources that it adds.
+
+    Raises:
+        ControlError: A node that is up could not inspect them.
+    """
+    old_groups = parse_draft(before).groups
+    inspection = adoption.build_inspection(after, old_groups)
+    if plan.preview.has_errors or not inspection.resources:
+        return plan
+    nodes = parse_draft(after).resource_nodes
+    copies = _inspect_nodes(inspection, nodes, context, rollout)
+    planned = adoption.plan_adoption(inspection, copies, _predict_placement(rollout.status, plan.preview, old_groups))
+
+    def apply(on_progress: ProgressCallback) -> ApplyResult:
+        try:
+            _release_services(planned.releases, context, rollout, on_progress)
+            return plan.apply(on_progress)
+        except ControlError as error:
+            if not planned.releases:
+                raise
+            incomplete = make_message("adopt-incomplete", nodes=", ".join(planned.releases))
+            return ApplyResult(changed=True, refusal=error.message, messages=[incomplete])
+
+    extended = ChangePlan(_extend_preview(plan.preview, planned), apply, running_on=planned.running_on)
+    if extended.preview.base != plan.preview.base:
+        extended = replace(extended, base_changed_code="adopt-changed")
+    if absent := [node for node in nodes if node not in copies]:
+        text = coded("adopt-nodes-down", nodes=", ".join(absent))
+        warning = ConfigFinding(severity="warning", code="adopt-nodes-down", text=text, location="haresources")
+        return extended.add_findings([warning])
+    return extended
+
+
+def _inspect_nodes(
+    inspection: InspectServices, nodes: Sequence[str], context: AdminContext, rollout: Rollout
+) -> dict[str, list[ServiceCopy]]:
+    copies = {}
+    if rollout.local_node in nodes:
+        copies[rollout.local_node] = dispatch.run_query(inspection, context)
+    for node, reply in query_peers(rollout, [node for node in rollout.peers if node in nodes], inspection).items():
+        if not isinstance(reply, ControlError):
+            copies[node] = reply
+        elif node not in rollout.down_nodes:
+            raise ControlError("adopt-failed", node=node, reason=reply.coded)
+    return copies
+
+
+def _predict_placement(status: ClusterStatus, preview: DraftResult, old_groups: Sequence[GroupDef]) -> ClusterPlacement:
+    owners = {group.name: group.node for group in status.groups if group.node}
+    running = {node: [group for group in old_groups if owners.get(group.name) == node] for node in set(owners.values())}
+    for effect in preview.effects:
+        if effect.kind == "start" and effect.node:
+            owners.setdefault(effect.subject, effect.node)
+    frozen = [override.subject for override in status.state_overrides if override.kind == "maintenance"]
+    return ClusterPlacement(owners=owners, running=running, deferred=preview.deferred, frozen_nodes=frozen)
+
+
+def _extend_preview(preview: DraftResult, planned: AdoptionPlan) -> DraftResult:
+    steps = list(planned.summary)
+    for node, request in planned.releases.items():
+        for step in adoption.describe_release(request):
+            steps.append(Message(code=step.code, text=coded("setup-on-node", node=node, text=step.coded)))
+    base = preview.base
+    if planned.releases:  # so that nothing is stopped or disabled that the confirmed preview did not list
+        actions = {node: replace(request, files={}) for node, request in planned.releases.items()}
+        base += hashlib.sha256(msgspec.json.encode(actions)).hexdigest()[:16]
+    effects = [
+        replace(effect, node=planned.owners.get(effect.subject, effect.node)) if effect.kind == "start" else effect
+        for effect in preview.effects
+    ]
+    findings = {node: [*found, *planned.warnings.get(node, ())] for node, found in preview.findings.items()}
+    return replace(preview, steps=[*steps, *preview.steps], base=base, effects=effects, findings=findings)
+
+
+def _release_services(
+    releases: Mapping[str, ReleaseServices], context: AdminContext, rollout: Rollout, on_progress: ProgressCallback
+) -> None:
+    for node, request in releases.items():
+        if node == rollout.local_node:
+            result = dispatch.apply_change(request, context, "", on_progress)
+        else:
+            result = rollout.apply_on_peer(node, request, "", on_progress, wait=True)
+        if result.refusal is not None:
+            raise ControlError("adopt-failed", node=node, reason=result.refusal.coded)

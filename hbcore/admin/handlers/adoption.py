@@ -1,0 +1,165 @@
+"""Inspect and release this node's copies of the resources that a change adds (`hbcore.admin.change.adoption`)."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import tempfile
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from hbcore.admin import local_daemon, service
+from hbcore.admin.change.adoption import describe_release
+from hbcore.admin.check.preflight import get_local_node_name
+from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback, answer_query, plan_change
+from hbcore.admin.doctor.collect import capture_output
+from hbcore.agents import ocf
+from hbcore.agents.exit_status import AgentClass
+from hbcore.agents.lookup import AgentPaths, MissingAgent, find_agent, list_similar_units, map_units
+from hbcore.agents.output import summarize_output
+from hbcore.agents.script import ScriptResult, ScriptRun, build_environment
+from hbcore.api.errors import ControlError, make_message
+from hbcore.api.requests.adoption import InspectServices, ReleaseServices, ResourceRef, ServiceCopy, ServiceState
+from hbcore.api.schema import ApplyResult, DraftResult
+from hbcore.config.load import parse_draft
+from hbcore.drbd import tools as drbd_tools
+from hbcore.host.services import UnitActivation, query_activations, query_units
+from hbcore.host.storage.secret_files import SecretResolver
+from hbcore.model.config import SECOND, ClusterConfig, Resource
+from hbcore.model.events import OperationOutcome
+from hbcore.redact import redact_secrets
+
+PROBE_TIMEOUT_NS = 10 * SECOND  # an operator is waiting for the preview
+MAX_CONCURRENT_PROBES = 8
+
+
+@answer_query.register
+def inspect_services(request: InspectServices, context: AdminContext) -> list[ServiceCopy]:
+    config = parse_draft(request.files)
+    units = map_units(config.groups, AgentPaths(context.config_dir))
+    activations = query_activations(units.values())
+    managed = {activation.unit.name for activation in activations.values()}
+
+    def inspect(ref: ResourceRef, resource: Resource) -> ServiceCopy:
+        if activation := activations.get(units.get(resource, "")):
+            copy = _describe_unit(ref, activation, managed)
+        else:
+            similar = query_units(list_similar_units(resource)).values()
+            in_use = {unit.name for unit in similar if unit.is_enabled or unit.is_active}
+            copy = ServiceCopy(resource=ref, similar_units=sorted(in_use - managed))
+        if resource.agent != "systemd":
+            copy = replace(copy, state=_probe(resource, context.config_dir))
+        return replace(copy, hides_data=copy.state != "running" and _has_files_in_mount_point(resource))
+
+    with ThreadPoolExecutor(MAX_CONCURRENT_PROBES) as pool:
+        return list(pool.map(inspect, request.resources, _find_resources(config, request.resources)))
+
+
+@plan_change.register
+def plan_release(request: ReleaseServices, context: AdminContext) -> ChangePlan:
+    resources = _find_resources(parse_draft(request.files), request.stop)
+    if request.stop and service.find_pid():
+        _require_unmanaged(request.stop)
+
+    def apply(on_progress: ProgressCallback) -> ApplyResult:
+        for verb, units in (("enable", request.enable), ("disable", request.disable), ("stop", request.stop_triggers)):
+            if units:
+                service.run_command("systemctl", verb, "--", *units)
+        for resource in resources:
+            on_progress(make_message("adopt-stopping", resource=resource.name, node=get_local_node_name()))
+            _stop(resource, context.config_dir)
+        return ApplyResult(changed=True)
+
+    return ChangePlan(DraftResult(command=context.command, steps=describe_release(request)), apply)
+
+
+def _find_resources(config: ClusterConfig, refs: Sequence[ResourceRef]) -> list[Resource]:
+    defined = {ResourceRef(group=g.name, name=r.name): r for g in config.groups for r in g.resources if not r.address}
+    try:
+        return [defined[ref] for ref in refs]
+    except KeyError as error:
+        raise ControlError("draft-invalid", reason=error) from None
+
+
+def _require_unmanaged(refs: Sequence[ResourceRef]) -> None:
+    status = local_daemon.get_status()
+    for group in status.groups:
+        for resource in group.resources:
+            is_managed = group.node == status.node and not resource.disabled
+            if is_managed and ResourceRef(group=group.name, name=resource.name) in refs:
+                raise ControlError("adopt-already-managed", resource=resource.name, node=status.node)
+
+
+def _describe_unit(ref: ResourceRef, activation: UnitActivation, managed: set[str]) -> ServiceCopy:
+    unit = activation.unit
+    wrappers = [dependent for dependent in activation.dependents if dependent.is_wrapper]
+    siblings = query_units(name for wrapper in wrappers for name in wrapper.instances if name not in managed)
+    active_triggers = [trigger.name for trigger in activation.triggers if trigger.is_active]
+    return ServiceCopy(
+        resource=ref,
+        state="running" if unit.is_active else "stopped",
+        enabled_units=[starter.name for starter in (unit, *wrappers, *activation.triggers) if starter.is_enabled],
+        siblings=[sibling.name for sibling in siblings.values() if not sibling.is_enabled],
+        active_triggers=active_triggers,
+        required_triggers=[name for name in active_triggers if name in unit.requirements],
+        dependents=[dependent.name for dependent in activation.dependents if not dependent.is_wrapper],
+    )
+
+
+def _has_files_in_mount_point(resource: Resource) -> bool:
+    _, directory, _ = resource.filesystem or ("", "", "")
+    if not directory.startswith("/"):
+        return False
+    # In a subprocess, because the directory may be on a network share that hangs.
+    first_entry = ["-mindepth", "1", "-maxdepth", "1", "!", "-name", "lost+found", "-print", "-quit"]
+    return bool(capture_output(["find", "-H", directory, *first_entry]))
+
+
+def _probe(resource: Resource, config_dir: Path) -> ServiceState:
+    if resource.drbd_resource:
+        return "running" if _is_drbd_primary(resource.drbd_resource) else "stopped"
+    if not resource.policy.has_status:
+        return "stopped"
+    try:
+        result = _run_script(resource, "status", PROBE_TIMEOUT_NS, config_dir)
+    except OSError:  # its secret arrives with the change
+        return "unknown"
+    if result is None:
+        return "stopped"
+    if result.outcome in (OperationOutcome.UNKNOWN, OperationOutcome.FAILED):
+        return "unknown"
+    return "running" if result.outcome is OperationOutcome.RUNNING else "stopped"
+
+
+def _is_drbd_primary(name: str) -> bool:
+    with contextlib.suppress(drbd_tools.DrbdError):  # the resource is down
+        if drbd_tools.is_module_loaded():
+            return asyncio.run(drbd_tools.query("drbdadm", "role", resource=name)).startswith("Primary")
+    return False
+
+
+def _stop(resource: Resource, config_dir: Path) -> None:
+    if resource.agent == "systemd":
+        service.run_command("systemctl", "stop", "--", resource.kind, timeout_s=resource.policy.stop_ns / SECOND)
+        return
+    result = _run_script(resource, "stop", resource.policy.stop_ns, config_dir)
+    if result is not None and result.outcome is not OperationOutcome.OK:
+        error = result.reason or redact_secrets(summarize_output(result.output)) or result.exit_code
+        raise ControlError("service-command-failed", command=f"{resource.name} stop", error=error)
+
+
+def _run_script(resource: Resource, operation: str, timeout_ns: int, config_dir: Path) -> ScriptResult | None:
+    """Run a resource's script or OCF agent; None if it has neither. Raise OSError if a secret file is unusable."""
+    agent = find_agent(resource, AgentPaths(config_dir))
+    if isinstance(agent, MissingAgent) or agent.kind not in (AgentClass.HEARTBEAT, AgentClass.LSB, AgentClass.OCF):
+        return None
+    args = SecretResolver(config_dir).resolve(agent.args, resource.secrets)
+    env = build_environment(get_local_node_name(), config_dir, {})
+    with tempfile.TemporaryDirectory() as scratch_dir:
+        if agent.kind is AgentClass.OCF:
+            env |= ocf.build_environment(agent.name, resource.name, args, timeout_ns, Path(scratch_dir))
+            args = ()
+        return asyncio.run(ScriptRun(agent.path, agent.kind, args, operation, env).execute(timeout_ns))

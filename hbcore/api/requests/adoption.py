@@ -1,0 +1,80 @@
+"""Requests with which a change that adds resources inspects them on one node, and puts them under cluster control."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Annotated, Literal
+
+from msgspec import Meta
+
+from hbcore.api.requests.base import ChangeRequest, QueryRequest
+from hbcore.api.requests.config_files import MAX_FILES
+from hbcore.api.schema import ApiStruct
+
+MAX_ITEMS = 16384  # more than the resources of the largest configuration
+_Files = Annotated[dict[str, bytes | None], Meta(max_length=MAX_FILES)]
+_Units = Annotated[list[Annotated[str, Meta(pattern=r"\A\w[\w:.@\\-]{0,254}\Z")]], Meta(max_length=MAX_ITEMS)]
+ServiceState = Literal["running", "stopped", "unknown"]
+
+
+class ResourceRef(ApiStruct, frozen=True, kw_only=True):
+    """The resource `name` in the group with the ID `group`."""
+
+    group: str
+    name: str
+
+
+class ServiceCopy(ApiStruct, frozen=True, kw_only=True):
+    """A resource as it is found on one node, before the cluster manages it.
+
+    Attributes:
+        resource: The resource.
+        state: Whether it runs. "stopped" includes a resource that has no usable status.
+        enabled_units: The enabled units that exist to start it: its own unit, wrappers and triggers.
+        siblings: The services outside the cluster that start at boot only through those wrappers.
+        active_triggers: The active sockets, timers and path units that can start it.
+        required_triggers: Those of them whose stop would stop it too.
+        dependents: The other enabled services that start it at boot.
+        similar_units: For a script or OCF agent, the enabled or active units whose name suggests the same service.
+        hides_data: It is a file system that is not mounted, and its mount point contains files.
+    """
+
+    resource: ResourceRef
+    state: ServiceState = "stopped"
+    enabled_units: list[str] = []
+    siblings: list[str] = []
+    active_triggers: list[str] = []
+    required_triggers: list[str] = []
+    dependents: list[str] = []
+    similar_units: list[str] = []
+    hides_data: bool = False
+
+
+class InspectServices(QueryRequest[list[ServiceCopy]], frozen=True, kw_only=True):
+    """Probe `resources`, which the configuration in `files` defines, on this node."""
+
+    files: _Files
+    resources: Annotated[list[ResourceRef], Meta(max_length=MAX_ITEMS)]
+
+
+class ReleaseServices(ChangeRequest, frozen=True, kw_only=True):
+    """Leave services on this node to the cluster. This is a step of other changes, and has no command of its own.
+
+    Attributes:
+        files: The configuration that defines the resources.
+        enable: The units that must still start at boot once their wrapper is disabled.
+        disable: The units that must not start at boot.
+        stop_triggers: The sockets, timers and path units to stop.
+        stop: The resources to stop, in this order. This is refused if hbcored runs one of them here.
+    """
+
+    COMMAND = "resource add"
+
+    files: _Files
+    enable: _Units = []
+    disable: _Units = []
+    stop_triggers: _Units = []
+    stop: Annotated[list[ResourceRef], Meta(max_length=MAX_ITEMS)] = []
+
+    def list_arguments(self) -> Iterator[str]:
+        return iter(())

@@ -1,0 +1,52 @@
+"""Detect that systemd could start a service of an exclusive group on a node that does not own the group."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Iterator, Sequence
+
+from msgspec import Struct
+
+from hbcore.agents.lookup import AgentPaths, map_units
+from hbcore.host.services import has_systemd, query_activations
+from hbcore.host.timer_alignment import sleep_until_tick
+from hbcore.model.config import GroupDef
+
+POLL_INTERVAL_S = 30.0  # each poll runs systemctl
+RECHECK_INTERVAL_S = 5.0  # while there is a warning, so that it ends soon after the fix
+
+
+class UnitWarning(Struct, frozen=True):
+    """An alarm about a unit, with its message code and arguments."""
+
+    code: str
+    subject: str
+    args: dict[str, str]
+
+
+async def watch_units(groups: Sequence[GroupDef], paths: AgentPaths) -> AsyncIterator[list[UnitWarning]]:
+    """Yield the current warnings periodically. Ends at once if there can be none."""
+    while has_systemd() and any(group.exclusive for group in groups):
+        warnings = await asyncio.to_thread(lambda: list(_find_warnings(groups, paths)))
+        yield warnings
+        await sleep_until_tick(RECHECK_INTERVAL_S if warnings else POLL_INTERVAL_S)
+
+
+def _find_warnings(groups: Sequence[GroupDef], paths: AgentPaths) -> Iterator[UnitWarning]:
+    units = map_units(groups, paths)
+    try:
+        activations = query_activations(units.values())
+    except OSError as error:
+        yield UnitWarning("alarm-units-unchecked", "systemd", {"reason": error.strerror or "-"})
+        return
+    for group in groups:
+        for resource in group.resources:
+            activation = activations.get(units.get(resource, ""))
+            if activation is None or not group.exclusive or resource.policy.per_node:
+                continue
+            args = {"group": group.display_name, "unit": activation.unit.name}
+            for starter in (activation.unit, *activation.dependents):
+                if starter.is_enabled:
+                    yield UnitWarning("alarm-unit-enabled", starter.name, {**args, "starter": starter.name})
+            for trigger in activation.triggers:
+                yield UnitWarning("alarm-unit-triggered", trigger.name, {**args, "starter": trigger.name})

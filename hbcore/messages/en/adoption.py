@@ -1,0 +1,40 @@
+"""Messages about putting services under cluster control, and about the systemd units behind them."""
+
+MESSAGES = {
+    "unit-wrapper": "{resource} cannot be monitored, because {unit} only starts other units: use {instances}",
+    "unit-wrapper-empty": "{resource} cannot be monitored, because {unit} runs nothing itself: use the unit that runs "
+    "the service, such as systemd:NAME@INSTANCE",
+    "unit-alias": "{resource} is an alias that disappears when its unit is disabled: use {spec}",
+    "units-unchecked": "cannot ask systemd about the units: {reason}",
+    "dr-unchecked-systemd": "cannot ask systemd which services are enabled or running",
+    "fix-unchecked-systemd": "run `systemctl status` to see the error",
+    "alarm-unit-enabled": "{unit} starts at boot on {node}, even if {group} runs on another node. Run `systemctl "
+    "disable {starter}` on {node}",
+    "alarm-unit-triggered": "{starter} can start {unit} on {node}, even if {group} runs on another node. Run "
+    "`systemctl disable --now {starter}` on {node}, or add it to the group if the service requires it",
+    "alarm-units-unchecked": "{node} cannot ask systemd whether the cluster's services start at boot: {reason}",
+    "adopt-keeps": "{resource} is running on {nodes}; the copy on {kept} is kept",
+    "adopt-keeps-none": "{resource} is running on {nodes}; no copy is kept",
+    "adopt-restarts": "{resource} is restarted on {node}, because {predecessor} must start first",
+    "adopt-enable": "enable {unit}, so that it still starts at boot",
+    "adopt-disable": "disable {unit} at boot",
+    "adopt-stop": "stop {name}",
+    "adopt-hides-data": "{directory} contains files, which mounting {device} will hide. If they are needed, first stop"
+    " their service and copy them to {device}",
+    "adopt-state-unknown": "cannot tell whether {resource} is running: make sure that it runs on no node other than "
+    "its group's",
+    "adopt-dependents": "{resource} is also started at boot by {units}: disable that, or add it to the group",
+    "adopt-similar-units": "systemd may run the same service as {resource}. If so, run `systemctl disable --now "
+    "{units}`",
+    "adopt-starts-elsewhere": "{resource} will be stopped on {node} and started on {owner}, without any data on the "
+    "local disks of {node}. To keep it running, place its group on {node}",
+    "adopt-nodes-down": "the new resources cannot be stopped or disabled on {nodes}: run `hbctl doctor` there when it "
+    "is back",
+    "adopt-stopping": "Stopping {resource} on {node}",
+    "adopt-already-managed": "hbcored on {node} has taken over {resource} in the meantime",
+    "adopt-changed": "The configuration or the state of its services has changed since the preview. Repeat the "
+    "command.",
+    "adopt-failed": "{node} cannot put the new resources under cluster control: {reason}",
+    "adopt-incomplete": "Services on {nodes} may already be stopped or disabled, as previewed. Repeat the command to "
+    "finish.",
+}

@@ -1,0 +1,130 @@
+"""Put running and enabled services under cluster control, on servers with real systemd and Debian's own units."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import sys
+from typing import Any
+
+import pytest
+
+from tests.support.cluster.containers import NET, Container
+from tests.support.cluster.queries import until
+from tests.support.cluster.workstation import NEEDS_SERVERS, Workstation, admin
+
+__all__ = ["admin"]  # fixtures
+
+pytestmark = [*NEEDS_SERVERS, pytest.mark.slow]
+GENERATOR = "/lib/systemd/system-generators/postgresql-generator"
+INSTALL_POSTGRESQL = """set -e
+rm -rf /etc/postgresql/*
+version=$(ls /usr/lib/postgresql | tail -1)
+for name in shop local; do pg_createcluster $version $name -- --no-sync >&2; done
+systemctl enable --now postgresql
+echo $version
+"""
+LIST_USABLE_SERVICES = """from hbcore.admin.inventory import Path, list_services
+print(*(service.name for service in list_services(Path("/etc/ha.d")) if not service.restriction))"""
+INSTALL_SERVICES = r"""set -e
+cd /lib/systemd/system
+install='[Install]\nWantedBy=multi-user.target\n'
+printf "[Service]\nExecStart=/bin/sleep infinity\n${install}Alias=jobs.service\n" >queue.service
+printf "[Socket]\nListenStream=/run/queue\n$install" >queue.socket
+systemctl enable --now queue.socket queue.service
+mkdir -p /etc/ha.d/resource.d /srv/queue
+cat >/etc/ha.d/resource.d/worker <<'EOF'
+#!/bin/sh
+case $1 in
+start) touch /run/worker;;
+stop) rm -f /run/worker;;
+status) if [ -e /run/worker ]; then echo running; else echo stopped; exit 3; fi;;
+esac
+EOF
+chmod +x /etc/ha.d/resource.d/worker
+touch /run/worker /srv/queue/data
+"""
+
+
+def run_hbctl(server: Container, arguments: str, code: int = 0) -> Any:
+    result = server.execute(f"hbctl {arguments} --json")
+    assert result.returncode == code, result.stdout + result.stderr
+    return json.loads(result.stdout)
+
+
+def list_findings(report: Any) -> dict[str, str]:
+    return {finding["code"]: finding["text"] for found in report["findings"].values() for finding in found}
+
+
+def list_unit_alarms(server: Container) -> set[tuple[str, str]]:
+    alarms = server.status()["alarms"]
+    return {(alarm["code"], alarm["subject"]) for alarm in alarms if alarm["code"].startswith("alarm-unit")}
+
+
+def read_pid(server: Container, unit: str) -> int:
+    return int(server.run(f"systemctl show --value -p MainPID {unit}"))
+
+
+@pytest.mark.needs("pg_virtualenv")
+def test_postgresql_is_managed_through_its_instance(admin: Workstation) -> None:
+    node1, node2 = servers = [admin.add_server(), admin.add_server()]
+    for server in servers:
+        server.path(GENERATOR).parent.mkdir()
+        shutil.copy(GENERATOR, server.path(GENERATOR))
+        version = server.run(INSTALL_POSTGRESQL).strip()
+    unit = f"postgresql@{version}-shop"
+    offered = node1.run(f"{sys.executable} -c '{LIST_USABLE_SERVICES}'").split()
+    assert f"systemd:{unit}" in offered and "systemd:postgresql" not in offered
+    refused = admin.run_json("cluster", "setup", "node1", "node2", "--service", "postgresql", "--yes", code=1)
+    assert unit in list_findings(refused)["unit-wrapper"]
+    admin.run("cluster", "setup", "node1", "node2", "--yes")
+    node1.run("mkdir -p /etc/ha.d/resource.d && ln -s /etc/init.d/postgresql /etc/ha.d/resource.d/")
+    for spec in ("systemd:postgresql", "postgresql.service", "lsb:postgresql", "postgresql"):
+        for findings in run_hbctl(node1, f"group add {NET}.102 {spec}", code=1)["findings"].values():
+            assert [finding["code"] for finding in findings if finding["severity"] == "error"] == ["unit-wrapper"]
+
+    pid = read_pid(node1, unit)
+    assert pid and read_pid(node2, unit)
+    run_hbctl(node1, f"group add {NET}.102 systemd:{unit} --name pg --prefer node1")
+    assert [read_pid(server, unit) for server in servers] == [pid, 0]
+    assert f"{NET}.102/" in node1.run("ip address")
+
+    node2.shut_down()
+    node2.boot()
+    assert node2.run(f"systemctl show --value -p InactiveExitTimestampMonotonic {unit}") == "0\n"
+    assert read_pid(node2, f"postgresql@{version}-local")
+    assert not list_unit_alarms(node2)
+    node2.run("systemctl enable postgresql")
+    until(lambda: list_unit_alarms(node2) == {("alarm-unit-enabled", "postgresql.service")}, 120)
+    until(lambda: node1.execute("hbctl health").returncode == 1, 60)
+
+
+def test_units_sockets_and_scripts_are_left_running_only_on_the_owner(admin: Workstation) -> None:
+    node1, node2 = servers = [admin.add_server(), admin.add_server()]
+    pid = read_pid(node1, "apache2")
+    admin.run("cluster", "setup", "node1", "node2", "--address", f"{NET}.100", "--service", "lsb:apache2", "--yes")
+    assert [read_pid(server, "apache2") for server in servers] == [pid, 0]
+    assert "resource-agents-deps.target" in node1.run("systemctl show -p After hbcored")
+    for server in servers:
+        server.run(INSTALL_SERVICES)
+    assert "unit-alias" in list_findings(run_hbctl(node1, "group add systemd:jobs", code=1))
+    pid = read_pid(node1, "queue")
+    preview = run_hbctl(node1, "group add Filesystem::/dev/sdz::/srv/queue::ext4 systemd:queue --dry-run")
+    assert "adopt-hides-data" in list_findings(preview)
+    assert "adopt-restarts" in [step["code"] for step in preview["steps"]]
+    assert read_pid(node2, "queue")
+
+    run_hbctl(node1, f"group add {NET}.101 worker --name jobs")
+    assert [server.path("/run/worker").exists() for server in servers] == [True, False]
+    run_hbctl(node2, "resource add jobs systemd:queue")
+    assert [read_pid(server, "queue") for server in servers] == [pid, 0]
+    for server in servers:
+        states = server.run("systemctl is-enabled queue queue.socket; systemctl is-active queue.socket", check=False)
+        assert states.split() == ["disabled", "disabled", "inactive"]
+
+    node2.run("systemctl start queue.socket && systemctl enable queue apache2")  # Apache's group is not exclusive
+    expected = {("alarm-unit-enabled", "queue.service"), ("alarm-unit-triggered", "queue.socket")}
+    until(lambda: list_unit_alarms(node2) == expected, 120)
+    assert "service-enabled" in node2.run("hbctl doctor --json", check=False)
+    node2.run("systemctl disable --now queue queue.socket")
+    until(lambda: not list_unit_alarms(node2), 60)

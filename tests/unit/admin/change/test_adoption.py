@@ -1,0 +1,59 @@
+"""Test which copies of new resources are kept, stopped and restarted."""
+
+from __future__ import annotations
+
+from hbcore.admin.change.adoption import AdoptionPlan, ClusterPlacement, build_inspection, plan_adoption
+from hbcore.api.requests.adoption import ServiceCopy
+from hbcore.config.load import parse_draft
+
+VIP = "10.0.0.9"
+DISK = "Filesystem::/dev/sdb::/srv::ext4"
+
+
+def build_files(haresources: str) -> dict[str, bytes]:
+    return {"ha.cf": b"node a b\nbcast eth0\n", "haresources": haresources.encode()}
+
+
+def plan(resources: str, running: dict[str, str], old: str = "", frozen: tuple[str, ...] = ()) -> AdoptionPlan:
+    """Plan a group for node a. `running` names what runs on each node, and the `old` groups run where they prefer."""
+    old_groups = parse_draft(build_files(old)).groups
+    inspection = build_inspection(build_files(f"a {VIP} {resources}\n"), old_groups)
+    copies = {
+        node: [ServiceCopy(resource=r, state="running" if r.name in names else "stopped") for r in inspection.resources]
+        for node, names in running.items()
+    }
+    placement = ClusterPlacement(
+        owners={VIP: "a"}, running={group.prefer[0]: [group] for group in old_groups}, frozen_nodes=frozen
+    )
+    return plan_adoption(inspection, copies, placement)
+
+
+def list_stops(planned: AdoptionPlan) -> dict[str, list[str]]:
+    return {node: [ref.name for ref in request.stop] for node, request in planned.releases.items()}
+
+
+def test_owner_keeps_its_copies_and_others_stop_in_reverse_order() -> None:
+    planned = plan("mysql app", {"a": "mysql app", "b": "mysql app"})
+    assert list_stops(planned) == {"b": ["app", "mysql"]}
+    assert [message.code for message in planned.summary] == ["adopt-keeps", "adopt-keeps"]
+
+
+def test_stopping_the_only_copy_gives_a_warning() -> None:
+    planned = plan("mysql", {"a": "", "b": "mysql"})
+    assert [warning.code for warning in planned.warnings["b"]] == ["adopt-starts-elsewhere"]
+
+
+def test_restart_is_announced_for_a_new_or_managed_service_behind_a_new_disk() -> None:
+    for old in ("", f"a {VIP} mysql\n"):
+        assert plan(f"{DISK} mysql", {"a": "mysql"}, old).summary[-1].code == "adopt-restarts"
+
+
+def test_service_of_another_group_or_on_a_node_in_maintenance_is_not_stopped() -> None:
+    assert not plan("systemd:nginx", {"a": "", "b": "nginx"}, old="b 10.0.0.8 nginx\n").releases
+    assert not plan("systemd:nginx", {"a": "", "b": "nginx"}, frozen=("b",)).releases
+
+
+def test_group_stays_with_its_drbd_primary() -> None:
+    planned = plan("drbddisk::r0 mysql", {"a": "mysql", "b": "drbddisk mysql"})
+    assert planned.owners == {VIP: "b"}
+    assert list_stops(planned) == {"a": ["mysql"]}
