@@ -25,12 +25,8 @@ class AgentClass(StrEnum):
 
 
 # LSB 5.0, "Init Script Actions": 0 running, 1 and 2 dead with a pid or lock file left, 3 not running, 4 unknown.
-_LSB_STATUS = {
-    0: OperationOutcome.RUNNING,
-    1: OperationOutcome.STOPPED,
-    2: OperationOutcome.STOPPED,
-    3: OperationOutcome.STOPPED,
-}
+_LSB_DEAD = (1, 2)
+_LSB_NOT_RUNNING = 3
 # OCF resource agent API 1.1, "Exit status codes", for `monitor`: 0 running, 7 not running, 8 and 9 for promoted
 # resources, 190 and 191 degraded. A service that is not installed (5) cannot be running here. Any code that is not in
 # this table means that the resource has failed and may be partly running.
@@ -59,25 +55,34 @@ _NOT_RUNNING = re.compile(
     re.I,
 )
 _LEGACY_NOT_RUNNING = re.compile(r"[Nn][Oo][Tt] [Rr]unning")
+_CLEARLY_STOPPED = re.compile(r"\b(not\s+running|stopped|dead)\b", re.I)
+# The list of actions tells the script's own usage from that of a command which it called with an empty PID.
+_USAGE = re.compile(r"\busage\b.{0,200}\bstart\b.{0,80}\bstop\b|\bstart ?\| ?stop\b", re.I)
 _SHELL_FAILED = (126, 127)  # the shell could not run it
 
 
 def classify_exit(code: int) -> OperationOutcome:
-    """Return the outcome of a start or stop: OK for exit code 0, otherwise FAILED."""
+    """Return the outcome of a start or stop: OK for exit code 0, UNKNOWN for a signal, otherwise FAILED."""
+    if code < 0:
+        return OperationOutcome.UNKNOWN
     return OperationOutcome.OK if code == 0 else OperationOutcome.FAILED
 
 
-def classify_status(kind: AgentClass, code: int, stdout: str) -> OperationOutcome:
+def classify_status(kind: AgentClass, code: int, stdout: str, stderr: str = "") -> OperationOutcome:
     """Return the outcome of a script's or OCF agent's status operation. A negative `code` means a signal."""
     if code < 0 or code in _SHELL_FAILED:
         return OperationOutcome.UNKNOWN
     if kind is AgentClass.OCF:
         return _OCF_MONITOR.get(code, OperationOutcome.FAILED)
+    if _USAGE.search(stdout) or _USAGE.search(stderr):
+        return OperationOutcome.UNSUPPORTED
     if kind is AgentClass.LSB:
-        # Many scripts do not implement `status`, and exit with 0 for any argument.
-        conclusive = code != 0 or _MAYBE_RUNNING.search(stdout)
-        return _LSB_STATUS.get(code, OperationOutcome.UNKNOWN) if conclusive else OperationOutcome.RUNNING_UNVERIFIED
-    return _classify_status_text(code, stdout)
+        outcome = _classify_lsb_status(code, stdout)
+    else:
+        outcome = _classify_status_text(code, stdout)
+    if outcome is OperationOutcome.STOPPED_UNVERIFIED and _CLEARLY_STOPPED.search(stderr):
+        return OperationOutcome.STOPPED
+    return outcome
 
 
 def classify_unit_state(active_state: str) -> OperationOutcome:
@@ -85,25 +90,46 @@ def classify_unit_state(active_state: str) -> OperationOutcome:
     return _UNIT_STATES.get(active_state, OperationOutcome.UNKNOWN)
 
 
+def _classify_lsb_status(code: int, stdout: str) -> OperationOutcome:
+    """Classify an init script's status by its exit code.
+
+    A script without a status action exits with 0, 1 or 2 as well, so these are unverified unless the output agrees.
+    """
+    if code == _LSB_NOT_RUNNING:
+        return OperationOutcome.STOPPED
+    if code in _LSB_DEAD:
+        return OperationOutcome.STOPPED if _NOT_RUNNING.search(stdout) else OperationOutcome.STOPPED_UNVERIFIED
+    if code == 0 and _MAYBE_RUNNING.search(_NOT_RUNNING.sub(" ", stdout)):
+        return OperationOutcome.RUNNING
+    if _CLEARLY_STOPPED.search(stdout):
+        return OperationOutcome.FAILED
+    return OperationOutcome.RUNNING_UNVERIFIED if code == 0 else OperationOutcome.UNCLEAR
+
+
 def _classify_status_text(code: int, stdout: str) -> OperationOutcome:
     """Classify a heartbeat script's status by its output. The exit code only resolves ambiguous output.
 
-    | output                                       | heartbeat | result                                   |
-    |----------------------------------------------|-----------|------------------------------------------|
-    | the word "OK" or "running", and no negation  | running   | RUNNING for any exit code                |
-    | mixed ("running, mountd stopped") or vague   | either    | exit 0: RUNNING, 3: STOPPED, any other:  |
-    | ("ok", or "BROKEN", which contains "OK")     |           | UNKNOWN                                  |
-    | a negation that heartbeat misreads           | running   | exit 3: STOPPED, any other: UNKNOWN      |
-    | ("NOT OK", "isn't running")                  |           |                                          |
-    | "not running", "stopped", "usage" or nothing | stopped   | STOPPED, because a script of this class  |
-    |                                              |           | must report a running service explicitly |
+    | output                                       | heartbeat | exit 0             | exit 3  | any other          |
+    |----------------------------------------------|-----------|--------------------|---------|--------------------|
+    | the word "OK" or "running", and no negation  | running   | RUNNING            | RUNNING | RUNNING            |
+    | mixed ("running, mountd stopped")            | either    | RUNNING            | STOPPED | FAILED             |
+    | vague ("ok", or "BROKEN", which has "OK")    | either    | RUNNING            | STOPPED | UNCLEAR            |
+    | misread negation ("NOT OK", "isn't running") | running   | FAILED             | STOPPED | FAILED             |
+    | "not running", "stopped" or "dead"           | stopped   | STOPPED            | STOPPED | STOPPED            |
+    | anything else, or nothing                    | stopped   | STOPPED_UNVERIFIED | STOPPED | STOPPED_UNVERIFIED |
     """
     rest = _NOT_RUNNING.sub(" ", stdout)
     negated = rest != stdout
     if _CLEARLY_RUNNING.search(rest) and not negated:
         return OperationOutcome.RUNNING
+    if code == _LSB_NOT_RUNNING:
+        return OperationOutcome.STOPPED
     if _MAYBE_RUNNING.search(rest):
-        return {0: OperationOutcome.RUNNING, 3: OperationOutcome.STOPPED}.get(code, OperationOutcome.UNKNOWN)
-    if negated and _CLEARLY_RUNNING.search(_LEGACY_NOT_RUNNING.sub(" ", stdout)):
-        return OperationOutcome.STOPPED if code == 3 else OperationOutcome.UNKNOWN
+        if code == 0:
+            return OperationOutcome.RUNNING
+        return OperationOutcome.FAILED if negated else OperationOutcome.UNCLEAR
+    if not negated:
+        return OperationOutcome.STOPPED_UNVERIFIED
+    if _CLEARLY_RUNNING.search(_LEGACY_NOT_RUNNING.sub(" ", stdout)):
+        return OperationOutcome.FAILED
     return OperationOutcome.STOPPED

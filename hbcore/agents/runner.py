@@ -35,14 +35,16 @@ OperationResult = tuple[OperationOutcome, str, Mapping[str, str]]  # outcome, me
 MessageFormatter = Callable[..., str]
 
 PID_DIR_NAME = "scripts"
-# Their status is parsed from text, or taken from exit codes that many init scripts get wrong.
-_UNRELIABLE_STATUS_CLASSES = (AgentClass.HEARTBEAT, AgentClass.LSB)
 _NOT_STARTED_CODES = ("resource-start-expired", "resource-hangs", "address-start-expired")
 _CODE_BY_OUTCOME = {
     OperationOutcome.OK: "script-done",
     OperationOutcome.RUNNING: "script-running",
     OperationOutcome.STOPPED: "script-stopped",
     OperationOutcome.RUNNING_UNVERIFIED: "script-unconfirmed",
+    OperationOutcome.STOPPED_UNVERIFIED: "script-not-running",
+    OperationOutcome.UNSUPPORTED: "script-no-status",
+    OperationOutcome.UNCLEAR: "script-unclear",
+    OperationOutcome.UNKNOWN: "script-unclear",
 }
 
 
@@ -165,7 +167,7 @@ class ResourceRunner:
 
         Returns:
             The event for the engine. The outcome of a start or stop is OK, FAILED or UNKNOWN (such as after a timeout
-            or kill). That of a status is RUNNING, RUNNING_UNVERIFIED, STOPPED, FAILED, UNKNOWN or NOT_READY (the agent
+            or kill). That of a status is a result of `exit_status.classify_status`, or NOT_READY (the agent
             or a secret is missing). LATE means that `not_after_ns` had passed and nothing was run. The start of a DRBD
             resource gives NOT_READY if its replica must not be promoted.
 
@@ -177,7 +179,8 @@ class ResourceRunner:
         """
         if operation not in ("start", "stop", "status"):
             raise ValueError(operation)
-        requested_ns, script_result, reliable = self._now_ns(), None, True
+        requested_ns = self._now_ns()
+        script_result = None
         if operation != "status" and (stale_status := self._status_runs.get(_get_service_key(resource))):
             stale_status.kill()
         async with self._locks.setdefault(resource.name, asyncio.Lock()):
@@ -185,14 +188,12 @@ class ResourceRunner:
                 result: OperationResult = (OperationOutcome.LATE, "resource-start-expired", {"resource": resource.name})
             else:
                 agent = find_agent(resource, self._paths)
-                reliable = isinstance(agent, ResolvedAgent) and agent.kind not in _UNRELIABLE_STATUS_CLASSES
                 result, script_result = await self._run_agent(agent, resource, operation, timeout_ns)
         return self._finish_operation(
             effects.RunOperation(op_id, group, resource, operation, timeout_ns),
             requested_ns,
             result,
             script_result,
-            reliable=reliable,
         )
 
     async def run_addresses(
@@ -248,8 +249,6 @@ class ResourceRunner:
         requested_ns: int,
         result: OperationResult,
         script_result: ScriptResult | None = None,
-        *,
-        reliable: bool = True,
     ) -> OperationFinished:
         """Build the event for the engine and, if the operation was actually run, store its output."""
         outcome, code, args = result
@@ -271,7 +270,7 @@ class ResourceRunner:
                     encode_tail(output_text),
                 )
             )
-        return OperationFinished(run.op, outcome, detail, duration_ns, reliable)
+        return OperationFinished(run.op, outcome, detail, duration_ns)
 
     def kill_orphans(self) -> int:
         """Kill the scripts left by the previous daemon and return their number. Call this before any operation.
@@ -406,8 +405,7 @@ def _describe_result(
     elif result.exit_code in _EXTERNAL_SIGNAL_EXITS:
         code = "script-signaled"
     else:
-        unknown = result.outcome is OperationOutcome.UNKNOWN
-        code = "script-unclear" if unknown else _CODE_BY_OUTCOME.get(result.outcome, "script-failed")
+        code = _CODE_BY_OUTCOME.get(result.outcome, "script-failed")
     return f"{code}-silent" if code in _CODES_WITH_OUTPUT and args["output"] == "-" else code, args
 
 

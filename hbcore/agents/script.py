@@ -232,7 +232,7 @@ class ScriptRun:
     def _build_result(self, exit_code: int, out: OutputCapture, err: OutputCapture, started_s: float) -> ScriptResult:
         stdout = out.read_unmasked_tail() if self._operation in STDOUT_OPERATIONS else ""
         if self._operation == "status":
-            outcome = exit_status.classify_status(self._kind, exit_code, stdout)
+            outcome = exit_status.classify_status(self._kind, exit_code, stdout, err.read_unmasked_tail())
         else:
             outcome = exit_status.classify_exit(exit_code)
         return ScriptResult(

@@ -23,6 +23,8 @@ from hbcore.host.neighbor.probe import ProbeResult
 from hbcore.host.neighbor.service import NeighborService
 from hbcore.host.net.vip import VipManager
 from hbcore.host.process import realtime
+from hbcore.host.storage.resource_records import RecordStore
+from hbcore.messages.coded_text import coded
 from hbcore.model.effects import (
     LogEvent,
     OutdateReplica,
@@ -35,6 +37,7 @@ from hbcore.model.effects import (
     SetLeases,
 )
 from hbcore.model.events import (
+    RUNNING_OUTCOMES,
     EngineStep,
     OperationFinished,
     OperationOutcome,
@@ -46,7 +49,6 @@ from hbcore.model.events import (
 if TYPE_CHECKING:
     from hbcore.daemon.drivers.drbd import DrbdDriver
 
-RUNNING_OUTCOMES = (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED)
 MAX_PROBED_NEIGHBORS = 3  # extra probe targets; a reply from any one of them is sufficient
 LATE_START_PRIORITY = 1  # the lowest real-time priority, so pulse still comes first
 
@@ -68,6 +70,7 @@ class EffectExecutor:
         mounts: NetworkMountMonitor,
         arp: NeighborService,
         disk: StateWriter,
+        records: RecordStore,
         fencer: Fencer,
         drbd: DrbdDriver | None,
         step: EngineStep,
@@ -87,6 +90,7 @@ class EffectExecutor:
             mounts: Detects hung network mounts.
             arp: Sends probes and announcements.
             disk: Writes the persistent state.
+            records: Writes the records of the resources that may be running.
             fencer: Fences nodes.
             drbd: Outdates replicas; None if no group has one.
             step: Reports results to the engine.
@@ -103,6 +107,8 @@ class EffectExecutor:
         self.fence, self.cancel_fence = fencer.fence, fencer.cancel
         self._hooks, self.cancel_hook = hooks, hooks.cancel
         self._log = log
+        self._records = records
+        self.write_record = records.write
         self._runner, self._addresses, self._gates, self._mounts = runner, addresses, gates, mounts
         self._arp, self._disk, self._drbd = arp, disk, drbd
         self._step, self._spawn, self._local_ips = step, spawn, local_ips
@@ -135,6 +141,11 @@ class EffectExecutor:
         self._spawn(self._persist(persist))
 
     async def _run_script(self, run: RunOperation) -> None:
+        if run.operation == "start" and not run.resource.policy.has_status and not self._records.is_written(run.group):
+            # After a crash, nothing would show that it runs.
+            detail = coded("record-unwritable", error=self._records.error)
+            self._step(OperationFinished(run.op, OperationOutcome.FAILED, detail))
+            return
         self.active_operations += run.operation != "status"
         result = await self._runner.run(
             run.op, run.resource, run.operation, run.timeout_ns, run.not_after_ns, run.group

@@ -60,6 +60,7 @@ from hbcore.host.process import async_writer, realtime, threads
 from hbcore.host.process.run import capture_output
 from hbcore.host.process.spawn import spawn
 from hbcore.host.storage import free_space, node_state
+from hbcore.host.storage.resource_records import RecordStore
 from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.host.timer_alignment import sleep_until_tick
 from hbcore.ipc import protocol
@@ -123,6 +124,7 @@ class DaemonLoop:
         stored, damaged = node_state.load(state_dir, clock.unix_ns() // SECOND)
         self._inputs.damaged_files = node_state.get_quarantined() + ([damaged] if damaged else [])
         node_state.record_config(state_dir, config)
+        self._records = RecordStore(self._runtime / "records")
         now = clock.now_ns()
         self._engine = Engine(
             replace(config, accepted_risks=()),  # accepting a risk must not affect any decision
@@ -139,6 +141,7 @@ class DaemonLoop:
             incarnation=hello.incarnation,
             last_heartbeat_ns=hello.last_heartbeat_ns,
             peer_timers=hello.peer_timers,
+            records=self._records.load(),
         )
         logged = handover_files.take(self._runtime / LOGGED_FILE, LoggedState, resumed=hello.resumed) or LoggedState()
         self._reload_filter = ReloadLogFilter(self._engine.state, logged.contacts, now)
@@ -217,6 +220,7 @@ class DaemonLoop:
             fencer=self._fencer,
             drbd=self._drbd,
             disk=self._disk,
+            records=self._records,
             step=self._step,
             spawn=self._tasks.spawn,
             local_ips=lambda: self._interfaces.local_ips,
@@ -397,6 +401,8 @@ class DaemonLoop:
                     self._event_log.write(entry)
             self._inputs.hung_mounts = self._mounts.hung
             self._runner.trim_output_files()
+            self._records.retry_writes()
+            self._inputs.record_error = self._records.error
             self._report_alarms()
             self._publish(force=True)
             self._history.sample_status(self._engine.generation, self._build_status)

@@ -1,8 +1,10 @@
 """The state machine that takes a resource group through its phases, for every cluster size.
 
-    Startup:       PROBING -> IDLE, or FOUND if resources are running
+    Startup:       PROBING -> IDLE, FOUND if resources are running, or STOPPING if a probe has failed
+    Stray copy:    IDLE -> PROBING -> STOPPING
     Start:         IDLE or FOUND -> CLAIMING (unless ownership is handed over) -> STARTING -> RUNNING
     Recovery:      RUNNING -> RECOVERING -> STARTING, after a failure or for an operator's restart
+                   STARTING -> RECOVERING -> STARTING, if a resource runs before its predecessors
     Lease expiry:  any active phase -> SUSPENDED -> STARTING, or STOPPING after a deadtime
     Stop:          any active phase -> STOPPING -> IDLE, or BLOCKED if a resource does not stop
     Maintenance:   IDLE, FOUND or RUNNING -> MAINTENANCE -> FOUND or PROBING
@@ -58,10 +60,12 @@ def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
 def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
     policy = select_policy(state)
     group.ownership.verified = False
+    if group.sharing_groups:
+        _mark_shared_services(state, group)
     if maintenance.update(state, group, policy, now_ns):
         return
     delayed_takeover.update_reservation(state, group, now_ns)
-    if group.phase in INACTIVE_PHASES and not group.lifecycle.running and state.find_resource_holder(group):
+    if group.phase in INACTIVE_PHASES and not group.lifecycle.has_instance and state.find_resource_holder(group):
         _await_resource_holder(state, group, now_ns)
         return
     if group.stray_address:
@@ -148,6 +152,9 @@ def _start(state: EngineState, group: Group, now_ns: int) -> None:
     if group.phase is GroupPhase.FOUND and not group.lifecycle.fully_running and not group.is_current:
         group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, "definition-changed")  # it then starts as configured
         return
+    if group.phase is GroupPhase.FOUND and group.lifecycle.failed:  # a failure expires only while the group is stopped
+        group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, Blocker.FAILED_HERE)
+        return
     # Adopting a group that runs completely starts nothing, so it need not wait for the other nodes.
     allowed = group.ownership.verified if group.lifecycle.fully_running else can_start_resources(state, group, now_ns)
     if not allowed or not state.is_eligible(group, now_ns):
@@ -213,15 +220,36 @@ def _follow_placement(state: EngineState, group: Group, now_ns: int) -> None:
 # -- Probing and definitions -------------------------------------------------------------------------------------------
 
 
-def _finish_probe(state: EngineState, group: Group, now_ns: int) -> None:
-    """End the initial check of the group's resources: enter FOUND if any is running, and otherwise IDLE.
+def _mark_shared_services(state: EngineState, group: Group) -> None:
+    """Mark the group's services that another group, which is configured with them too, runs on this node."""
+    in_use: set[tuple[str, ...]] = set()
+    for name in group.sharing_groups:
+        other = state.groups[name]
+        recorded = {entry.resource.identity for entry in other.lifecycle.resources if entry.record}
+        in_use |= recorded & other.configured.services & group.configured.services
+    for entry in group.lifecycle.resources:
+        entry.is_used_by_other_group = entry.resource.identity in in_use
 
-    Resources that were found running keep running while their ownership is decided, unless the group has already been
-    released.
+
+def _finish_probe(state: EngineState, group: Group, now_ns: int) -> None:
+    """End the check of the group's resources: enter FOUND if any is running, and otherwise IDLE.
+
+    Resources that were found running keep running while their ownership is decided, unless they are stray copies or
+    the group has already been released. If there are only failed probes, those resources are stopped at once.
     """
     lifecycle = group.lifecycle
+    seeks_stray_copies = lifecycle.seeks_stray_copies
     lifecycle.finish_probe(now_ns)
-    if not lifecycle.running:
+    if not lifecycle.has_instance:
+        return
+    names = abbreviate_names([record.name for record in lifecycle.records])
+    if not names:
+        _stop_unowned(state, group, "probe-failed", now_ns)
+        return
+    if seeks_stray_copies:
+        group.log.add("stray-copy", "error", "failure", resources=names)
+        lifecycle.record_stray_copies(now_ns)
+        _stop_unowned(state, group, "stray-copy", now_ns)
         return
     if group.ownership.released:
         lifecycle.begin_stop(now_ns, AfterStop.YIELD, "abandoned")
@@ -230,7 +258,6 @@ def _finish_probe(state: EngineState, group: Group, now_ns: int) -> None:
     if lifecycle.expired_ns:
         on_lease_expired(state, group, lifecycle.expired_ns, now_ns)
     else:
-        names = abbreviate_names([entry.resource.name for entry in lifecycle.running])
         group.log.add("group-found", kind="start", resources=names)
 
 
@@ -318,7 +345,7 @@ def _conclude_move(state: EngineState, group: Group, now_ns: int) -> None:
         return
     now_s, is_target = state.unix_s(now_ns), pin.value == state.node_name
     is_absent = pin.value in state.peers and state.peers[pin.value].state(now_ns) in ABSENT_PEER_BLOCKERS
-    if is_target and group.phase is GroupPhase.RUNNING:
+    if is_target and group.lifecycle.is_serving:
         pins.complete_move(state.overrides, pin, now_s)
     elif (is_target and _has_fault(group) and group.phase is GroupPhase.IDLE) or (
         group.is_owner and (is_absent or state.is_standby(pin.value))

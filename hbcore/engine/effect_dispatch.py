@@ -16,6 +16,7 @@ from hbcore.model.effects import (
     CancelHook,
     Effect,
     FenceNode,
+    GroupRecord,
     LogEvent,
     OutdateReplica,
     PersistState,
@@ -26,6 +27,7 @@ from hbcore.model.effects import (
     SendProbe,
     SetLeases,
     Shutdown,
+    WriteRecord,
 )
 
 
@@ -47,6 +49,9 @@ class EffectHandler(Protocol):
         """Send probes that share an interface and options. Each one gets its own ProbeFinished event."""
 
     def persist(self, persist: PersistState) -> None: ...
+
+    def write_record(self, record: GroupRecord) -> None:
+        """Replace the group's record, or erase it if it has no resources. This is complete when the call returns."""
 
     def fence(self, fence: FenceNode) -> None:
         """Fence a node. A FenceFinished event always follows, even if the node has no fencing device."""
@@ -81,6 +86,8 @@ def dispatch_effects(effects: Iterable[Effect], handler: EffectHandler) -> None:
                 handler.probe([item for item in batch if isinstance(item, SendProbe)])
             case PersistState():
                 handler.persist(effect)
+            case WriteRecord(record):
+                handler.write_record(record)
             case FenceNode():
                 handler.fence(effect)
             case CancelFence(node):

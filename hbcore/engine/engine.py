@@ -7,7 +7,7 @@ configuration, stored state and events always produce the same effects, in any p
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from copy import deepcopy
 
 from msgspec.structs import replace
@@ -29,12 +29,15 @@ from hbcore.model.config import SECOND, ClusterConfig, GroupDef
 from hbcore.model.effects import (
     AnnounceAddress,
     Effect,
+    GroupRecord,
     LogEvent,
     PersistState,
+    RunOperation,
     SetLeases,
     Shutdown,
     StoredGroup,
     StoredState,
+    WriteRecord,
 )
 from hbcore.model.events import (
     AddressObserved,
@@ -102,6 +105,7 @@ class Engine:
         incarnation: int = 0,
         last_heartbeat_ns: int = 0,
         peer_timers: Mapping[int, TakeoverTimers] | None = None,
+        records: Iterable[GroupRecord] = (),
     ) -> None:
         """Create the engine from the stored state and from what pulse has observed so far.
 
@@ -122,6 +126,7 @@ class Engine:
             last_heartbeat_ns: When pulse last received a heartbeat. Unlike `peer_heard_ns`, this is not adjusted for
                 stalls of pulse.
             peer_timers: By node index, the deadtime and grace period that the peer last advertised.
+            records: The latest `WriteRecord` of each group since the machine booted.
         """
         lease = compute_lease_timing(config.timing)
         links = {link.name: PeerLink(link.name, link.media.value) for link in config.links}
@@ -149,10 +154,16 @@ class Engine:
             if off is not None and same_run and max(pulse_started_ns, last_heartbeat_ns) < off.at_ns:
                 peer.confirm_off(off.at_ns, by_device=off.by_device)
         stored_groups = {stored_group.name: stored_group for stored_group in stored.groups}
+        records_by_group = {record.definition.name: record for record in records}
+        services = {definition.name: definition.services for definition in config.groups}
         groups = {}
         for definition in config.groups:
             group = Group.from_definition(definition, lease.deadtime_ns)
-            group.restore(stored_groups.get(definition.name, StoredGroup(definition.name)), resumed=resumed)
+            stored_group = stored_groups.get(group.name, StoredGroup(group.name))
+            group.restore(stored_group, records_by_group.get(group.name), resumed=resumed)
+            group.sharing_groups = tuple(
+                name for name in services if name != group.name and services[name] & services[group.name]
+            )
             group.checks.start_timer(now_ns)
             group.cleared_version = max(
                 (
@@ -436,7 +447,9 @@ class Engine:
             ownership.unblock_release(self._completed_persist_seq, now_ns)
 
     def _advance_lifecycles(self, awake: list[Group], now_ns: int, out: list[Effect]) -> None:
+        """Emit the due operations. The records come first, so that no resource runs without one."""
         not_after_ns = now_ns + self.state.lease.lease_ns
+        actions: list[RunOperation | AnnounceAddress] = []
         for group in awake:
             may_start = (
                 group.phase is GroupPhase.STARTING
@@ -448,10 +461,13 @@ class Engine:
                 now_ns, self._operation_seq + 1, may_start=may_start, not_after_ns=not_after_ns, may_probe=may_probe
             )
             self._operation_seq += len(operations)
-            out.extend(operations)
+            actions += operations
+            if record := group.take_changed_record():
+                out.append(WriteRecord(record))
             if group.name in self.state.pending_announcements:
                 self.state.pending_announcements.discard(group.name)
-                out.extend(AnnounceAddress(group.environment.device_of(ip), ip) for ip in group.address_probe.ips)
+                actions += (AnnounceAddress(group.environment.device_of(ip), ip) for ip in group.address_probe.ips)
+        out.extend(actions)
 
     def _advance_hooks(self, awake: list[Group], now_ns: int, out: list[Effect], *, stalled: bool) -> None:
         """Run or cancel the hooks that are due. An `active` hook must pass the same gate as a start."""
@@ -752,6 +768,8 @@ def _plan_fingerprint(state: EngineState, group: Group, now_ns: int) -> object:
         group.is_owner,
         group.ownership.epoch,
         group.lifecycle.failed,
+        group.lifecycle.is_serving,
+        [entry.finding for entry in group.lifecycle.resources],
         group.failback.manual,
         group.decision,
         [state.find_blocker(node, group, now_ns) for node in state.peers],

@@ -122,6 +122,8 @@ def urgent_fields(report: NodeReport) -> object:
             entry.replicas_protected,
             entry.replicas_blocked,
             entry.replicas_connected,
+            entry.stray,
+            entry.unresolved,
         )
         for entry in report.groups
     ]
@@ -152,6 +154,8 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         replicas_protected=bool(group.replicas) and all(replica.reported.protected for replica in group.replicas),
         replicas_blocked=bool(replication.find_local_blocker(state, group, now_ns)),
         replicas_connected=bool(group.replicas) and all(replica.reported.connected for replica in group.replicas),
+        stray=group.lifecycle.is_stray and not group.frozen,
+        unresolved=group.phase is GroupPhase.BLOCKED and group.lifecycle.is_precautionary_stop,
     )
 
 

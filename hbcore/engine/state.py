@@ -278,6 +278,27 @@ class EngineState:
             self.node_name not in ranking or ranking.index(node) < ranking.index(self.node_name)
         )
 
+    def is_outranked_by(self, peer: PeerView, group: Group, *, wins_tie: bool) -> bool:
+        """True if the peer has the better claim to a group that both nodes hold.
+
+        A stray copy loses against any other, and an incomplete stray copy against a complete one. Otherwise the higher
+        epoch decides, and then `wins_tie`.
+        """
+        report = peer.group_report(group.wire_id)
+        if report is None:
+            return False
+        lifecycle = group.lifecycle
+        if report.stray != lifecycle.is_stray:
+            return not report.stray
+        is_complete_there = report.state is GroupRunState.STARTED
+        if report.stray and is_complete_there != (lifecycle.run_state is GroupRunState.STARTED):
+            return is_complete_there
+        if report.epoch != group.ownership.epoch:
+            return report.epoch > group.ownership.epoch
+        if definition_differs(peer, group):  # the nodes may disagree on which of them is preferred
+            return peer.name < self.node_name
+        return wins_tie
+
     def live_peers(self, now_ns: int) -> set[str]:
         """Return the names of the peers that are heard, whether or not they hear this node."""
         return {name for name, peer in self.peers.items() if peer.state(now_ns) in REACHABLE_STATES}
@@ -669,7 +690,7 @@ class EngineState:
                 yield Blocker.MAINTENANCE
         elif group.maintenance_seq > self.durable_seq and self.disk_unusable:
             yield Blocker.MAINTENANCE  # after a restart, this node would consider the group frozen and drop its lease
-        elif group.lifecycle.running and not group.frozen:
+        elif group.lifecycle.has_instance and not group.frozen:
             return  # resources that run here may still be claimed, which starts nothing
         elif self.is_held_for_maintenance(group, now_ns):
             yield Blocker.MAINTENANCE
@@ -733,7 +754,7 @@ class EngineState:
         if override := self.maintenance_of(name):  # groups that depend on it must not react to the maintenance
             return override.owner
         group = self.groups[name]
-        if group.phase in (GroupPhase.RUNNING, GroupPhase.RECOVERING):
+        if group.phase is GroupPhase.RUNNING or (group.phase is GroupPhase.RECOVERING and group.lifecycle.has_started):
             return self.node_name
         for node, peer_report in self.peer_reports(group).items():
             started = peer_report.ownership is OwnershipState.HOLDS and peer_report.state is GroupRunState.STARTED
@@ -914,8 +935,7 @@ class EngineState:
             peer_holds=peer_ownership is OwnershipState.HOLDS,
             peer_claims=peer_ownership is OwnershipState.CLAIMS,
             peer_knows_epoch=peer_epoch >= group.ownership.epoch,
-            peer_outranks=(peer_epoch, not self.is_preferred(group))
-            > (group.ownership.epoch, self.is_preferred(group)),
+            peer_outranks=self.is_outranked_by(self.peer, group, wins_tie=not self.is_preferred(group)),
             peer_only_ping_replies=peer_only_replies
             if peer_only_replies and self.is_ping_failure_actionable(group, now_ns)
             else 0,

@@ -314,6 +314,23 @@ class Resource(Struct, frozen=True):
         return self.kind.rpartition(":")[2] in NOTIFIER_AGENTS
 
     @property
+    def is_service(self) -> bool:
+        """True if the resources after this one depend on it, as they do on all but addresses and notifiers."""
+        return self.agent != "address" and not self.is_notifier
+
+    @property
+    def is_monitored(self) -> bool:
+        """True if its status is polled. The kernel reports the removal of an address, and a notifier runs nothing."""
+        return self.is_service and self.policy.has_status and self.policy.monitor_ns > 0
+
+    @property
+    def identity(self) -> tuple[str, ...]:
+        """What an edit must change to make this another resource: not its policy, or an address's prefix or device."""
+        if self.address is not None:
+            return ("address", self.address.ip)
+        return (self.agent, self.kind, *self.args)
+
+    @property
     def filesystem(self) -> tuple[str, str, str] | None:
         """The device, directory and type of a Filesystem resource, "" where omitted. None for other resources."""
         if self.kind.rpartition(":")[2] != "Filesystem":
@@ -403,6 +420,11 @@ class GroupDef(Struct, frozen=True):
     def resource_keys(self) -> frozenset[str]:
         """The `Resource.key` of every resource except notifiers."""
         return frozenset(resource.key for resource in self.resources if not resource.is_notifier)
+
+    @property
+    def services(self) -> frozenset[tuple[str, ...]]:
+        """The `Resource.identity` of every resource except addresses and notifiers."""
+        return frozenset(resource.identity for resource in self.resources if resource.is_service)
 
     @property
     def drbd_resources(self) -> tuple[str, ...]:

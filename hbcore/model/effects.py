@@ -9,6 +9,7 @@ Each `tag` identifies the effect in IPC and recordings, and must not change when
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from enum import StrEnum
 
 from msgspec import Struct
 
@@ -106,7 +107,6 @@ class StoredGroup(Struct, frozen=True):
     hook_state: str = ""  # see GroupHooks.state; ignored after a restart of hbcored, like the next field
     failed_hooks: tuple[HookEvent, ...] = ()
     frozen: bool = False  # see Group.frozen
-    unconfirmed_resources: tuple[str, ...] = ()  # see ResourceState.unconfirmed
     peer_protected: bool = False  # see Replica.peer_protected; ignored after a restart of hbcored
     unverified_replicas: tuple[str, ...] = ()  # see Replica.unverified
 
@@ -139,6 +139,36 @@ class PersistState(Struct, frozen=True, tag="persist-state"):
 
     seq: int
     stored: StoredState
+
+
+class RecordStage(StrEnum):
+    """What this node last did with a resource that may be running."""
+
+    FOUND = "found"  # it was seen running, and the cluster has neither started nor adopted it
+    STARTING = "starting"  # a start has begun, and has not succeeded
+    STARTED = "started"
+    STOPPING = "stopping"  # a stop has begun, and has not succeeded
+
+
+class ResourceRecord(Struct, frozen=True):
+    """The record of a resource that may be running on this node. `has_said_running` shows that its status works."""
+
+    name: str
+    stage: RecordStage
+    has_said_running: bool = False
+
+
+class GroupRecord(Struct, frozen=True):
+    """The records of one group's resources, in start order, and the definition that is needed to stop them."""
+
+    definition: GroupDef
+    resources: tuple[ResourceRecord, ...]
+
+
+class WriteRecord(Struct, frozen=True, tag="write-record"):
+    """Replace a group's record before executing the next effect. It must survive hbcored, but not a reboot."""
+
+    record: GroupRecord
 
 
 class RunOperation(Struct, frozen=True, tag="run-operation"):
@@ -231,6 +261,7 @@ Effect = (
     | SetLeases
     | ReportEvidence
     | PersistState
+    | WriteRecord
     | RunOperation
     | RunHook
     | CancelHook

@@ -25,10 +25,16 @@ class OperationOutcome(StrEnum):
     RUNNING = "running"
     RUNNING_UNVERIFIED = "unproved"  # status succeeded, but so would a script that does not implement it
     STOPPED = "stopped"
+    STOPPED_UNVERIFIED = "unreported"  # status did not say "running", but neither would a script without one
+    UNCLEAR = "unclear"  # a script's status ended with a result that has no defined meaning
+    UNSUPPORTED = "unsupported"  # the script has no status action, and printed its usage
     UNKNOWN = "unknown"
     REMOTE_UNRESPONSIVE = "held-up"  # status depends on another machine, which does not respond
     LATE = "late"  # not run: `not_after_ns` had passed
     NOT_READY = "unready"  # not run: this host lacks a required device, subnet or script, or a current replica
+
+
+RUNNING_OUTCOMES = (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED)
 
 
 class Actor(Struct, frozen=True):
@@ -149,15 +155,12 @@ class OperationFinished(Struct, frozen=True, tag="operation-finished"):
 
     Attributes:
         detail: The end of the agent's output, already truncated and sanitized.
-        reliable: The outcome comes from an exit code or a reported state. If False, it was inferred from the output,
-            and some such scripts never report that they are running.
     """
 
     op: int
     outcome: OperationOutcome
     detail: str = ""
     duration_ns: int = 0
-    reliable: bool = True
 
 
 class StatePersisted(Struct, frozen=True, tag="state-persisted"):

@@ -137,7 +137,7 @@ class GroupReport(Struct, frozen=True):
 
     Attributes:
         group: The group's ID, which is the CRC-32 of its name.
-        epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 41 bits of it.
+        epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 39 bits of it.
         digest: `GroupDef.digest()`, by which nodes compare definitions.
         failed: A start failed on the sender, and that has not expired. See also `failed_earlier`.
         ready: The sender has probed the group and is allowed and able to run it, apart from its health checks.
@@ -153,6 +153,8 @@ class GroupReport(Struct, frozen=True):
         replicas_protected: The group has DRBD resources, and all are `ReplicaState.protected` on the sender.
         replicas_blocked: The sender must not promote one of its DRBD replicas, and is therefore not `ready`.
         replicas_connected: The group has DRBD resources, and all are connected on the sender.
+        stray: Resources run on the sender, but the cluster has neither started nor adopted any of them.
+        unresolved: The state remains UNKNOWN because a probe has failed, and so has the stop that followed it.
     """
 
     group: int
@@ -172,6 +174,13 @@ class GroupReport(Struct, frozen=True):
     replicas_protected: bool = False
     replicas_blocked: bool = False
     replicas_connected: bool = False
+    stray: bool = False
+    unresolved: bool = False
+
+    @property
+    def is_blocked(self) -> bool:
+        """True if the sender has given up stopping one of the group's resources."""
+        return self.state is GroupRunState.BLOCKED or self.unresolved
 
     @property
     def health(self) -> CheckHealth:
@@ -201,7 +210,7 @@ class Override(Struct, frozen=True):
         pin       group    the node that it is pinned to, or ""
         moved     group    the version of the pin whose move has been completed (see `hbcore.engine.operator.pins`)
         restart   group    a requested restart and its progress (see `hbcore.engine.operator.restart`)
-        clear     group    "cleared"; each new version clears the group's failures on all nodes
+        clear     group    each new version clears the group's failures; "confirmed" also vouches for a failed stop
         forced    node     the incarnation on which quorum is forced
         off       node     the incarnation that is confirmed to have ended
         fencing   node     the node that is fencing it; nothing starts on it meanwhile

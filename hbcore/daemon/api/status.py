@@ -34,7 +34,7 @@ from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, FOLLOWER_BLOCKERS
 from hbcore.engine.groups.group import CONFLICT_EXPIRY_NS, Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
-from hbcore.engine.groups.resource_state import ResourcePhase, ResourceState
+from hbcore.engine.groups.resource_state import MonitorFinding, ResourcePhase, ResourceState
 from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
@@ -79,6 +79,8 @@ class StatusInputs(Struct):
     incarnation: int = 0
     alarm_since: dict[tuple[str, str], float] = field(default_factory=dict)  # Unix start time by (code, about)
     peer_alarm_since: dict[tuple[str, str], float] = field(default_factory=dict)  # the same, for the peers' summaries
+    pending_since_ns: dict[str, int] = field(default_factory=dict)  # by group: since when it should run, but does not
+    record_error: str = ""  # RecordStore.error
     disk_error: str = ""
     disk_flag: AlarmFlag = AlarmFlag(0)  # the kind of `disk_error`
     disk_probed: bool = True  # False until the first write to the state disk has finished
@@ -165,7 +167,7 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.Cl
 def compute_alarm_flags(state: EngineState, inputs: StatusInputs, now_ns: int) -> AlarmFlag:
     """Return the heartbeat flags that summarize this node's alarms and whether any health check is still pending."""
     flags = alarm_summary.summarize(_collect_alarms(state, inputs, now_ns), state.groups) | inputs.disk_flag
-    return flags | AlarmFlag.UNVERIFIED if any(_unverified_checks(state, inputs)) else flags
+    return flags | AlarmFlag.UNVERIFIED if any(_unverified_checks(state, inputs, now_ns)) else flags
 
 
 def _to_unix_time(at_ns: int, now_ns: int) -> float | None:
@@ -206,7 +208,7 @@ def _build_node(state: EngineState, name: str, inputs: StatusInputs, now_ns: int
     if peer is not None and contact is PeerState.LOST and state.is_known_off(peer):
         reasons.append(make_message("declared-off", node=name))
     if peer is None:
-        unverified = list(_unverified_checks(state, inputs))
+        unverified = list(_unverified_checks(state, inputs, now_ns))
     else:
         # The flag does not say which check is pending, but the configuration may leave only one.
         code = "unverified-peer" if _has_optional_checks(state, inputs) else "unverified-disk"
@@ -227,7 +229,7 @@ def _build_node(state: EngineState, name: str, inputs: StatusInputs, now_ns: int
     }
 
 
-def _unverified_checks(state: EngineState, inputs: StatusInputs) -> Iterator[Message]:
+def _unverified_checks(state: EngineState, inputs: StatusInputs, now_ns: int) -> Iterator[Message]:
     """Yield a message for each local check that has no result: state disk, fence devices, groups and load balancers."""
     if not inputs.disk_probed:
         yield make_message("unverified-disk", node=state.node_name)
@@ -237,6 +239,9 @@ def _unverified_checks(state: EngineState, inputs: StatusInputs) -> Iterator[Mes
         if names := _list_checks_without_result(state, group):
             args = {"group": group.definition.display_name, "checks": abbreviate_names(names)}
             yield make_message("unverified-check", node=state.node_name, **args)
+        if names := _list_overdue_monitors(group, now_ns):
+            args = {"group": group.definition.display_name, "resources": abbreviate_names(names)}
+            yield make_message("unverified-monitor", node=state.node_name, **args)
         if names := replicas.list_unread_resources(state, group, inputs.replicas):
             yield make_message("unverified-drbd", node=state.node_name, resource=abbreviate_names(names))
     for file, director in inputs.directors.items() if not state.is_witness else ():
@@ -249,7 +254,7 @@ def _unverified_checks(state: EngineState, inputs: StatusInputs) -> Iterator[Mes
 def _has_optional_checks(state: EngineState, inputs: StatusInputs) -> bool:
     """True if `_unverified_checks` can wait for anything besides the state disk."""
     return bool(state.config.fencing or inputs.directors) or any(
-        group.all_checks or group.drbd_resources for group in state.config.groups
+        group.all_checks or group.services for group in state.config.groups
     )
 
 
@@ -261,6 +266,13 @@ def _list_checks_without_result(state: EngineState, group: Group) -> list[str]:
         for entry in group.lifecycle.running
         if entry.resource.check is not None and entry.check_passing is None
     ]
+
+
+def _list_overdue_monitors(group: Group, now_ns: int) -> list[str]:
+    """Return the names of the resources that count as started on this node without a recent successful monitor."""
+    if group.phase not in (GroupPhase.RUNNING, GroupPhase.FOUND):
+        return []
+    return [entry.resource.name for entry in group.lifecycle.running if entry.is_monitor_overdue(now_ns)]
 
 
 def _peer_flags(peer: PeerView, now_ns: int) -> AlarmFlag:
@@ -489,6 +501,10 @@ def _build_resource(
             resource_state = "unknown"
     elif member.state is ResourcePhase.STOPPED:
         node = ""
+    elif member.is_settling:
+        resource_state = "starting"
+    elif member.finding is MonitorFinding.FAILED:
+        resource_state = "failed"
     return {
         "name": member.resource.name,
         "agent": _format_agent(member.resource),
@@ -792,6 +808,8 @@ def _collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> li
         alarm("alarm-membership-change", state.node_name, "warning", nodes=" and ".join(state.config.nodes))
     if inputs.disk_error:
         alarm("alarm-disk", state.node_name, "critical", node=state.node_name, error=inputs.disk_error)
+    if inputs.record_error:
+        alarm("record-unwritable", state.node_name, "warning", error=inputs.record_error)
     if inputs.install_error:
         alarm(
             "alarm-restart-would-fail", state.node_name, "critical", node=state.node_name, reason=inputs.install_error
@@ -931,6 +949,7 @@ def _add_group_alarms(
         alarm(code, name, severity, **args)
     if group.replicas and not state.is_witness:
         _add_replication_alarms(state, group, inputs, now_ns, alarm)
+    _add_overdue_alarm(state, group, inputs, now_ns, alarm)
     if group.frozen:
         if len(nodes := _running_nodes(state, group, now_ns)) > 1:
             severity = "critical" if group.exclusive else "warning"
@@ -982,7 +1001,10 @@ def _add_group_alarms(
             "why-stop-fails", name, "warning", group.lifecycle.since_ns, **_message_args(state, group, inputs, now_ns)
         )
     if group.phase is GroupPhase.BLOCKED:
-        alarm("group-blocked", name, "critical", group.lifecycle.since_ns, group=display_name, node=state.node_name)
+        is_served = group.lifecycle.is_precautionary_stop and state.running_node(name, now_ns)
+        severity = "warning" if is_served else "critical"
+        alarm("group-blocked", name, severity, group.lifecycle.since_ns, group=display_name, node=state.node_name)
+    _add_resource_alarms(state, group, alarm)
     if devices := ", ".join(group.environment.no_carrier):
         alarm(
             "alarm-carrier",
@@ -1015,6 +1037,47 @@ def _add_group_alarms(
     if group.conflict.at_ns and now_ns - group.conflict.at_ns < CONFLICT_EXPIRY_NS:
         code, args = group.conflict_message
         alarm(code, name, "critical", group.conflict.at_ns, group=display_name, mac=group.conflict.mac, **args)
+
+
+def _add_resource_alarms(state: EngineState, group: Group, alarm: Callable[..., None]) -> None:
+    """Raise the alarms for status results that contradict what should run on this node."""
+    lifecycle = group.lifecycle
+    args = {"group": group.definition.display_name, "node": state.node_name}
+    if lifecycle.stray_copies:
+        names = abbreviate_names(lifecycle.stray_copies)
+        alarm("alarm-stray-copy", group.name, "warning", lifecycle.stray_since_ns, resources=names, **args)
+    for finding, code, severity in (
+        (MonitorFinding.FAILED, "alarm-failure-ignored", "critical"),
+        (MonitorFinding.UNUSABLE, "status-unusable", "warning"),
+        (MonitorFinding.NOT_STOPPED, "status-not-stopped", "warning"),
+    ):
+        if entry := next((entry for entry in lifecycle.resources if entry.finding is finding), None):
+            alarm(code, group.name, severity, resource=entry.resource.name, detail=entry.detail, **args)
+
+
+def _add_overdue_alarm(
+    state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: Callable[..., None]
+) -> None:
+    """Raise an alarm if a wanted group has run nowhere for longer than its operations may take.
+
+    A group that is stopped, failed or blocked on every node is critical at once, without this alarm.
+    """
+    run_states = {group.lifecycle.run_state}
+    live_peers = state.live_peers(now_ns)
+    run_states.update(report.state for node, report in state.peer_reports(group).items() if node in live_peers)
+    is_changing = not run_states.isdisjoint((GroupRunState.STARTING, GroupRunState.STOPPING))
+    is_pending = GroupRunState.STARTED not in run_states and (is_changing or GroupRunState.UNKNOWN in run_states)
+    if not is_pending or not state.is_enabled(group.name) or state.maintenance_of(group.name) is not None:
+        inputs.pending_since_ns.pop(group.name, None)
+        return
+    since_ns = inputs.pending_since_ns.setdefault(group.name, now_ns)
+    resources = group.definition.resources
+    limit_ns = max(resource.policy.status_ns for resource in resources)  # probes run in parallel
+    if is_changing:
+        policies = (resource.policy for resource in resources if resource.is_service)
+        limit_ns += sum(policy.stop_ns + policy.start_ns + policy.settle_ns for policy in policies)
+    if now_ns - since_ns > limit_ns:
+        alarm("alarm-group-overdue", group.name, "critical", since_ns, group=group.definition.display_name)
 
 
 def _add_replication_alarms(

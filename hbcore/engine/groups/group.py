@@ -17,11 +17,11 @@ from hbcore.engine.groups.lifecycle import GroupLifecycle, GroupPhase
 from hbcore.engine.groups.log_buffer import GroupLog, abbreviate_names
 from hbcore.engine.groups.ownership import Ownership, TakeoverClaim
 from hbcore.engine.groups.replicas import Replica
-from hbcore.engine.groups.resource_state import MONITOR
+from hbcore.engine.groups.resource_state import NOT_RUNNING_OUTCOMES, Operation
 from hbcore.engine.groups.vote import ElectionState
 from hbcore.model.config import RELATIONS, SECOND, GroupDef
-from hbcore.model.effects import StoredGroup
-from hbcore.model.events import CheckChanged, GroupEnvironment, OperationFinished, OperationOutcome
+from hbcore.model.effects import GroupRecord, StoredGroup
+from hbcore.model.events import RUNNING_OUTCOMES, CheckChanged, GroupEnvironment, OperationFinished, OperationOutcome
 from hbcore.model.heartbeat import GroupRunState, OwnershipState
 
 CONFLICT_EXPIRY_NS = 10 * SECOND  # a conflict ends when the foreign host has not been seen for this long
@@ -84,6 +84,8 @@ class Group:
     located_resources: tuple[str, ...] = ()
     maintenance_version: int = 0  # while frozen, the version of the maintenance override that has been applied
     maintenance_seq: int = 0  # the state write that records the latest change of `frozen`
+    written_record: GroupRecord | None = None  # the last `WriteRecord`, unless that erased the record
+    sharing_groups: tuple[str, ...] = ()  # the other groups that are configured with one of its services
 
     @classmethod
     def from_definition(cls, definition: GroupDef, deadtime_ns: int) -> Group:
@@ -103,12 +105,13 @@ class Group:
         return group
 
     def use_definition(self, definition: GroupDef) -> None:
-        """Make `definition` the active one. Resources with unchanged names keep their state.
+        """Make `definition` the active one. Unchanged resources keep their state.
 
         The host environment was inspected for the previous definition, so starts are blocked until it is inspected
         again. This ensures that the addresses known to pulse and to the nftables guard always match what is running.
         """
         self.definition = definition
+        self.lifecycle.exclusive = definition.exclusive
         self.lifecycle.use_resources(definition.resources)
         self.checks.use_definitions(definition.checks)
         known = {replica.name: replica for replica in self.replicas}
@@ -186,7 +189,7 @@ class Group:
         """
         if self.is_owner:
             return self.phase is not GroupPhase.IDLE
-        return self.phase is GroupPhase.FOUND or (self.phase is GroupPhase.CLAIMING and bool(self.lifecycle.running))
+        return self.phase is GroupPhase.FOUND or (self.phase is GroupPhase.CLAIMING and self.lifecycle.has_instance)
 
     @property
     def ownership_state(self) -> OwnershipState:
@@ -221,18 +224,26 @@ class Group:
             hook_state=self.hooks.stored_state,
             failed_hooks=self.hooks.failed,
             frozen=self.frozen,
-            unconfirmed_resources=tuple(entry.resource.name for entry in self.lifecycle.resources if entry.unconfirmed),
             peer_protected=any(replica.peer_protected for replica in self.replicas),
             unverified_replicas=tuple(replica.name for replica in self.replicas if replica.unverified),
         )
 
-    def restore(self, stored: StoredGroup, *, resumed: bool) -> None:
+    def take_changed_record(self) -> GroupRecord | None:
+        """Return the record of the resources that may be running, if it has changed since the last call."""
+        record = GroupRecord(self.definition, self.lifecycle.records)
+        current = record if record.resources else None
+        if current == self.written_record:
+            return None
+        self.written_record = current
+        return record
+
+    def restore(self, stored: StoredGroup, record: GroupRecord | None, *, resumed: bool) -> None:
         """Restore the state saved by `to_stored`. Restored ownership is unconfirmed.
 
         Args:
             stored: The saved state.
-            resumed: This daemon directly replaces one that just exited, so any running resources were started by that
-                one.
+            record: What earlier daemons have left running since the machine booted, if anything.
+            resumed: This daemon directly replaces one that just exited.
         """
         self.ownership = Ownership(stored.epoch, stored.assigned)
         self.failback = FailbackLimiter(stored.failbacks, stored.manual_failback)
@@ -245,18 +256,34 @@ class Group:
         # Running resources must be monitored and stopped with the definition that started them.
         if (resumed or stored.frozen) and stored.active_definition is not None:
             self.use_definition(self.adapt_definition(stored.active_definition, self.configured))
-        for entry in self.lifecycle.resources:
-            entry.unconfirmed = entry.resource.name in stored.unconfirmed_resources
+        if record is not None:
+            self._restore_record(record)
         for replica in self.replicas:
             replica.unverified = replica.name in stored.unverified_replicas
         if stored.frozen:
             self.lifecycle.enter_phase(GroupPhase.MAINTENANCE, 0)
         if resumed:
-            self.lifecycle.resume(failed=stored.failed)
+            self.lifecycle.failed = stored.failed
             for replica in self.replicas:  # the peer may have failed just before this daemon started
                 replica.peer_protected = stored.peer_protected
             names = {resource.name for resource in (*self.definition.resources, *self.configured.resources)}
             self.located_resources = tuple(name for name in stored.located_resources if name in names)
+
+    def _restore_record(self, record: GroupRecord) -> None:
+        """Restore the resources' records, and the definition that started them if the active one lacks any of them."""
+        self.written_record = record
+        identities = {resource.name: resource.identity for resource in record.definition.resources}
+        unmatched = list(self.definition.resources)
+        renamed = []  # a name can depend on the resource's position
+        for entry in record.resources:
+            match = next((resource for resource in unmatched if resource.identity == identities[entry.name]), None)
+            if match is None:
+                self.use_definition(self.adapt_definition(record.definition, self.configured))
+                self.lifecycle.restore_records(record.resources)
+                return
+            unmatched.remove(match)
+            renamed.append(replace(entry, name=match.name))
+        self.lifecycle.restore_records(renamed)
 
     @staticmethod
     def adapt_definition(stored: GroupDef, configured: GroupDef) -> GroupDef:
@@ -278,7 +305,7 @@ class Group:
         """Record the result of a resource operation or hook. Return False if it is not pending in this group."""
         if self.hooks.record_result(event, self.log):
             return True
-        if self._is_monitor_inconclusive(now_ns, event):
+        if self._is_status_inconclusive(now_ns, event):
             event = replace(event, outcome=OperationOutcome.REMOTE_UNRESPONSIVE)
         if not self.lifecycle.record_result(now_ns, event):
             return False
@@ -286,19 +313,20 @@ class Group:
             self.environment = replace(self.environment, problem=Blocker.HOST_NOT_INSPECTED)
         return True
 
-    def _is_monitor_inconclusive(self, now_ns: int, event: OperationFinished) -> bool:
-        """True if a monitor failed because DRBD had suspended I/O, or because its role could not be read.
+    def _is_status_inconclusive(self, now_ns: int, event: OperationFinished) -> bool:
+        """True if a monitor or probe failed because DRBD had suspended I/O, or because its role could not be read.
 
         A restart would hang as well, or end in a stop that cannot be verified, and so in fencing.
         """
-        is_running = event.outcome in (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED)
-        if not self.replicas or is_running or self.phase is not GroupPhase.RUNNING:
+        if not self.replicas or event.outcome in RUNNING_OUTCOMES:
+            return False
+        if event.outcome in NOT_RUNNING_OUTCOMES and self.phase is not GroupPhase.RUNNING:
             return False
         was_suspended = any(replica.was_suspended_since(now_ns - event.duration_ns) for replica in self.replicas)
         return any(
             was_suspended or (entry.resource.drbd_resource and event.outcome is OperationOutcome.UNKNOWN)
             for entry in self.lifecycle.resources
-            if entry.op == event.op and entry.operation == MONITOR
+            if entry.op == event.op and entry.operation in (Operation.MONITOR, Operation.PROBE)
         )
 
     def record_check_result(self, now_ns: int, event: CheckChanged) -> None:

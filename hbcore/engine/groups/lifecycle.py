@@ -1,28 +1,31 @@
 """Start and stop the resources of a group in order on this node.
 
 Tracks the group's phase, the state of each resource and the reason for an involuntary stop. Whether to start or stop is
-decided in `hbcore.engine.controller`. A stop that cannot be confirmed blocks the group.
+decided in `hbcore.engine.controller`. A stop that keeps failing blocks the group. The rules follow Pacemaker's
+(docs/decisions/0045).
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from enum import StrEnum
 from itertools import dropwhile, takewhile
 
-from hbcore.engine.groups.log_buffer import GroupLog
+from hbcore.engine.groups.log_buffer import GroupLog, abbreviate_names
 from hbcore.engine.groups.resource_state import (
-    MONITOR,
-    RESOURCE_FAILED,
-    STATUS_AFTER_STOP,
+    EARLY_MONITOR_NS,
+    NOT_RUNNING_OUTCOMES,
+    STANDBY_PROBE_NS,
     STATUS_RETRY_NS,
+    MonitorFinding,
+    Operation,
     ResourcePhase,
     ResourceState,
 )
 from hbcore.model.commands import MessageArgs
 from hbcore.model.config import NEVER, SECOND, Resource
-from hbcore.model.effects import RunOperation
+from hbcore.model.effects import RecordStage, ResourceRecord, RunOperation
 from hbcore.model.events import CheckChanged, OperationFinished, OperationOutcome
 from hbcore.model.heartbeat import GroupRunState
 
@@ -32,6 +35,7 @@ STOP_RETRIES = 10  # as in Linux-HA heartbeat: ten retries, each one second afte
 FAILURE_BACKOFF_NS = 10 * SECOND  # a group avoids a node for this long after its first failure there
 MAX_BACKOFF_DOUBLINGS = 5
 MAINTENANCE_PROBE_NS = 5 * SECOND  # interval of the status checks of a frozen group
+RECHECK_WAIT_NS = 2 * SECOND  # the longest that the search for services started out of order delays a start
 
 
 class OwnershipLoss(StrEnum):
@@ -106,7 +110,7 @@ class GroupLifecycle:
     """
 
     log: GroupLog
-    resumed: bool = False  # any running resources were started by the previous daemon
+    exclusive: bool = False
     resources: list[ResourceState] = field(default_factory=list)  # in start order
     phase: GroupPhase = GroupPhase.PROBING
     since_ns: int = 0  # when the current phase began
@@ -122,31 +126,39 @@ class GroupLifecycle:
     has_started: bool = False  # the group has reached RUNNING since its start was last authorized
     opened_ns: int = 0  # when this node was last authorized to open the gate for the addresses
     expired_ns: int = 0  # when the lease expired; reset when ownership is confirmed again
+    stray_copies: tuple[str, ...] = ()  # the resources that were last stopped because somebody else had started them
+    stray_since_ns: int = 0  # when they were found
+    seeks_stray_copies: bool = False  # whatever the current probe finds is stopped, not adopted
 
     def use_resources(self, resources: Iterable[Resource]) -> None:
-        """Replace the resource list. Resources with unchanged names keep their state."""
-        previous = {entry.resource.name: entry for entry in self.resources}
+        """Replace the resource list. Unchanged resources keep their state."""
+        previous = {(entry.resource.name, entry.resource.identity): entry for entry in self.resources}
         self.resources = []
         for resource in resources:
-            entry = previous.get(resource.name) or ResourceState(resource)
+            entry = previous.get((resource.name, resource.identity)) or ResourceState(resource)
             entry.resource = resource
             self.resources.append(entry)
 
-    def resume(self, *, failed: bool) -> None:
-        """Record that any running resources were started by the previous daemon, and restore its `failed` flag."""
-        self.resumed, self.failed = True, failed
+    def restore_records(self, records: Iterable[ResourceRecord]) -> None:
+        """Take over the records of an earlier daemon. Each must name one of the resources."""
+        entries = {entry.resource.name: entry for entry in self.resources}
+        for record in records:
+            entries[record.name].record = record.stage
+            entries[record.name].has_said_running = record.has_said_running
 
     def skip_probe(self) -> None:
         """Mark all resources as stopped without probing them. Only for a witness, which never runs any."""
         for entry in self.resources:
-            entry.state, entry.next_monitor_ns = ResourcePhase.STOPPED, NEVER
+            entry.state = ResourcePhase.STOPPED
+            entry.record = None
+            entry.next_monitor_ns = NEVER
 
     # -- Properties ----------------------------------------------------------------------------------------------------
 
     @property
     def busy(self) -> bool:
         """True if an operation is in progress. Monitors do not count, because a start or stop cancels them."""
-        return any(entry.op and entry.operation != MONITOR for entry in self.resources)
+        return any(entry.op and entry.operation is not Operation.MONITOR for entry in self.resources)
 
     @property
     def stopped(self) -> bool:
@@ -166,7 +178,41 @@ class GroupLifecycle:
     @property
     def fully_running(self) -> bool:
         """True if every resource is known to run, so that starting the group would start nothing."""
-        return all(entry.state is ResourcePhase.STARTED and not entry.presumed_running for entry in self.resources)
+        return all(entry.is_started for entry in self.resources)
+
+    @property
+    def records(self) -> tuple[ResourceRecord, ...]:
+        """The records of the resources that may be running, in start order."""
+        return tuple(
+            ResourceRecord(entry.resource.name, entry.record, entry.has_said_running)
+            for entry in self.resources
+            if entry.record is not None
+        )
+
+    @property
+    def has_instance(self) -> bool:
+        """True if a resource is running, or has failed and has not been stopped yet."""
+        return any(entry.state in (ResourcePhase.STARTED, ResourcePhase.FAILED) for entry in self.resources)
+
+    @property
+    def is_stray(self) -> bool:
+        """True if resources may be running, but the cluster has neither started nor adopted any of them."""
+        return {entry.record for entry in self.resources} - {None} == {RecordStage.FOUND}
+
+    @property
+    def is_precautionary_stop(self) -> bool:
+        """True while an exclusive group stops only resources that were never started or seen running on this node."""
+        return (
+            self.exclusive
+            and self.phase in (GroupPhase.STOPPING, GroupPhase.BLOCKED)
+            and not self.stopped
+            and not any(entry.has_run for entry in self.resources)
+        )
+
+    @property
+    def is_serving(self) -> bool:
+        """True if the group is running, and the status of each monitored resource has confirmed its start."""
+        return self.phase is GroupPhase.RUNNING and not any(entry.is_settling for entry in self.resources)
 
     @property
     def needs_recovery(self) -> bool:
@@ -178,6 +224,10 @@ class GroupLifecycle:
         """The group's state as reported in heartbeats and by the control API."""
         if self.phase is GroupPhase.MAINTENANCE:
             return self._observed_state
+        if self.is_precautionary_stop:
+            return GroupRunState.UNKNOWN
+        if self.phase is GroupPhase.RUNNING and not self.is_serving:
+            return GroupRunState.STARTING
         if self.needs_recovery or (self.phase is GroupPhase.FOUND and len(self.running) < len(self.resources)):
             return GroupRunState.STARTING
         return GroupRunState.FAILED if self.phase is GroupPhase.IDLE and self.failed else RUN_STATE_BY_PHASE[self.phase]
@@ -186,44 +236,73 @@ class GroupLifecycle:
     def _observed_state(self) -> GroupRunState:
         """The state of a frozen group according to its probes. STARTING means that only some resources run.
 
-        A script that may report "running" in any case is no evidence of an instance, except on the recorded owner
-        (`resumed`) or where the resource ran (`unconfirmed`). The probe after the maintenance deals with it.
+        A failed probe, or a script that may report "running" in any case, is evidence of an instance only where the
+        resource has run. Elsewhere, the probe after the maintenance deals with it.
         """
         if not self.fully_probed:
             return GroupRunState.UNKNOWN
-        if all(entry.presumed_running and not (self.resumed or entry.unconfirmed) for entry in self.running):
+        if self._has_only_shared_services or not any(entry.has_run for entry in self.resources):
             return GroupRunState.STOPPED
         return GroupRunState.STARTED if len(self.running) == len(self.resources) else GroupRunState.STARTING
+
+    @property
+    def _has_only_shared_services(self) -> bool:
+        """True if all that a probe has found are services that may run here without this group."""
+        return self.is_stray and all(entry.is_shared for entry in self.resources if entry.record)
 
     # -- Transitions and operations ------------------------------------------------------------------------------------
 
     def enter_phase(self, phase: GroupPhase, now_ns: int) -> None:
-        if phase is not self.phase:
-            self.phase, self.since_ns = phase, now_ns
+        if phase is self.phase:
+            return
+        self.phase = phase
+        self.since_ns = now_ns
 
     def finish_probe(self, now_ns: int) -> None:
         """Leave PROBING, and record whether the whole group was found running."""
+        if self._has_only_shared_services:
+            for entry in self.running:
+                entry.mark_stopped(now_ns)
+        self.seeks_stray_copies = False
         self.found_complete = self.fully_running
         self.return_to_idle_or_found(now_ns)
 
     def return_to_idle_or_found(self, now_ns: int) -> None:
-        """Enter FOUND if any resource is running, otherwise IDLE."""
-        self.enter_phase(GroupPhase.FOUND if self.running else GroupPhase.IDLE, now_ns)
+        """Enter FOUND if any resource may be running, otherwise IDLE."""
+        self.enter_phase(GroupPhase.FOUND if self.has_instance else GroupPhase.IDLE, now_ns)
 
     def begin_start(self, now_ns: int) -> None:
         """Begin starting the group. The caller must own it, which guarantees that no other node runs it.
 
-        Resources that are only presumed to be running are started too; starting a running service has no effect (LSB
-        5.0, "Init Script Actions"). The presumption only served to keep other nodes from starting them.
+        Running resources are adopted, unless they follow a service that is not running. Those that are only presumed to
+        be running are started too; starting a running service has no effect (LSB 5.0, "Init Script Actions").
         """
-        for entry in self.resources:
-            if entry.presumed_running and entry.state is ResourcePhase.STARTED:
-                entry.set_state(ResourcePhase.STOPPED, now_ns)
+        for entry in self.running:
+            if entry.presumed_running:
                 self.log.add("status-unconfirmed", "warning", resource=entry.resource.name)
-            entry.presumed_running = False
-        self.opened_ns, self.expired_ns, self.removing_addresses = now_ns, 0, False
-        self.has_started, self.found_complete, self.failed_since_ns = False, False, 0
+            else:
+                entry.record = RecordStage.STARTED
+        self._schedule_rechecks(now_ns)
+        self.opened_ns = now_ns
+        self.expired_ns = self.failed_since_ns = 0
+        self.removing_addresses = self.has_started = self.found_complete = False
+        self.restart_from = ""
         self.enter_phase(GroupPhase.STARTING, now_ns)
+
+    def _schedule_rechecks(self, now_ns: int) -> None:
+        """Probe each stopped service of an exclusive group that has a stopped predecessor once more.
+
+        The last probe may be a minute old. If a database has been started since, its disk must not be mounted over it.
+        """
+        stopped = [entry for entry in self._stopped_resources if entry.resource.is_service]
+        for position, entry in enumerate(stopped):
+            entry.next_monitor_ns = 0
+            if self.exclusive and position > 0 and not entry.is_used_by_other_group:
+                entry.schedule_monitor(now_ns, 0)
+
+    @property
+    def _stopped_resources(self) -> list[ResourceState]:
+        return [entry for entry in self.resources if entry.state is ResourcePhase.STOPPED]
 
     def begin_recovery(self, now_ns: int, restart_from: str = "") -> None:
         """Begin restarting the failed resource, or `restart_from`, and all after it. Ownership does not change."""
@@ -248,31 +327,46 @@ class GroupLifecycle:
         )
         for entry in self.resources:
             entry.stop_failures, entry.retry_ns = 0, 0
+        self._require_stops(now_ns)
         self.enter_phase(GroupPhase.SUSPENDED if after_stop is AfterStop.SUSPEND else GroupPhase.STOPPING, now_ns)
 
-    def begin_maintenance(self, now_ns: int) -> None:
-        """Stop managing the resources. The result of a monitor in progress is discarded.
+    def _require_stops(self, now_ns: int) -> None:
+        """Mark the resources as failed whose failed stop was tolerated, which suffices only for a restart in place."""
+        for entry in self._stopped_resources:
+            if entry.record is not None:
+                entry.set_state(ResourcePhase.FAILED, now_ns)
 
-        A service whose status action has never reported "running" is probed at once, before anybody stops it by hand.
-        """
+    def record_stray_copies(self, now_ns: int) -> None:
+        """Count the running resources as failures, and keep their names for an alarm until the failure timeout."""
+        self.stray_copies = tuple(entry.resource.name for entry in self.running)
+        self.stray_since_ns = now_ns
         for entry in self.running:
-            is_service = entry.resource.agent != "address" and not entry.resource.is_notifier
-            entry.unconfirmed |= is_service and not entry.status_trusted and not entry.presumed_running
+            entry.failures += 1
+
+    def begin_maintenance(self, now_ns: int) -> None:
+        """Stop managing the resources. The result of a monitor in progress is discarded."""
         for entry in self.resources:
             entry.op = entry.retry_ns = 0
-            entry.next_monitor_ns = now_ns + (0 if entry.unconfirmed else MAINTENANCE_PROBE_NS)
+            entry.is_settling = False
+            entry.next_monitor_ns = now_ns + MAINTENANCE_PROBE_NS
         self.expired_ns, self.removing_addresses, self.has_started = 0, False, False
         self.enter_phase(GroupPhase.MAINTENANCE, now_ns)
 
     def forget_states(self) -> None:
-        """Discard all results for a frozen group, including those of checks in progress, so that it is probed again."""
+        """Discard all results, including those of monitors in progress, so that the resources are probed again."""
         for entry in self.resources:
-            entry.state, entry.op, entry.retry_ns, entry.next_monitor_ns = ResourcePhase.UNKNOWN, 0, 0, 0
+            entry.state = ResourcePhase.UNKNOWN
+            entry.retry_ns = entry.next_monitor_ns = 0
+            entry.finding = None
+            if entry.operation is Operation.MONITOR:
+                entry.op = 0
 
     def adopt(self, now_ns: int) -> None:
         """Manage the running resources of a frozen group again, and keep its addresses unblocked under a new lease."""
         for entry in self.resources:
             entry.op = entry.next_monitor_ns = 0
+            if entry.is_started:
+                entry.record = RecordStage.STARTED
         self.opened_ns = now_ns
         self.enter_phase(GroupPhase.FOUND, now_ns)
 
@@ -299,6 +393,8 @@ class GroupLifecycle:
         may also fail back to it. Both periods double with each consecutive failure. A failed stop never expires,
         because the group does not become idle.
         """
+        if self.stray_copies and now_ns - self.stray_since_ns >= self._failure_timeout_ns:
+            self.stray_copies = ()
         if not (self.phase is GroupPhase.IDLE and (self.failed or self.failed_earlier)):
             if (
                 self.failure_streak
@@ -330,11 +426,18 @@ class GroupLifecycle:
             if entry.stop_failures and entry.stop_failing_since_ns <= since_ns:
                 self._block(entry, now_ns)
 
-    def clear_failures(self, now_ns: int) -> None:
-        """Reset all failure flags and counters. A blocked group is probed again."""
+    def clear_failures(self, now_ns: int, *, confirms_stop: bool = False) -> None:
+        """Reset all failure flags and counters. A blocked group is probed again.
+
+        With `confirms_stop`, an operator has confirmed that a blocked group's resources were stopped by hand. A probe
+        that agrees then replaces a successful stop. Without a usable status, that applies only to a failed stop.
+        """
         self.failed = self.failed_earlier = False
         self.failure_streak = 0
+        self.stray_copies = ()
         for entry in self.resources:
+            if confirms_stop and self.phase is GroupPhase.BLOCKED:
+                entry.is_stop_confirmed = entry.stop_failures > 0 or entry.has_said_running
             entry.failures = entry.stop_failures = entry.retry_ns = 0
             entry.failure_times_ns = ()
         if self.phase is GroupPhase.BLOCKED:
@@ -342,8 +445,7 @@ class GroupLifecycle:
 
     def probe_again(self, now_ns: int) -> None:
         """Forget the state of all resources and probe them."""
-        for entry in self.resources:
-            entry.state = ResourcePhase.UNKNOWN
+        self.forget_states()
         self.enter_phase(GroupPhase.PROBING, now_ns)
 
     def advance(
@@ -358,73 +460,112 @@ class GroupLifecycle:
             not_after_ns: The deadline after which the returned start operations must not begin.
             may_probe: If False, the initial probe is postponed.
         """
-        unverified_stops = [entry for entry in self.resources if entry.operation == STATUS_AFTER_STOP and not entry.op]
-        if unverified_stops:
-            return [
-                self._query_status(entry, "status", next_op + offset) for offset, entry in enumerate(unverified_stops)
-            ]
+        failed_stops = [
+            entry
+            for entry in self.resources
+            if entry.state is ResourcePhase.STOPPING and entry.operation is Operation.VERIFY_STOP and not entry.op
+        ]
+        if failed_stops:
+            return self._query_statuses(failed_stops, Operation.VERIFY_STOP, next_op)
         if self.phase is GroupPhase.PROBING and may_probe:
-            due = [
-                entry
-                for entry in self.resources
-                if entry.state is ResourcePhase.UNKNOWN and not entry.op and now_ns >= entry.retry_ns
-            ]
-            return [self._query_status(entry, "status", next_op + offset) for offset, entry in enumerate(due)]
+            unknown = (entry for entry in self.resources if entry.state is ResourcePhase.UNKNOWN)
+            due = [entry for entry in unknown if not entry.op and now_ns >= entry.retry_ns]
+            return self._probe(due, Operation.PROBE, now_ns, next_op)
         if self.phase is GroupPhase.MAINTENANCE:
             due = [entry for entry in self.resources if not entry.op and now_ns >= entry.next_monitor_ns]
-            return [self._query_status(entry, MONITOR, next_op + offset) for offset, entry in enumerate(due)]
+            return self._probe(due, Operation.MONITOR, now_ns, next_op)
         if self.phase is GroupPhase.STARTING:
             return self._next_start(now_ns, next_op, not_after_ns) if may_start or self.fully_running else []
         if self.phase is GroupPhase.RUNNING:
-            due = [
-                entry
-                for entry in self.resources
-                if entry.next_monitor_ns and now_ns >= entry.next_monitor_ns and not entry.op
-            ]
-            return [self._query_status(entry, MONITOR, next_op + offset) for offset, entry in enumerate(due)]
+            return self._next_monitors(self.resources, now_ns, next_op)
+        if self.phase is GroupPhase.IDLE and self.exclusive:
+            return self._next_standby_probes(now_ns, next_op)
         if self.phase is GroupPhase.RECOVERING:
             return self._next_recovery_stop(now_ns, next_op)
         if self.phase in (GroupPhase.STOPPING, GroupPhase.SUSPENDED, GroupPhase.BLOCKED):
             return self._next_address_removals(now_ns, next_op) or self._next_stop(now_ns, next_op)
         return []
 
+    def _probe(self, due: list[ResourceState], purpose: Operation, now_ns: int, next_op: int) -> list[RunOperation]:
+        """Probe the resources. The state of a script that is declared to have no status follows from its record."""
+        for entry in due:
+            if not entry.resource.policy.has_status:
+                self._probe_done(now_ns, entry, OperationFinished(0, OperationOutcome.UNSUPPORTED))
+        return self._query_statuses([entry for entry in due if entry.resource.policy.has_status], purpose, next_op)
+
+    def _next_monitors(self, entries: list[ResourceState], now_ns: int, next_op: int) -> list[RunOperation]:
+        due = [entry for entry in entries if 0 < entry.next_monitor_ns <= now_ns and not entry.op]
+        return self._query_statuses(due, Operation.MONITOR, next_op)
+
+    def _next_standby_probes(self, now_ns: int, next_op: int) -> list[RunOperation]:
+        """Search for stray copies. A probe soon after a stop shows whether the status can reveal one."""
+        for entry in self.resources:
+            if not entry.next_monitor_ns:
+                entry.schedule_monitor(now_ns, EARLY_MONITOR_NS if entry.is_stop_unverified else STANDBY_PROBE_NS)
+            elif entry.next_monitor_ns <= now_ns and (entry.is_shared or not entry.resource.is_monitored):
+                entry.finding = None
+                entry.schedule_monitor(now_ns, STANDBY_PROBE_NS)
+        return self._next_monitors(self.resources, now_ns, next_op)
+
     def _next_start(self, now_ns: int, next_op: int, not_after_ns: int) -> list[RunOperation]:
-        """Start the next batch of resources, or enter RUNNING if all are started."""
-        due = _next_batch(self.resources, ResourcePhase.STARTED)
+        """Start the next batch of resources, or enter RUNNING if all are started.
+
+        Before a service starts, it is stopped if it has failed, and so is everything that runs after it.
+        """
+        due = _next_batch(self.resources, lambda entry: entry.is_started)
         if not due:
-            self.enter_phase(GroupPhase.RUNNING, now_ns)
-            self.failed = self.failed_earlier = False
-            self.has_started = True
-            for entry in self.resources:
-                entry.schedule_monitor(now_ns, first=True)
-            self.log.add("group-started", kind="start")
-            for entry in self.resources:
-                self._count_check_failure(now_ns, entry)
+            self._finish_start(now_ns)
             return []
         if self.busy:
             return []
+        # Clients must not reach a database that runs on the wrong disk, so this also precedes an address.
+        if rechecks := self._next_monitors(self._stopped_resources, now_ns, next_op):
+            return rechecks
+        if any(entry.op for entry in self._stopped_resources) and now_ns - self.since_ns < RECHECK_WAIT_NS:
+            return []
+        if names := [entry.resource.name for entry in self._list_recovery_stops()]:
+            self.log.add("restarting-in-order", "warning", "stop", resources=abbreviate_names(names))
+            self.begin_recovery(now_ns)
+            return self._next_recovery_stop(now_ns, next_op)
         return [self._start(entry, now_ns, next_op + offset, not_after_ns) for offset, entry in enumerate(due)]
 
+    def _finish_start(self, now_ns: int) -> None:
+        self.enter_phase(GroupPhase.RUNNING, now_ns)
+        self.failed = self.failed_earlier = False
+        self.has_started = True
+        self.log.add("group-started", kind="start")
+        for entry in self.resources:
+            if entry.is_settling:
+                entry.schedule_monitor(now_ns, 0)
+            else:
+                entry.schedule_early_monitor(now_ns)
+            self._count_check_failure(now_ns, entry)
+
     def _start(self, entry: ResourceState, now_ns: int, op: int, not_after_ns: int) -> RunOperation:
-        entry.state, entry.since_ns = ResourcePhase.STARTING, now_ns
-        return self._run(entry, "start", _timeout_ns(entry, entry.resource.policy.start_ns), op, not_after_ns)
+        entry.set_state(ResourcePhase.STARTING, now_ns)
+        entry.record_before_start = entry.record
+        entry.record = RecordStage.STARTING
+        return self._run(entry, Operation.START, entry.resource.policy.start_ns, op, not_after_ns)
+
+    def _list_recovery_stops(self) -> list[ResourceState]:
+        """Return the resources that must stop before the group can be completed, in start order.
+
+        They begin with the first service that is not running or is to be restarted. Addresses stay up: removing them
+        would not help any client, and ownership would have to be confirmed again before they could carry traffic.
+        """
+
+        def is_unaffected(entry: ResourceState) -> bool:
+            is_in_order = entry.state is ResourcePhase.STARTED or entry.resource.is_notifier
+            return is_in_order and entry.resource.name != self.restart_from
+
+        scripts = (entry for entry in self.resources if entry.resource.agent != "address")
+        return [entry for entry in dropwhile(is_unaffected, scripts) if entry.state is not ResourcePhase.STOPPED]
 
     def _next_recovery_stop(self, now_ns: int, next_op: int) -> list[RunOperation]:
-        """Return the next stop operation of a recovery, or enter STARTING if none remains.
-
-        A recovery stops the services in reverse order, down to and including the first one that failed or is
-        to be restarted.
-
-        Addresses stay up: removing them would not help any client, and ownership would have to be confirmed again
-        before they could carry traffic.
-        """
-        services = [entry for entry in self.resources if entry.resource.agent != "address"]
-        settled = (ResourcePhase.STARTED, ResourcePhase.STOPPED)
-        affected = dropwhile(
-            lambda entry: entry.state in settled and entry.resource.name != self.restart_from, services
-        )
-        due = [entry for entry in affected if entry.state is not ResourcePhase.STOPPED]
+        """Return the next stop operation of a recovery, or enter STARTING if none remains."""
+        due = self._list_recovery_stops()
         if not due:
+            self.restart_from = ""
             self.enter_phase(GroupPhase.STARTING, now_ns)
             return []
         return [] if self.busy or now_ns < due[-1].retry_ns else [self._stop(due[-1], now_ns, next_op)]
@@ -447,33 +588,41 @@ class GroupLifecycle:
     def _next_stop(self, now_ns: int, next_op: int) -> list[RunOperation]:
         if self.busy or self.phase is not GroupPhase.STOPPING:
             return []
-        due = [
-            entry for entry in _next_batch(reversed(self.resources), ResourcePhase.STOPPED) if now_ns >= entry.retry_ns
-        ]
+        batch = _next_batch(reversed(self.resources), lambda entry: entry.state is ResourcePhase.STOPPED)
+        due = [entry for entry in batch if now_ns >= entry.retry_ns]
         return [self._stop(entry, now_ns, next_op + offset) for offset, entry in enumerate(due)]
 
     def _stop(self, entry: ResourceState, now_ns: int, op: int) -> RunOperation:
-        entry.state, entry.since_ns = ResourcePhase.STOPPING, now_ns
-        return self._run(entry, "stop", _timeout_ns(entry, entry.resource.policy.stop_ns), op)
+        entry.set_state(ResourcePhase.STOPPING, now_ns)
+        if entry.record in (RecordStage.STARTING, RecordStage.STARTED):
+            entry.record = RecordStage.STOPPING
+        return self._run(entry, Operation.STOP, entry.resource.policy.stop_ns, op)
 
     def next_due_ns(self) -> int:
         """Return when the next retry or monitor is due, or 0 if none is scheduled."""
         due = [entry.retry_ns for entry in self.resources if entry.retry_ns and not entry.op]
-        if self.phase in (GroupPhase.RUNNING, GroupPhase.MAINTENANCE):
+        is_standby = self.phase is GroupPhase.IDLE and self.exclusive
+        if is_standby or self.phase in (GroupPhase.RUNNING, GroupPhase.MAINTENANCE):
             due += [entry.next_monitor_ns for entry in self.resources if entry.next_monitor_ns and not entry.op]
         return min(due, default=0)
 
-    def _query_status(self, entry: ResourceState, purpose: str, op: int) -> RunOperation:
-        """Run a status operation. `purpose` selects the handler for its result."""
-        run = self._run(entry, "status", entry.resource.policy.status_ns, op)
-        entry.operation = purpose
-        return run
+    def _query_statuses(self, due: list[ResourceState], purpose: Operation, next_op: int) -> list[RunOperation]:
+        return [
+            self._run(entry, purpose, entry.resource.policy.status_ns, next_op + offset)
+            for offset, entry in enumerate(due)
+        ]
 
     def _run(
-        self, entry: ResourceState, operation: str, timeout_ns: int, op: int, not_after_ns: int = 0
+        self, entry: ResourceState, operation: Operation, timeout_ns: int, op: int, not_after_ns: int = 0
     ) -> RunOperation:
-        entry.op, entry.operation = op, operation
-        return RunOperation(op, self.log.group, entry.resource, operation, timeout_ns, not_after_ns)
+        entry.op = op
+        entry.operation = operation
+        if entry.resource.is_notifier:
+            timeout_ns = min(timeout_ns, NOTIFY_TIMEOUT_NS)
+        action = operation.value if operation in (Operation.START, Operation.STOP) else "status"
+        return RunOperation(op, self.log.group, entry.resource, action, timeout_ns, not_after_ns)
+
+    # -- Results -------------------------------------------------------------------------------------------------------
 
     def record_result(self, now_ns: int, event: OperationFinished) -> bool:
         """Record the result of a resource operation. Return False if the operation is not pending in this group."""
@@ -484,43 +633,54 @@ class GroupLifecycle:
         RESULT_HANDLERS[entry.operation](self, now_ns, entry, event)
         return True
 
-    def _status_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
-        if self.phase in (GroupPhase.STOPPING, GroupPhase.SUSPENDED, GroupPhase.BLOCKED, GroupPhase.RECOVERING):
-            # This is the status check after a failed stop.
-            if event.outcome is OperationOutcome.STOPPED:
-                self._record_stopped(now_ns, entry)
-            else:
-                self._retry_stop(now_ns, entry)
-            return
-        outcome = entry.record_probe_result(event)
-        entry.presumed_running = outcome is OperationOutcome.RUNNING_UNVERIFIED and (
-            entry.unconfirmed or not self.resumed
-        )
-        resource_phase = PHASE_BY_STATUS.get(outcome, ResourcePhase.UNKNOWN)
-        entry.set_state(resource_phase, now_ns)
-        entry.retry_ns = now_ns + STATUS_RETRY_NS if resource_phase is ResourcePhase.UNKNOWN else 0
-        if resource_phase is ResourcePhase.UNKNOWN:
-            self.log.add("status-unknown", "warning", "failure", resource=entry.resource.name, detail=event.detail)
+    def _probe_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
+        frozen = self.phase is GroupPhase.MAINTENANCE
+        entry.record_probe_result(now_ns, entry.interpret(now_ns, event.outcome), frozen=frozen)
+        entry.retry_ns = 0
+        if frozen:
+            entry.next_monitor_ns = now_ns + MAINTENANCE_PROBE_NS
+        elif entry.state is ResourcePhase.UNKNOWN:
+            entry.retry_ns = now_ns + STATUS_RETRY_NS
+            self._warn(MonitorFinding.UNKNOWN, entry)
+        elif entry.state is ResourcePhase.FAILED:
+            entry.failures += 1
+            self._warn("probe-failed", entry)
 
     def _monitor_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
         if self.phase is GroupPhase.MAINTENANCE:
-            self._frozen_probe_done(now_ns, entry, event)
+            self._probe_done(now_ns, entry, event)
             return
-        entry.schedule_monitor(now_ns)
-        if self.phase is not GroupPhase.RUNNING or entry.state is not ResourcePhase.STARTED:
-            return
-        code = entry.record_monitor_result(now_ns, event)
-        if code == RESOURCE_FAILED:
-            self._on_resource_failed(entry, event.detail)
-        elif code:
-            self.log.add(code, "warning", "failure", resource=entry.resource.name, detail=event.detail)
+        outcome = entry.interpret(now_ns, event.outcome)
+        if self.phase is GroupPhase.RUNNING and entry.state is ResourcePhase.STARTED:
+            self._apply_finding(now_ns, entry, entry.evaluate_monitor(now_ns, outcome))
+        elif self.phase is GroupPhase.IDLE:
+            self._apply_finding(now_ns, entry, entry.evaluate_standby_probe(now_ns, outcome))
+        elif self.phase in (GroupPhase.STARTING, GroupPhase.RECOVERING) and entry.state is ResourcePhase.STOPPED:
+            self._recheck_done(now_ns, entry, outcome)
+        elif entry.state is ResourcePhase.STARTED:  # services that die together are recovered together
+            entry.is_dead = outcome is OperationOutcome.STOPPED
 
-    def _frozen_probe_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
-        """Record the status of a frozen resource. If its script cannot tell, the adopter runs its start action."""
-        outcome = entry.record_probe_result(event)
-        entry.set_state(PHASE_BY_STATUS.get(outcome, ResourcePhase.UNKNOWN), now_ns)
-        entry.presumed_running = outcome is OperationOutcome.RUNNING_UNVERIFIED
-        entry.next_monitor_ns = now_ns + MAINTENANCE_PROBE_NS
+    def _recheck_done(self, now_ns: int, entry: ResourceState, outcome: OperationOutcome) -> None:
+        entry.next_monitor_ns = 0
+        if outcome is OperationOutcome.RUNNING and not entry.is_used_by_other_group:
+            entry.set_state(ResourcePhase.FAILED, now_ns)
+            entry.record = RecordStage.FOUND
+
+    def _apply_finding(self, now_ns: int, entry: ResourceState, finding: MonitorFinding | None) -> None:
+        is_new = finding is not entry.finding
+        entry.finding = finding
+        if finding is MonitorFinding.FAILED:
+            self._fail_resource(now_ns, entry)
+        elif finding is MonitorFinding.NEVER_RAN:
+            self._fail_start(now_ns, entry)
+        elif finding is MonitorFinding.STRAY:  # whoever started it may have started the other resources too
+            self.seeks_stray_copies = True
+            self.probe_again(now_ns)
+        elif finding is not None and is_new:
+            self._warn(finding, entry)
+
+    def _warn(self, code: str, entry: ResourceState) -> None:
+        self.log.add(str(code), "warning", "failure", resource=entry.resource.name, detail=entry.detail)
 
     def record_check_result(self, now_ns: int, event: CheckChanged) -> None:
         """Record a change in a resource's health check, unless the resource has stopped since the check began."""
@@ -534,70 +694,109 @@ class GroupLifecycle:
         """Treat a failing check as a failed monitor. While the group is starting, that waits until it runs."""
         if entry.check_passing is False and self.phase is GroupPhase.RUNNING:
             entry.detail = entry.check_output
-            entry.record_failure(now_ns)
-            self._on_resource_failed(entry, entry.detail)
+            self._fail_resource(now_ns, entry)
 
-    def _on_resource_failed(self, entry: ResourceState, detail: str) -> None:
-        name, count = entry.resource.name, str(entry.failures)
-        self.log.add(RESOURCE_FAILED, "error", "failure", resource=name, count=count, detail=detail)
+    def _fail_resource(self, now_ns: int, entry: ResourceState) -> None:
+        entry.record_failure(now_ns)
+        name = entry.resource.name
+        self.log.add(
+            "resource-failed", "error", "failure", resource=name, count=str(entry.failures), detail=entry.detail
+        )
         self.failed = self.failed or entry.recovery_exhausted
 
     def _start_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
         entry.start_took_ns = event.duration_ns
-        if event.outcome is OperationOutcome.OK:
+        if event.outcome in (OperationOutcome.LATE, OperationOutcome.NOT_READY):
+            self._start_skipped(now_ns, entry, event.outcome)
+            return
+        entry.presumed_running = entry.is_dead = False
+        if event.outcome is not OperationOutcome.OK:
+            if not entry.resource.is_notifier:
+                self._fail_start(now_ns, entry)
+                return
+            self._count_failed_notification(entry)
+        entry.set_state(ResourcePhase.STARTED, now_ns)
+        entry.record = RecordStage.STARTED
+        entry.is_settling = entry.resource.is_monitored
+
+    def _start_skipped(self, now_ns: int, entry: ResourceState, outcome: OperationOutcome) -> None:
+        """Handle a start that was not run, which is no failure.
+
+        If it missed its deadline, the policy decides again with current information. Otherwise a device disappeared, or
+        a replica became ineligible, after the start was decided.
+        """
+        entry.record = entry.record_before_start
+        if entry.presumed_running:
             entry.set_state(ResourcePhase.STARTED, now_ns)
-            return
-        if event.outcome is OperationOutcome.LATE:
-            # The start missed its deadline and did not run. The policy decides again with current information.
-            entry.set_state(ResourcePhase.STOPPED, now_ns)
-            return
-        if event.outcome is OperationOutcome.NOT_READY:
-            # A device disappeared, or a replica became ineligible, after the start was decided. Neither is a failure.
-            entry.set_state(ResourcePhase.STOPPED, now_ns)
-            if self.phase is GroupPhase.STARTING:
-                code = "start-replica-refused" if entry.resource.drbd_resource else "start-not-ready"
-                self.begin_stop(now_ns, AfterStop.RELEASE, code, resource=entry.resource.name)
-            return
+        elif entry.record is None:
+            entry.mark_stopped(now_ns)
+        else:
+            entry.set_state(ResourcePhase.FAILED, now_ns)
+        if outcome is OperationOutcome.NOT_READY and self.phase is GroupPhase.STARTING:
+            code = "start-replica-refused" if entry.resource.drbd_resource else "start-not-ready"
+            self.begin_stop(now_ns, AfterStop.RELEASE, code, resource=entry.resource.name)
+
+    def _fail_start(self, now_ns: int, entry: ResourceState) -> None:
+        name = entry.resource.name
         entry.failures += 1
-        if entry.resource.is_notifier:
-            self._skip_failed_notification(now_ns, entry, ResourcePhase.STARTED, event.detail)
-            return
         entry.set_state(ResourcePhase.FAILED, now_ns)
         self.failed = True
-        self.log.add("start-failed", "error", "failure", resource=entry.resource.name, detail=event.detail)
-        if self.phase is GroupPhase.STARTING:
-            self.begin_stop(
-                now_ns, AfterStop.RELEASE, "start-failed", resource=entry.resource.name, detail=event.detail
-            )
+        self.log.add("start-failed", "error", "failure", resource=name, detail=entry.detail)
+        if self.phase in (GroupPhase.STARTING, GroupPhase.RUNNING):
+            self.begin_stop(now_ns, AfterStop.RELEASE, "start-failed", resource=name, detail=entry.detail)
 
     def _stop_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
         entry.stop_took_ns = event.duration_ns
         if event.outcome is OperationOutcome.OK:
             self._record_stopped(now_ns, entry)
             return
-        entry.failures += 1
         if entry.resource.is_notifier:
-            self._skip_failed_notification(now_ns, entry, ResourcePhase.STOPPED, event.detail)
+            self._count_failed_notification(entry)
+            self._record_stopped(now_ns, entry)
             return
+        entry.failures += 1
         self.log.add("stop-failed", "error", "failure", resource=entry.resource.name, detail=event.detail)
-        entry.set_state(ResourcePhase.UNKNOWN, now_ns)
-        # Check the actual state before retrying, as the ResourceManager of Linux-HA heartbeat did.
-        entry.operation = STATUS_AFTER_STOP
+        has_exited = event.outcome is OperationOutcome.FAILED  # as opposed to a timeout
+        entry.is_dead = entry.is_dead and has_exited
+        if self.exclusive and not self._may_restart_unstopped(entry):
+            self._retry_stop(now_ns, entry)
+        elif entry.resource.policy.has_status:
+            entry.operation = Operation.VERIFY_STOP
+        elif has_exited:
+            self._record_stopped(now_ns, entry)
+        else:
+            self._retry_stop(now_ns, entry)
+
+    def _may_restart_unstopped(self, entry: ResourceState) -> bool:
+        """True for the recovery of a service that had died. Many init scripts then fail to stop it."""
+        return entry.is_dead and self.phase is GroupPhase.RECOVERING
+
+    def _stop_verified(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
+        """Decide by the status whether a failed stop is tolerated."""
+        outcome = entry.interpret(now_ns, event.outcome)
+        entry.is_dead = entry.is_dead and outcome is OperationOutcome.STOPPED
+        if not self.exclusive and outcome in NOT_RUNNING_OUTCOMES:  # as in heartbeat's ResourceManager
+            self._record_stopped(now_ns, entry)
+        elif not self.exclusive and not entry.has_run:  # a broken agent must not keep the group from the other nodes
+            self.failed = True
+            self._record_stopped(now_ns, entry)
+        elif self._may_restart_unstopped(entry):
+            entry.set_state(ResourcePhase.STOPPED, now_ns)  # the record remains, so a release still needs a stop
+        else:
+            self._retry_stop(now_ns, entry)
 
     def _record_stopped(self, now_ns: int, entry: ResourceState) -> None:
         """Record a successful stop. If the group was blocked by that resource, its stop continues."""
-        entry.set_state(ResourcePhase.STOPPED, now_ns)
+        entry.mark_stopped(now_ns)
+        entry.is_stop_unverified = True
         if self.phase is GroupPhase.BLOCKED and entry.stop_failures:
             self.enter_phase(GroupPhase.STOPPING, now_ns)
-        entry.stop_failures, entry.unconfirmed = 0, False
+        entry.stop_failures = entry.retry_ns = 0
 
-    def _skip_failed_notification(self, now_ns: int, entry: ResourceState, state: ResourcePhase, detail: str) -> None:
-        """Log the failure of a notification agent, such as MailTo, and carry on as if it had succeeded.
-
-        An undelivered message must not affect the service.
-        """
-        entry.set_state(state, now_ns)
-        self.log.add("notification-failed", "warning", "failure", resource=entry.resource.name, detail=detail)
+    def _count_failed_notification(self, entry: ResourceState) -> None:
+        """Log the failure of a notifier, such as MailTo. An undelivered message must not affect the service."""
+        entry.failures += 1
+        self._warn("notification-failed", entry)
 
     def _retry_stop(self, now_ns: int, entry: ResourceState) -> None:
         """Schedule another stop attempt, and block the group once STOP_RETRIES is exceeded."""
@@ -613,6 +812,7 @@ class GroupLifecycle:
             return
         if self.phase is GroupPhase.RECOVERING:  # applies if an attempt that is still running succeeds
             self.after_stop, self.stop_reason = AfterStop.RELEASE, ("stop-fails", ())
+            self._require_stops(now_ns)
         self.enter_phase(GroupPhase.BLOCKED, now_ns)
         self.log.add("stop-blocked", "error", "failure", resource=entry.resource.name)
 
@@ -623,35 +823,24 @@ class GroupLifecycle:
         """
         for entry in self.resources:
             if entry.resource.address and entry.resource.address.ip == ip and entry.state is ResourcePhase.STARTED:
-                entry.set_state(ResourcePhase.STOPPED, now_ns)
+                entry.mark_stopped(now_ns)
                 if self.phase is GroupPhase.RUNNING:
                     self.enter_phase(GroupPhase.STARTING, now_ns)
                 return True
         return False
 
 
-def _next_batch(resources: Iterable[ResourceState], target: ResourcePhase) -> list[ResourceState]:
-    """Return the next resources to start or stop: a single resource, or a series of adjacent addresses.
-
-    Resources that are already in the `target` state are skipped.
-    """
-    due = list(dropwhile(lambda entry: entry.state is target, resources))
-    addresses = list(takewhile(lambda entry: entry.resource.agent == "address", due))
-    return [entry for entry in addresses if entry.state is not target] or due[:1]
+def _next_batch(resources: Iterable[ResourceState], is_done: Callable[[ResourceState], bool]) -> list[ResourceState]:
+    """Return the next resources to start or stop: a single resource, or a series of adjacent addresses."""
+    due = list(dropwhile(is_done, resources))
+    addresses = takewhile(lambda entry: entry.resource.agent == "address", due)
+    return [entry for entry in addresses if not is_done(entry)] or due[:1]
 
 
-def _timeout_ns(entry: ResourceState, configured_ns: int) -> int:
-    return min(configured_ns, NOTIFY_TIMEOUT_NS) if entry.resource.is_notifier else configured_ns
-
-
-PHASE_BY_STATUS = {
-    OperationOutcome.RUNNING: ResourcePhase.STARTED,
-    OperationOutcome.RUNNING_UNVERIFIED: ResourcePhase.STARTED,
-    OperationOutcome.STOPPED: ResourcePhase.STOPPED,
-}
 RESULT_HANDLERS = {
-    "status": GroupLifecycle._status_done,
-    MONITOR: GroupLifecycle._monitor_done,
-    "start": GroupLifecycle._start_done,
-    "stop": GroupLifecycle._stop_done,
+    Operation.PROBE: GroupLifecycle._probe_done,
+    Operation.MONITOR: GroupLifecycle._monitor_done,
+    Operation.START: GroupLifecycle._start_done,
+    Operation.STOP: GroupLifecycle._stop_done,
+    Operation.VERIFY_STOP: GroupLifecycle._stop_verified,
 }

@@ -1,7 +1,8 @@
-"""The state of one resource on this node, and the evaluation of its monitor results.
+"""The state of one resource on this node, and the evaluation of its status results (docs/decisions/0045).
 
-An unknown state is never treated as stopped. A script whose status action has never reported "running" is not trusted
-when it reports "stopped".
+The agent is believed. A resource has a record from before its start, or from when it is first seen running, until a
+stop succeeds. The record replaces a status that is unusable, but never overrules one that says "running". An unknown
+state is never treated as stopped.
 """
 
 from __future__ import annotations
@@ -10,15 +11,20 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from hbcore.model.config import SECOND, OnFail, Resource
-from hbcore.model.events import OperationFinished, OperationOutcome
+from hbcore.model.config import MS, SECOND, OnFail, Resource
+from hbcore.model.effects import RecordStage
+from hbcore.model.events import RUNNING_OUTCOMES, OperationOutcome
 
-STATUS_AFTER_STOP = "status-after-stop"  # value of ResourceState.operation: check the status after a failed stop
-MONITOR = "monitor"  # value of ResourceState.operation: check the status of a running resource
-RESOURCE_FAILED = "resource-failed"  # log event code
 STATUS_RETRY_NS = 5 * SECOND  # delay before an inconclusive status check is repeated
-# An early first monitor detects a crash right after the start, and verifies that the script's status action works.
-FIRST_MONITOR_NS = SECOND
+EARLY_MONITOR_NS = SECOND  # a service that crashes soon after a start, or outlives a stop, is noticed after this long
+MIN_SETTLE_POLL_NS = 100 * MS
+STANDBY_PROBE_NS = 60 * SECOND
+# Recovery cannot help: the resource would start on no node, or could not be stopped. An alarm names the cause.
+UNRECOVERABLE_OUTCOMES = (OperationOutcome.REMOTE_UNRESPONSIVE, OperationOutcome.NOT_READY)
+# What heartbeat takes for "stopped".
+NOT_RUNNING_OUTCOMES = (OperationOutcome.STOPPED, OperationOutcome.STOPPED_UNVERIFIED, OperationOutcome.UNSUPPORTED)
+# These remain after `ResourceState.interpret` only if the script has no usable status.
+UNUSABLE_OUTCOMES = (OperationOutcome.UNSUPPORTED, OperationOutcome.STOPPED_UNVERIFIED, OperationOutcome.UNCLEAR)
 
 
 class ResourcePhase(StrEnum):
@@ -29,7 +35,28 @@ class ResourcePhase(StrEnum):
     STARTING = "starting"
     STARTED = "started"
     STOPPING = "stopping"
-    FAILED = "failed"
+    FAILED = "failed"  # it may be running in part, and must be stopped before anything else
+
+
+class Operation(StrEnum):
+    """The purpose of an operation. All but START and STOP run the agent's status action."""
+
+    START = "start"
+    STOP = "stop"
+    PROBE = "probe"  # establishes an unknown state
+    MONITOR = "monitor"  # verifies a known state; a start or stop cancels it
+    VERIFY_STOP = "verify-stop"  # follows a failed stop that may be tolerated
+
+
+class MonitorFinding(StrEnum):
+    """What the last monitor showed, if it did not confirm the resource's state. Each value is a message code."""
+
+    UNKNOWN = "status-unknown"  # there was no result
+    UNUSABLE = "status-unusable"
+    FAILED = "resource-failed"
+    NEVER_RAN = "start-failed"  # the start succeeded, but the service did not run within the settle time
+    NOT_STOPPED = "status-not-stopped"  # it should be stopped here, and is neither that nor certainly running
+    STRAY = "stray-copy"  # it should be stopped here, and is running
 
 
 class ResourceState(Struct):
@@ -37,15 +64,23 @@ class ResourceState(Struct):
 
     resource: Resource
     state: ResourcePhase = ResourcePhase.UNKNOWN
+    record: RecordStage | None = None
+    record_before_start: RecordStage | None = None  # restored if the start is not run after all
     op: int = 0  # ID of the operation in progress, 0 if there is none
-    operation: str = ""  # the current or last operation: "start", "stop", "status", MONITOR or STATUS_AFTER_STOP
+    operation: Operation = Operation.PROBE  # the current or last operation
     failures: int = 0  # all failures since the last `hbctl group cleanup`
     failure_times_ns: tuple[int, ...] = ()  # recent monitor failures that count toward the restart limit
-    status_trusted: bool = False  # the status action has reported "running" at least once
-    presumed_running: bool = False  # the initial probe suggested that it runs, but could not verify it
-    # It was started here, and its status action does not show that. Stored, so that a new daemon knows it too.
-    unconfirmed: bool = False
-    failed_checks: int = 0  # consecutive monitor results other than "running"
+    has_said_running: bool = False
+    has_said_stopped: bool = False
+    presumed_running: bool = False  # a probe said "running" in a way that a script without a status would too
+    is_dead: bool = False  # the status said "stopped" before any attempt to stop it, and no attempt has timed out
+    is_stop_unverified: bool = False  # the status has not said "stopped" since the last stop
+    is_stop_confirmed: bool = False  # an operator has confirmed that it is stopped, and the probe is pending
+    is_used_by_other_group: bool = False  # another group that is active on this node contains the same service
+    is_settling: bool = False  # its start has succeeded, and its status has not shown that yet
+    finding: MonitorFinding | None = None
+    has_timed_out: bool = False  # the last status action had no result, and is repeated once
+    verified_ns: int = 0  # when the status last said "running"
     next_monitor_ns: int = 0  # 0 if no monitor is scheduled
     stop_failures: int = 0  # consecutive failed stops
     stop_failing_since_ns: int = 0  # when the first of them ended
@@ -58,9 +93,38 @@ class ResourceState(Struct):
     check_output: str = ""
 
     def set_state(self, state: ResourcePhase, now_ns: int) -> None:
-        if self.state is not state:
-            self.state, self.since_ns = state, now_ns
-            self.check_passing, self.check_output = None, ""
+        if self.state is state:
+            return
+        self.state = state
+        self.since_ns = now_ns
+        self.check_passing = None
+        self.check_output = ""
+        self.finding = None
+        self.is_settling = self.has_timed_out = False
+        self.next_monitor_ns = 0
+
+    def mark_stopped(self, now_ns: int) -> None:
+        """Enter STOPPED and erase the record."""
+        self.set_state(ResourcePhase.STOPPED, now_ns)
+        self.record = None
+        self.presumed_running = self.is_dead = False
+
+    @property
+    def is_started(self) -> bool:
+        """True if the resource runs, so that its start action is not needed."""
+        return self.state is ResourcePhase.STARTED and not self.presumed_running
+
+    @property
+    def has_run(self) -> bool:
+        """True if the resource was started or seen running on this node, and has not been stopped since."""
+        if self.record is RecordStage.FOUND:
+            return not self.presumed_running
+        return self.record is not None
+
+    @property
+    def is_shared(self) -> bool:
+        """True if the service may run on this node although its group does not."""
+        return self.resource.policy.per_node or self.is_used_by_other_group
 
     @property
     def recovery_exhausted(self) -> bool:
@@ -69,53 +133,120 @@ class ResourceState(Struct):
         must_move = policy.on_fail is OnFail.MOVE or len(self.failure_times_ns) > policy.restarts
         return self.state is ResourcePhase.FAILED and must_move
 
-    def schedule_monitor(self, now_ns: int, *, first: bool = False) -> None:
-        """Schedule the next monitor. `first` selects the shorter delay that applies after a start.
+    def is_monitor_overdue(self, now_ns: int) -> bool:
+        """True if the started resource is monitored, and its last monitor had no result or is too long ago."""
+        if not self.resource.is_monitored or self.is_settling:
+            return False
+        if self.finding is not None:
+            return self.finding is MonitorFinding.UNKNOWN
+        policy = self.resource.policy
+        return now_ns - self.verified_ns > policy.monitor_ns + policy.status_ns
 
-        Addresses are not monitored because the kernel reports their removal. Notifiers have nothing running to monitor.
+    def schedule_monitor(self, now_ns: int, delay_ns: int) -> None:
+        """Schedule the next monitor, unless the resource is not monitored."""
+        self.next_monitor_ns = now_ns + delay_ns if self.resource.is_monitored else 0
+
+    def schedule_early_monitor(self, now_ns: int) -> None:
+        self.schedule_monitor(now_ns, min(EARLY_MONITOR_NS, self.resource.policy.monitor_ns))
+
+    def interpret(self, now_ns: int, outcome: OperationOutcome) -> OperationOutcome:
+        """Remember a status result, and return its meaning given the earlier ones.
+
+        An implicit result is as good as an explicit one once the script has given the opposite answer.
         """
-        is_monitored = self.resource.agent != "address" and not self.resource.is_notifier
-        interval_ns = self.resource.policy.monitor_ns if is_monitored else 0
-        delay_ns = min(interval_ns, FIRST_MONITOR_NS) if first else interval_ns
-        self.next_monitor_ns = now_ns + delay_ns if interval_ns else 0
+        if outcome in RUNNING_OUTCOMES:
+            self.has_said_running = True
+            self.verified_ns = now_ns
+            return OperationOutcome.RUNNING if self.has_said_stopped else outcome
+        if outcome in (OperationOutcome.STOPPED, OperationOutcome.STOPPED_UNVERIFIED):
+            self.has_said_stopped = True
+            self.is_stop_unverified = False
+            return OperationOutcome.STOPPED if self.has_said_running else outcome
+        if outcome is OperationOutcome.UNCLEAR and self.has_said_running:
+            return OperationOutcome.FAILED
+        return outcome
 
-    def record_probe_result(self, event: OperationFinished) -> OperationOutcome:
-        """Return what a probe shows. An unreliable "stopped" does not count while the resource is `unconfirmed`."""
-        if event.outcome is OperationOutcome.STOPPED and self.unconfirmed and not event.reliable:
-            return OperationOutcome.RUNNING_UNVERIFIED
-        if event.outcome in (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED, OperationOutcome.STOPPED):
-            self.unconfirmed = False
-        self.status_trusted = self.status_trusted or event.outcome is OperationOutcome.RUNNING
-        return event.outcome
+    def _count_timeout(self, outcome: OperationOutcome) -> bool:
+        """Count a status action that hung or was killed, and return True if the result must not cause a recovery."""
+        self.has_timed_out = outcome is OperationOutcome.UNKNOWN and not self.has_timed_out
+        return self.has_timed_out or outcome in UNRECOVERABLE_OUTCOMES
 
-    def record_monitor_result(self, now_ns: int, event: OperationFinished) -> str:
-        """Evaluate a monitor result for a resource that should be running.
+    def record_probe_result(self, now_ns: int, outcome: OperationOutcome, *, frozen: bool) -> None:
+        """Derive the state from a probe and the record. It is UNKNOWN if the probe must be repeated.
 
-        Returns the code of the event to log, or "" if there is nothing to log. "monitor-unsupported" means that the
-        result was ignored because the script has never reported "running". "status-unknown" means that the check hung
-        or was killed, and is repeated once before it counts. RESOURCE_FAILED means that a failure was recorded.
+        In maintenance (`frozen`), the administrator starts and stops the resource, so the probe also erases the record.
         """
-        if event.outcome in (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED):
-            self.status_trusted, self.unconfirmed, self.failed_checks = True, False, 0
-            return ""
-        if event.outcome in (OperationOutcome.REMOTE_UNRESPONSIVE, OperationOutcome.NOT_READY):
-            # Recovery cannot help: the resource would start on no node, or could not be stopped. An alarm reports
-            # what is unresponsive or missing.
-            return ""
-        self.failed_checks += 1
-        if not self.status_trusted and not event.reliable:
-            self.unconfirmed = True
-            return "monitor-unsupported" if self.failed_checks == 1 else ""
-        if event.outcome is OperationOutcome.UNKNOWN and self.failed_checks == 1:
-            self.next_monitor_ns = min(self.next_monitor_ns, now_ns + STATUS_RETRY_NS)
-            return "status-unknown"
-        self.record_failure(now_ns)
-        return RESOURCE_FAILED
+        resource = self.resource
+        if self._count_timeout(outcome) and not resource.is_notifier:
+            self.state = ResourcePhase.UNKNOWN
+            return
+        was_started = self.record is RecordStage.STARTED
+        if outcome in RUNNING_OUTCOMES:
+            self.set_state(ResourcePhase.STARTED, now_ns)
+            self.presumed_running = outcome is OperationOutcome.RUNNING_UNVERIFIED and (frozen or not was_started)
+            self.record = self.record or RecordStage.FOUND
+        elif outcome is OperationOutcome.STOPPED and (frozen or not resource.is_service):
+            self.mark_stopped(now_ns)
+        elif resource.address is not None:
+            self.state = ResourcePhase.UNKNOWN
+        elif outcome in NOT_RUNNING_OUTCOMES and (self.record is None or self.is_stop_confirmed):
+            self.mark_stopped(now_ns)
+        elif was_started and (outcome in UNUSABLE_OUTCOMES or resource.is_notifier):
+            self.set_state(ResourcePhase.STARTED, now_ns)
+            self.finding = MonitorFinding.UNUSABLE if resource.is_monitored else None
+        elif resource.is_notifier:
+            self.mark_stopped(now_ns)
+        elif was_started and resource.policy.on_fail is OnFail.IGNORE:
+            self.set_state(ResourcePhase.STARTED, now_ns)
+            self.finding = MonitorFinding.FAILED
+        else:
+            self.set_state(ResourcePhase.FAILED, now_ns)
+        was_stopping = self.record in (RecordStage.STOPPING, RecordStage.FOUND)
+        self.is_dead = self.state is ResourcePhase.FAILED and outcome is OperationOutcome.STOPPED and not was_stopping
+        self.is_stop_confirmed = False
+
+    def evaluate_monitor(self, now_ns: int, outcome: OperationOutcome) -> MonitorFinding | None:
+        """Return what a monitor of a started resource shows, or None if all is well, and schedule the next one."""
+        policy = self.resource.policy
+        was_settling = self.is_settling
+        is_inconclusive = self._count_timeout(outcome)
+        self.is_settling = False
+        self.is_dead = outcome is OperationOutcome.STOPPED
+        self.schedule_monitor(now_ns, policy.monitor_ns)
+        if outcome in RUNNING_OUTCOMES:
+            if was_settling:
+                self.schedule_early_monitor(now_ns)
+            return None
+        if outcome is OperationOutcome.UNSUPPORTED:
+            return MonitorFinding.UNUSABLE
+        age_ns = now_ns - self.since_ns
+        if was_settling and age_ns < policy.settle_ns:
+            self.is_settling = True
+            self.schedule_monitor(now_ns, min(max(age_ns, MIN_SETTLE_POLL_NS), EARLY_MONITOR_NS))
+            return None
+        if is_inconclusive:
+            if self.has_timed_out:
+                self.schedule_monitor(now_ns, min(policy.monitor_ns, STATUS_RETRY_NS))
+            return MonitorFinding.UNKNOWN
+        if outcome in UNUSABLE_OUTCOMES:
+            return MonitorFinding.UNUSABLE
+        if was_settling and policy.on_fail is not OnFail.IGNORE:
+            return MonitorFinding.NEVER_RAN
+        return MonitorFinding.FAILED
+
+    def evaluate_standby_probe(self, now_ns: int, outcome: OperationOutcome) -> MonitorFinding | None:
+        """Like `evaluate_monitor`, for a resource that is stopped on this node."""
+        self.schedule_monitor(now_ns, STANDBY_PROBE_NS)
+        if outcome in NOT_RUNNING_OUTCOMES or self.is_shared:
+            return None
+        if outcome is OperationOutcome.RUNNING and not self.is_stop_unverified:
+            return MonitorFinding.STRAY
+        self.schedule_monitor(now_ns, min(STANDBY_PROBE_NS, self.resource.policy.monitor_ns))  # to end the warning soon
+        return MonitorFinding.NOT_STOPPED
 
     def record_failure(self, now_ns: int) -> None:
         """Count a failed monitor or health check, and mark the resource as failed unless its policy ignores that."""
         policy = self.resource.policy
-        self.failed_checks = 0
         self.failures += 1
         if policy.on_fail is not OnFail.IGNORE:
             recent = (

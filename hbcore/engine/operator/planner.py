@@ -45,6 +45,7 @@ from hbcore.model.effects import LogEvent
 from hbcore.model.events import CommandReceived
 from hbcore.model.heartbeat import MAX_NAME, CheckHealth, GroupRunState, OwnershipState, is_valid_name
 
+STOP_CONFIRMED = "confirmed"  # value of a "clear" override: the operator has stopped the blocked resources by hand
 MAX_PENDING_COMMANDS = 64
 MOVE_MAY_FAIL = "move-may-fail"  # the group has an unexpired failure on the target
 PEER_FAILURES_CLEARED = "plan-node-failures-cleared"  # a step for failures that heartbeats omit
@@ -139,10 +140,10 @@ def apply_clear_overrides(state: EngineState, now_ns: int) -> None:
         override = state.overrides.get("clear", group.name)
         if override is not None and override.version > group.cleared_version:
             group.cleared_version = override.version
-            _clear_failures(group, now_ns)
+            _clear_failures(group, now_ns, confirms_stop=override.value == STOP_CONFIRMED)
 
 
-def _clear_failures(group: Group, now_ns: int) -> None:
+def _clear_failures(group: Group, now_ns: int, *, confirms_stop: bool) -> None:
     """Reset the group's failures and failback limit, and stop waiting for a node that was removed from the cluster.
 
     A group that is blocked by a failed stop is probed again.
@@ -152,7 +153,7 @@ def _clear_failures(group: Group, now_ns: int) -> None:
     group.failback.reset()
     group.hooks.failed = ()
     group.election.unlisted_node = ""
-    group.lifecycle.clear_failures(now_ns)
+    group.lifecycle.clear_failures(now_ns, confirms_stop=confirms_stop)
 
 
 LOG_KIND_BY_VERB = {
@@ -678,12 +679,16 @@ def _has_failed_locally(group: Group) -> bool:
     return group.lifecycle.failed or group.lifecycle.failed_earlier
 
 
+def _list_blocked_nodes(state: EngineState, group: Group) -> list[str]:
+    """Return the nodes, possibly including this one, that have given up stopping the group."""
+    peers = [node for node, report in state.peer_reports(group).items() if report.is_blocked]
+    return [state.node_name, *peers] if group.phase is GroupPhase.BLOCKED else peers
+
+
 def _plan_start_retry(state: EngineState, command: Command, group: Group, location: str, now_ns: int) -> CommandPlan:
     """Plan starting a group that no operator has stopped: clear its failures so that it is tried again."""
     reports = state.peer_reports(group)
-    blocked = group.phase is GroupPhase.BLOCKED or any(
-        report.state is GroupRunState.BLOCKED for report in reports.values()
-    )
+    blocked = _list_blocked_nodes(state, group)
     if location and is_started_on(state, group, location, now_ns):
         raise CommandRefusedError("already-running", group=group.name, node=location)
     if not blocked and not _has_failed_locally(group) and not any(report.failed for report in reports.values()):
@@ -763,7 +768,7 @@ def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPla
     if _has_failed_locally(group) or group.hooks.failed or any(entry.failures for entry in group.lifecycle.resources):
         steps.append(PlanStep("override", group.name, state.node_name, "", -1, "plan-failures-cleared"))
     for node, report in reports.items():
-        if report.failed or report.state is GroupRunState.BLOCKED:
+        if report.failed or report.is_blocked:
             steps.append(PlanStep("override", group.name, node, "", -1, "plan-failures-cleared"))
     if group.failback.manual:
         steps.append(PlanStep("override", group.name, state.node_name, "", -1, "plan-failback-resumed"))
@@ -803,6 +808,17 @@ def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPla
     unpin = () if keep_pin else (("pin", group.name, "", 0),)
     overrides = (*unpin, ("clear", group.name, "cleared", 0))
     return CommandPlan(command, tuple(steps), level=1, overrides=overrides, expected=expected)
+
+
+def _plan_cleanup(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Plan `group cleanup`. For a blocked exclusive group, it is the operator's word that the resources are stopped."""
+    plan = _plan_clear(state, command, now_ns)
+    group = _require_group(state, command)
+    blocked = _list_blocked_nodes(state, group)
+    if not blocked or not group.exclusive:
+        return plan
+    warning = ("cleanup-confirms-stop", (("group", group.name), ("nodes", abbreviate_names(blocked))))
+    return replace(plan, warnings=(warning,), level=3, overrides=(("clear", group.name, STOP_CONFIRMED, 0),))
 
 
 def _build_peer_cleanup_step(group: str, node: str) -> PlanStep:
@@ -1027,7 +1043,7 @@ PLANNERS: dict[CommandVerb, Callable[[EngineState, Command, int], CommandPlan]] 
     CommandVerb.UNPIN: _plan_unpin,
     CommandVerb.CLEAR: _plan_clear,
     CommandVerb.INHERIT: _plan_group_inherit,
-    CommandVerb.CLEANUP: _plan_clear,
+    CommandVerb.CLEANUP: _plan_cleanup,
     CommandVerb.FENCE: _plan_fence,
     CommandVerb.FORCE_QUORUM: _plan_force_quorum,
     CommandVerb.DRBD_PROMOTE: _plan_drbd_promote,

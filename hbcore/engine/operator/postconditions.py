@@ -269,7 +269,7 @@ def is_started_on(state: EngineState, group: Group, node: str, now_ns: int) -> b
     If `node` is a peer, it must be reachable, and the group must be idle on this node.
     """
     if node == state.node_name:
-        return group.phase is GroupPhase.RUNNING
+        return group.lifecycle.is_serving
     return group.phase is GroupPhase.IDLE and state.running_node(group.name, now_ns) == node
 
 

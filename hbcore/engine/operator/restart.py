@@ -19,7 +19,7 @@ from hbcore.engine.groups.group import AcceptedRestart, Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND
-from hbcore.model.heartbeat import MAX_NAME
+from hbcore.model.heartbeat import MAX_NAME, GroupRunState
 
 RESTART_OVERRIDE = "restart"
 REQUEST_LIFETIME_S = 60  # a request that a partition or a reboot has delayed must not cause an outage much later
@@ -92,7 +92,7 @@ def _advance_accepted(
 ) -> RestartStage | None:
     """Begin an accepted restart once that is on disk. Return its result, or None while it is in progress."""
     if restart.begun_ns:
-        if group.phase in (GroupPhase.RECOVERING, GroupPhase.STARTING):
+        if group.lifecycle.run_state is GroupRunState.STARTING:
             return None
         # After a lease expiry, the group resumes without stopping the remaining services.
         has_restarted = any(

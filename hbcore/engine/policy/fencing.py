@@ -16,7 +16,7 @@ from enum import StrEnum
 
 from hbcore.engine.groups.blockers import NOT_STOPPED_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES, GroupPhase
 from hbcore.engine.membership import grace, quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import replication
@@ -25,7 +25,7 @@ from hbcore.engine.state import ACTIVE_STATES, FENCING_OVERRIDE, EngineState
 from hbcore.model.config import NEVER, SECOND
 from hbcore.model.effects import CancelFence, FenceNode, LogEvent
 from hbcore.model.events import FenceFinished
-from hbcore.model.heartbeat import Connectivity, GroupRunState, OwnershipState
+from hbcore.model.heartbeat import Connectivity, OwnershipState
 
 FENCE_RETRY_NS = 60 * SECOND  # pause after all devices have failed
 IN_FLIGHT_GRACE_NS = 2 * SECOND  # heartbeats sent before the node was fenced have arrived by then
@@ -208,7 +208,7 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
     if peer.state(now_ns) is PeerState.LOST and replication.is_peer_booting(state, group, peer, now_ns):
         return None
     cause = None
-    if _is_blocked_on(peer, group, now_ns):
+    if _is_blocked_on(state, peer, group, now_ns):
         cause = FenceCause.STOP_FAILED if _is_expendable(state, peer, now_ns) else None
     elif grace.has_expired(state, peer, group, now_ns) and _may_be_running_on(state, peer, group, now_ns):
         cause = FenceCause.SILENT if peer.state(now_ns) is PeerState.LOST else FenceCause.DEAF
@@ -218,9 +218,23 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
     return cause if cause is FenceCause.SILENT or not group.definition.takeover_delay_ns else None
 
 
-def _is_blocked_on(peer: PeerView, group: Group, now_ns: int) -> bool:
+def _is_blocked_on(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if the peer has failed to stop the group. If nothing has run there, a start must also be waiting for it."""
     report = peer.group_report(group.wire_id)
-    return report is not None and report.state is GroupRunState.BLOCKED and peer.is_in_contact(now_ns)
+    if report is None or not report.is_blocked or not peer.is_in_contact(now_ns):
+        return False
+    return not report.unresolved or _is_start_waiting(state, group, now_ns)
+
+
+def _is_start_waiting(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if only nodes that must be fenced keep this node from starting the group."""
+    if group.phase not in UNSTARTED_PHASES or group.lifecycle.fully_running:
+        return False
+    blocked = {name for name, report in state.peer_reports(group).items() if report.is_blocked}
+    return all(
+        name in blocked or grace.has_expired(state, state.peers[name], group, now_ns)
+        for name in state.nodes_not_stopped(group, now_ns)
+    )
 
 
 def _is_expendable(state: EngineState, peer: PeerView, now_ns: int) -> bool:

@@ -35,7 +35,7 @@ def update(state: EngineState, group: Group, policy: OwnershipPolicy, now_ns: in
         if group.frozen:
             _thaw(state, group, now_ns)
         return False
-    if group.phase is GroupPhase.CLAIMING and not group.lifecycle.running:
+    if group.phase is GroupPhase.CLAIMING and not group.lifecycle.has_instance:
         policy.withdraw_claim(state, group, now_ns)
     if not group.frozen and _can_freeze(state, group, override, now_ns):
         override = _freeze(state, group, override, now_ns)
@@ -162,7 +162,6 @@ def _update_frozen(
     lifecycle = group.lifecycle
     if group.maintenance_version != override.version:
         group.maintenance_version = override.version
-        lifecycle.resumed = override.owner == state.node_name  # elsewhere, an unverified status is no instance
         if override.ending:
             lifecycle.forget_states()
     if state.is_witness:
@@ -221,8 +220,7 @@ def _end(state: EngineState, group: Group, override: MaintenanceOverride, now_ns
 def _thaw(state: EngineState, group: Group, now_ns: int) -> None:
     """Return to normal operation, beginning with the same probe as at startup."""
     _reset_history(state, group, now_ns)
-    group.lifecycle.forget_states()
-    group.lifecycle.enter_phase(GroupPhase.PROBING, now_ns)
+    group.lifecycle.probe_again(now_ns)
     if state.is_witness:
         group.lifecycle.skip_probe()
 
@@ -230,6 +228,6 @@ def _thaw(state: EngineState, group: Group, now_ns: int) -> None:
 def _reset_history(state: EngineState, group: Group, now_ns: int) -> None:
     group.maintenance_version, group.maintenance_seq = 0, state.next_persist_seq
     group.lifecycle.clear_failures(now_ns)
-    group.lifecycle.resumed = group.stray_address = False
+    group.stray_address = False
     for peer in state.peers.values():
         peer.group_history(group.wire_id).set_eligible(False, now_ns)

@@ -166,7 +166,7 @@ def _track_candidate(peer: PeerView, group: Group) -> None:
 def _find_stronger_holder(state: EngineState, group: Group, now_ns: int) -> str:
     """Return a peer that also runs this exclusive group and has a better claim than this node; "" if none does.
 
-    A majority decides. Without one, the higher epoch wins, and then the higher-ranked node.
+    A majority decides. Without one, `EngineState.is_outranked_by` does.
     """
     reports = _live_reports(state, group, now_ns)
     for node in _live_active_nodes(state, group, now_ns):
@@ -174,7 +174,7 @@ def _find_stronger_holder(state: EngineState, group: Group, now_ns: int) -> str:
         if holder_report.vote != vote:
             continue
         elected = sum(report.vote == vote for report in reports.values()) >= state.majority
-        outranks = (holder_report.epoch, state.is_ranked_higher(group, node)) > (group.ownership.epoch, False)
+        outranks = state.is_outranked_by(state.peers[node], group, wins_tie=state.is_ranked_higher(group, node))
         if elected or outranks:
             return node
     return ""
@@ -217,7 +217,10 @@ def _live_active_nodes(state: EngineState, group: Group, now_ns: int) -> list[st
         return []
     reports = _live_reports(state, group, now_ns)
     active = [node for node in state.active_nodes(group, now_ns) if node in reports]
-    return sorted(active, key=lambda node: (reports[node].vote != state.encode_vote(node), -reports[node].epoch))
+    return sorted(
+        active,
+        key=lambda node: (reports[node].vote != state.encode_vote(node), reports[node].stray, -reports[node].epoch),
+    )
 
 
 def _is_candidate(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
@@ -430,7 +433,7 @@ def _decide_as_owner(state: EngineState, group: Group, now_ns: int) -> Verdict:
     if group.phase in (*ACTIVE_PHASES, GroupPhase.SUSPENDED):
         for node, report in _live_reports(state, group, now_ns).items():
             # A majority elected that peer after this node was wrongly confirmed off.
-            if report.ownership is OwnershipState.HOLDS and report.epoch > group.ownership.epoch:
+            if report.ownership is OwnershipState.HOLDS and report.epoch > group.ownership.epoch and not report.stray:
                 return Yield(node)
     return Keep(_is_ownership_verified(state, group, now_ns))
 

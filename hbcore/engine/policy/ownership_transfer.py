@@ -35,8 +35,12 @@ def apply_peer_report(state: EngineState, group: Group, inputs: DecisionInputs, 
     if ownership.released and idle and not ownership.release_after_seq and _is_release_stale(state, group, report):
         release_ownership(state, group, now_ns)
     if inputs.peer_holds and not group.is_owner:
-        if report.epoch >= ownership.epoch:
-            ownership.lose(report.epoch)
+        if report.stray and lifecycle.has_instance:
+            # Taking over the peer's epoch would change the outcome of the comparison, which both nodes make.
+            if inputs.peer_outranks:
+                ownership.lose(ownership.epoch)
+        elif report.epoch >= ownership.epoch or lifecycle.is_stray:
+            ownership.lose(max(report.epoch, ownership.epoch))
     elif state.is_released_by_peer(group, now_ns) and group.phase in UNSTARTED_PHASES:
         peer_left = inputs.peer is PeerState.LEFT
         take_ownership(
@@ -54,16 +58,26 @@ def apply_peer_report(state: EngineState, group: Group, inputs: DecisionInputs, 
         state.pending_announcements.add(group.name)  # neighbors may still send to the peer
 
 
+def outranks_stray_peer(state: EngineState, group: Group, inputs: DecisionInputs) -> bool:
+    """True if the peer holds the group only because of a stray copy, which it must stop in favor of this node's."""
+    report = state.peer.group_report(group.wire_id)
+    return report is not None and report.stray and not inputs.peer_outranks
+
+
 def _confirm_ownership(state: EngineState, group: Group, peer_report: GroupReport) -> None:
     """Confirm or drop ownership that this node only presumes, from its stored state or from running resources.
 
     Call this while both nodes hear each other and the peer neither holds nor claims the group. Ownership is confirmed
-    if resources were found running. Stored ownership is confirmed unless the peer knows a higher epoch. With equal
+    if resources were found running, but a stray copy first waits for the probe of a peer that may be the owner.
+
+    Stored ownership is confirmed unless the peer knows a higher epoch. With equal
     epochs, the less preferred node waits three heartbeats so that the preferred node can confirm first.
     """
     ownership = group.ownership
     if group.phase is GroupPhase.FOUND:
-        ownership.confirm(max(ownership.epoch, peer_report.epoch), "found")
+        is_peer_probing = peer_report.state is GroupRunState.UNKNOWN and not peer_report.unresolved
+        if not (group.lifecycle.is_stray and is_peer_probing):
+            ownership.confirm(max(ownership.epoch, peer_report.epoch), "found")
     elif ownership.assigned and peer_report.epoch > ownership.epoch:
         ownership.lose(peer_report.epoch)
     elif ownership.assigned and peer_report.state is not GroupRunState.UNKNOWN:

@@ -105,26 +105,19 @@ def find_orphaned_resources(
     groups: Iterable[Group], definitions: Iterable[GroupDef]
 ) -> list[tuple[str, tuple[str, ...]]]:
     """Return each group's name with its resources that may be running, but that its new definition no longer has."""
-    known = {definition.name: set(map(_identify, definition.resources)) for definition in definitions}
+    known = {definition.name: {resource.identity for resource in definition.resources} for definition in definitions}
     result = []
     for group in groups:
         active = (entry.resource for entry in group.lifecycle.resources if entry.state is not ResourcePhase.STOPPED)
-        if lost := tuple(resource.name for resource in active if _identify(resource) not in known.get(group.name, ())):
+        if lost := tuple(resource.name for resource in active if resource.identity not in known.get(group.name, ())):
             result.append((group.name, lost))
     return result
 
 
 def find_added_resources(before: GroupDef, after: GroupDef) -> list[Resource]:
     """Return the resources of `after` that `before` does not have."""
-    known = set(map(_identify, before.resources))
-    return [resource for resource in after.resources if _identify(resource) not in known]
-
-
-def _identify(resource: Resource) -> tuple[str, ...]:
-    """Return the identity of a resource, which excludes its policy and an address's prefix and interface."""
-    if resource.address is not None:
-        return ("address", resource.address.ip)
-    return (resource.agent, resource.kind, *resource.args)
+    known = {resource.identity for resource in before.resources}
+    return [resource for resource in after.resources if resource.identity not in known]
 
 
 def check_membership_change(state: EngineState, new: Voters, digest: int, now_ns: int) -> tuple[str, str]:

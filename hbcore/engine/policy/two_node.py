@@ -120,7 +120,7 @@ def _decide_as_owner(
         return Lose(OwnershipLoss.ONE_WAY_CLAIM)
     match row.action:
         case TableAction.YIELD:  # O2
-            group.ownership.lose(ownership_transfer.peer_epoch(state, group))
+            group.ownership.lose(max(group.ownership.epoch, ownership_transfer.peer_epoch(state, group)))
             return Yield(peer)
         case TableAction.RELEASE:  # O5
             return Lose(OwnershipLoss.ONE_WAY_CLAIM)
@@ -219,7 +219,12 @@ def _decide_as_non_owner(
 
     A takeover claim is advanced if the row allows one and nothing blocks it; otherwise any claim is withdrawn.
     """
-    if group.phase is GroupPhase.FOUND and inputs.peer_heard and inputs.peer_holds and not group.ownership.assigned:
+    is_duplicate = group.phase is GroupPhase.FOUND and inputs.peer_heard and inputs.peer_holds
+    if (
+        is_duplicate
+        and not group.ownership.assigned
+        and not ownership_transfer.outranks_stray_peer(state, group, inputs)
+    ):
         return Yield(state.peer.name)
     if row.action is TableAction.CLAIM and not find_claim_blocker(state, group, inputs, now_ns):
         _advance_claim(state, group, inputs, now_ns)

@@ -65,7 +65,8 @@ _OWNERSHIP, _CONNECTIVITY, _STATE, _FAILED, _READY, _VOTE, _ARMED = (
 # The low bits of the result of `pack_epoch`. They are not the high bits, because a serial link sends it as a varint.
 _LOCATED, _UNHEALTHY, _FROZEN, _UNCHECKED = 0x1, 0x2, 0x4, 0x8
 _REPLICAS_PROTECTED, _REPLICAS_BLOCKED, _REPLICAS_CONNECTED = 0x10, 0x20, 0x40
-_EPOCH_SHIFT = 7
+_STRAY, _UNRESOLVED = 0x80, 0x100
+_EPOCH_SHIFT = 9
 
 _INTERFACE = struct.Struct(">6s4s")  # MAC, IPv4 address; 0.0.0.0 = none
 INTERFACE_BYTES = _INTERFACE.size
@@ -94,7 +95,7 @@ class _WireOverrideKind(StrEnum):
 _ALLOWED_VALUES = {  # the other kinds take any valid name, or ""
     _WireOverrideKind.MODE: ("", "online", "standby"),
     _WireOverrideKind.RUN: ("", "started", "stopped"),
-    _WireOverrideKind.CLEAR: ("", "cleared"),
+    _WireOverrideKind.CLEAR: ("", "cleared", "confirmed"),
 }
 
 
@@ -144,6 +145,7 @@ def pack_epoch(report: GroupReport) -> int:
     flags |= _UNCHECKED * report.unchecked | _REPLICAS_PROTECTED * report.replicas_protected
     flags |= _REPLICAS_BLOCKED * report.replicas_blocked
     flags |= _REPLICAS_CONNECTED * report.replicas_connected
+    flags |= _STRAY * report.stray | _UNRESOLVED * report.unresolved
     return clamp(report.epoch, U48 >> _EPOCH_SHIFT) << _EPOCH_SHIFT | flags
 
 
@@ -208,6 +210,8 @@ def decode_group(group: int, digest: int, bits: int, packed_epoch: int) -> Group
         replicas_protected=bool(packed_epoch & _REPLICAS_PROTECTED),
         replicas_blocked=bool(packed_epoch & _REPLICAS_BLOCKED),
         replicas_connected=bool(packed_epoch & _REPLICAS_CONNECTED),
+        stray=bool(packed_epoch & _STRAY),
+        unresolved=bool(packed_epoch & _UNRESOLVED),
     )
 
 

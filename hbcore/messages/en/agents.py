@@ -43,6 +43,8 @@ MESSAGES: dict[str, str] = {
     "script-running": "{path}: running",
     "script-unconfirmed": "{path}: running according to its exit code, but its output does not confirm it",
     "script-stopped": "{path}: stopped",
+    "script-not-running": "{path} status did not report the service as running (exit code {exit})",
+    "script-no-status": "{path} printed its usage instead of a status",
     "no-disk-space": "no space left on {paths}",
     "script-failed": "{output} ({path} {operation}: exit code {exit})",
     "script-failed-silent": "{path} {operation} failed with exit code {exit} and no output",

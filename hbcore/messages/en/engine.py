@@ -72,8 +72,15 @@ MESSAGES: dict[str, str] = {
     "start-failed": "{group}: {resource} failed to start on {node}: {detail}",
     "notification-failed": "{group}: {resource} could not send its notification. The service is not affected: {detail}",
     "resource-failed": "{group}: {resource} failed on {node} (failure {count}): {detail}",
-    "monitor-unsupported": "{group}: {resource} cannot be monitored, because its script does not report it as running "
-    "after a start. Fix the script's `status` action. Output: {detail}",
+    "status-unusable": "{group}: a failure of {resource} on {node} would not be noticed: {detail}. Fix its `status` "
+    "action, or declare `has_status: false` for it in hbcore.yaml",
+    "status-not-stopped": "{group}: {resource} should be stopped on {node}, but its status does not say so: {detail}. "
+    "Stop it if it runs. Otherwise fix its status, or declare `has_status: false` or `per_node: true` in hbcore.yaml",
+    "probe-failed": "{group}: {resource} may be running in part on {node}, and will be stopped: {detail}",
+    "stray-copy": "{group}: stopping {resources} on {node}, which the cluster did not start there",
+    "restarting-in-order": "{group}: restarting {resources} on {node}, so that the resources start in order",
+    "record-unwritable": "the running resources cannot be recorded ({error}), so scripts with `has_status: false` "
+    "cannot start. Make that directory writable",
     "status-unconfirmed": "{group}: state of {resource} is uncertain, because its `status` action succeeds without "
     "output. Starting it again, which is harmless if it is running",
     "stop-failed": "{group}: {resource} failed to stop on {node}: {detail}",
@@ -155,6 +162,8 @@ MESSAGES: dict[str, str] = {
     "cause-isolated-handover": "ping node unreachable",
     "cause-one-way-claim": "the peer is taking over",
     "cause-yielded": "owned by another node",
+    "cause-probe-failed": "a probe failed",
+    "cause-stray-copy": "started outside the cluster",
     "cause-stop-fails": "a resource failed to stop",
     "cause-being-fenced": "node is being fenced",
     "cause-lapsed": "lease expired",
@@ -230,6 +239,8 @@ MESSAGES: dict[str, str] = {
     "why-isolated-handover": "ping target {ping_target} is reachable from {peer} but not from the active node",
     "why-one-way-claim": "the peer is taking over",
     "why-yielded": "running on {peer}",
+    "why-probe-failed": "a probe failed on {node}",
+    "why-stray-copy": "started on {node} outside the cluster",
     "why-lapsed": "lease expired (network down or too slow)",
     "why-isolated": "no host on its network is reachable",
     "why-peer-answers": "{peer} still answers for its virtual IP",
@@ -272,6 +283,12 @@ MESSAGES: dict[str, str] = {
     "alarm-check-stopped": "{group} is stopped because a health check fails on {nodes} (all_fail: stop). It starts as "
     "soon as a node passes",
     "alarm-resource-check": "{group}: the health check of {resources} fails on {node}",
+    "alarm-failure-ignored": "{group}: {resource} has failed on {node}, and `on_fail: ignore` prevents its recovery: "
+    "{detail}",
+    "alarm-stray-copy": "{group}: a stray copy of {resources} was found on {node}. Find out what started it, check the "
+    "data, then run `hbctl group cleanup {group}`",
+    "alarm-group-overdue": "{group} has not been running on any node for longer than its operations may take. Run "
+    "`hbctl events` for the cause",
     "target-unhealthy": "{group} would move to {node}, where its health checks do not pass",
     "plan-moves-to-healthy-node": "a health check fails on its current node",
     "check-failed-on-node": "{group} was not started on {node}, because a health check fails there",
@@ -482,6 +499,8 @@ MESSAGES: dict[str, str] = {
     "declared-off": "{node} is considered powered off",
     "no-backup-left": "no redundancy: only {node} can run groups after this",
     "service-down": "{group} is down until it is started again",
+    "cleanup-confirms-stop": "this confirms that the resources that failed to stop on {nodes} have been stopped by "
+    "hand. If one still runs although its status does not show it, {group} will run twice and can corrupt its data",
     "peer-may-take-over": "the command cannot reach {other}: if that node is running, it will take over {group}",
     "confirm-off-warning": "if {node} is in fact running, its groups will run on two nodes and corrupt data on shared "
     "disks",

@@ -30,6 +30,7 @@ For Nagios and Icinga: hbctl health""",
     "unverified-disk": "Waiting for {node} to check its disk after a start or reload.",
     "unverified-fencing": "The fence devices have not been checked recently from {node}.",
     "unverified-check": "A health check of {group} has no result on {node}: {checks}.",
+    "unverified-monitor": "{group} has no recent successful monitor on {node}: {resources}.",
     "unverified-director": "The real servers in {file} have not been checked recently from {node}.",
     "unverified-peer": "Waiting for {node} to finish its checks. For details, run `hbctl health` there.",
     # Alarms of groups and load balancers

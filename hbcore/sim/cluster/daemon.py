@@ -20,6 +20,7 @@ from hbcore.model.config import MS, NEVER, SECOND, GroupDef
 from hbcore.model.effects import (
     Effect,
     FenceNode,
+    GroupRecord,
     LogEvent,
     OutdateReplica,
     PersistState,
@@ -134,6 +135,7 @@ class SimDaemon:
             incarnation=core.incarnation_key[0],
             last_heartbeat_ns=core.last_heard_ns,
             peer_timers=core.peer_timers,
+            records=machine.kernel.records.values(),
         )
         self.event_queue += (GuardStatus(core.leases.guard_error), WallClockRead(UNIX_OFFSET_NS + machine.now))
         self.event_queue.append(WatchdogStatus("" if machine.config.watchdog else "none"))
@@ -300,6 +302,9 @@ class SimDaemon:
         machine.schedule_in_kernel(duration_ns - machine.disk_latency_ns // 10, complete_write)
         self._schedule(duration_ns, partial(self.send_events, StatePersisted(persist.seq)))
 
+    def write_record(self, record: GroupRecord) -> None:
+        self.machine.kernel.write_record(record)
+
     # -- Agents --------------------------------------------------------------------------------------------------------
 
     def run_addresses(self, runs: Sequence[RunOperation]) -> None:
@@ -357,8 +362,7 @@ class SimDaemon:
         elif machine.is_io_blocked(key):
             self._schedule(TICK_NS, partial(self.run_script, run, waited_ns + TICK_NS))
         elif run.operation == "status" and agent.fixed_status is not None:
-            result = OperationFinished(run.op, agent.fixed_status, "", MS, reliable=False)
-            self._schedule(STATUS_CHECK_NS, partial(self.send_events, result))
+            self._schedule_result(STATUS_CHECK_NS, run, agent.fixed_status)
         elif run.operation == "status":
             self._schedule_result(
                 STATUS_CHECK_NS, run, OperationOutcome.RUNNING if key in kernel.services else OperationOutcome.STOPPED

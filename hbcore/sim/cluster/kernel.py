@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from msgspec import Struct, field
 
-from hbcore.model.effects import StoredState
+from hbcore.model.effects import GroupRecord, StoredState
 from hbcore.model.renewal import RenewalResult
 
 NO_EXPIRY_NS = 1 << 62  # an nftables set element with no timeout, or a timeout of 0, never expires
@@ -24,6 +24,7 @@ class SimKernel(Struct):
         gates: By group, when its lease runs out in the kernel and its addresses are blocked.
         tokens: By group, when its renewal token expires.
         services: The running resources other than addresses.
+        records: The records in the runtime directory, by group.
         stored: The state on disk.
     """
 
@@ -34,14 +35,21 @@ class SimKernel(Struct):
     gates: dict[str, int] = field(default_factory=dict)
     tokens: dict[str, int] = field(default_factory=dict)
     services: set[tuple[str, str]] = field(default_factory=set)  # (group, resource)
+    records: dict[str, GroupRecord] = field(default_factory=dict)
     stored: StoredState = field(default_factory=StoredState)
     incarnation: int = 0
     watchdog_fed_ns: int = 0  # when the watchdog was last fed; 0 if it is not armed
 
     def power_off(self) -> None:
         self.guard_installed, self.watchdog_fed_ns = False, 0
-        for collection in (self.addresses, self.gated_groups, self.gates, self.tokens, self.services):
+        for collection in (self.addresses, self.gated_groups, self.gates, self.tokens, self.services, self.records):
             collection.clear()
+
+    def write_record(self, record: GroupRecord) -> None:
+        if record.resources:
+            self.records[record.definition.name] = record
+        else:
+            self.records.pop(record.definition.name, None)
 
     # -- The guard -----------------------------------------------------------------------------------------------------
 

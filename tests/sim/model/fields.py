@@ -214,11 +214,13 @@ FIELDS: dict[type, FieldSpec] = {
         },
     ),
     Group: _field_spec(
-        constant="definition deadtime_ns environment configured wire_id digest election carrier_lost_ns checks",
+        constant="definition deadtime_ns environment configured wire_id digest election carrier_lost_ns checks"
+        " sharing_groups",
         verbatim="settled",
         custom="ownership failback claim lifecycle address_probe log last_shared isolated_since_ns",
         reset={
             "restart": lambda: None,
+            "written_record": lambda: None,
             "hooks": GroupHooks,
             "replicas": tuple,
             "cleared_version": int,
@@ -258,11 +260,14 @@ FIELDS: dict[type, FieldSpec] = {
     ),
     GroupLog: _field_spec(constant="group", reset={"pending": list}),
     GroupLifecycle: _field_spec(
+        constant="exclusive",
         verbatim="phase removing_addresses",
         ages={"expired_ns": MAX_AGE_TICKS, "opened_ns": MAX_AGE_TICKS + 1},
         custom="log resources after_stop stop_reason",
         reset={
-            "resumed": bool,  # matters only if a status script always reports "running"; none does here
+            "stray_copies": tuple,
+            "stray_since_ns": int,
+            "seeks_stray_copies": bool,
             "found_complete": bool,  # matters only for a group with health checks
             "failed": bool,
             "failed_earlier": bool,
@@ -275,15 +280,23 @@ FIELDS: dict[type, FieldSpec] = {
     ),
     ResourceState: _field_spec(
         constant="resource",
-        verbatim="state operation",
+        verbatim="state operation record",
         custom="op",
         reset={
             "failures": int,
             "failure_times_ns": tuple,
-            "status_trusted": bool,
+            "record_before_start": lambda: None,
+            "finding": lambda: None,
+            "verified_ns": int,
+            "has_said_running": bool,
+            "has_said_stopped": bool,
             "presumed_running": bool,
-            "unconfirmed": bool,
-            "failed_checks": int,
+            "is_dead": bool,
+            "is_stop_unverified": bool,
+            "is_stop_confirmed": bool,
+            "is_used_by_other_group": bool,
+            "is_settling": bool,
+            "has_timed_out": bool,
             "next_monitor_ns": int,
             "stop_failures": int,
             "stop_failing_since_ns": int,

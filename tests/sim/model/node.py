@@ -53,6 +53,7 @@ from hbcore.model.config import (
 from hbcore.model.effects import (
     Effect,
     FenceNode,
+    GroupRecord,
     LogEvent,
     OutdateReplica,
     PersistState,
@@ -436,6 +437,9 @@ class ModelNode:
 
     def fence(self, fence: FenceNode) -> None:
         raise AssertionError("no device is configured")
+
+    def write_record(self, record: GroupRecord) -> None:
+        """Do nothing: the model's agents always report the truth, so no decision needs a record."""
 
     def outdate_replica(self, outdate: OutdateReplica) -> None:
         raise AssertionError("the model has no DRBD")

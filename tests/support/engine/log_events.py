@@ -50,7 +50,11 @@ status-unconfirmed      warning  other    group resource
 notification-failed     warning  failure  group resource detail
 start-failed            error    failure  group resource detail
 resource-failed         error    failure  group resource count detail
-monitor-unsupported     warning  failure  group resource detail
+status-unusable         warning  failure  group resource detail
+status-not-stopped      warning  failure  group resource detail
+probe-failed            warning  failure  group resource detail
+stray-copy              error    failure  group resources
+restarting-in-order     warning  stop     group resources
 stop-failed             error    failure  group resource detail
 stop-blocked            error    failure  group resource
 claiming                warning  move     group row

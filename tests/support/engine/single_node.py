@@ -111,7 +111,6 @@ class SingleNode:
         self.status_outcome, self.start_outcome, self.stop_outcome = status, OperationOutcome.OK, OperationOutcome.OK
         self.started: set[str] = set()
         self.failing: set[str] = set()  # resources whose start and stop fail
-        self.status_reliable = True  # outcomes come from exit codes, not from parsing the output
         self.effects: list[Effect] = []
         self._seq = 0
         self._peer_index = 1 - index
@@ -160,7 +159,7 @@ class SingleNode:
                 assert_valid_event(log_event, self.engine.state.node_name, self.config)
         for effect in [] if self.slow else effects:
             if isinstance(effect, RunOperation):
-                self.step(OperationFinished(effect.op, self._run_operation(effect), "", MS, self.status_reliable))
+                self.step(OperationFinished(effect.op, self._run_operation(effect), "", MS))
             elif isinstance(effect, PersistState):
                 self.step(StatePersisted(effect.seq))
         self._probes += [(self.now, e) for e in effects if isinstance(e, SendProbe)]
