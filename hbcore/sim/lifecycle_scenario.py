@@ -7,6 +7,7 @@ repaired, the running services must match the final configuration.
 In half of the runs the groups have health checks, and a non-exclusive group is added. Failing checks are repaired last:
 before that, each group must run on a healthy node if there is one, and otherwise as `all_fail` prescribes.
 In half of the runs, an administrator also uses maintenance mode, and stops, starts or moves the database by hand.
+In half of the runs, the database's agent misbehaves, services crash, and the proxy is started by hand on a standby.
 
 `python -m hbcore.sim.lifecycle_scenario SEED` prints one run.
 """
@@ -20,10 +21,21 @@ from msgspec.structs import replace
 
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.groups.resource_state import STANDBY_PROBE_NS
 from hbcore.engine.policy.maintenance import DUPLICATE, find_exit_obstacle, find_unfrozen_nodes
-from hbcore.model.config import MS, SECOND, Address, AllFail, CheckDef, CheckKind, ClusterConfig, GroupDef, Resource
+from hbcore.model.config import (
+    MS,
+    SECOND,
+    Address,
+    AllFail,
+    CheckDef,
+    CheckKind,
+    ClusterConfig,
+    GroupDef,
+    Resource,
+    ResourcePolicy,
+)
 from hbcore.model.effects import Effect, RunOperation
-from hbcore.model.heartbeat import GroupRunState
 from hbcore.sim import majority_scenario
 from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.machine import SimMachine
@@ -56,6 +68,8 @@ GROUPS = ("first", "second", "renamed")
 FRONT_GROUP, FRONT_IP = "front", "192.168.100.110"  # the non-exclusive group, which has only an address
 GROUP_CHECK = CheckDef("backend", CheckKind.TCP, "backend:80", 300 * MS, 300 * MS)
 PROXY_CHECK = CheckDef("proxy", CheckKind.TCP, "127.0.0.1:80", SECOND, SECOND)
+# Short enough for operations to time out while other faults are still occurring.
+POLICY = ResourcePolicy(monitor_ns=3 * SECOND, stop_ns=4 * SECOND, status_ns=3 * SECOND, settle_ns=2 * SECOND)
 FAULT_PHASE_MS, SETTLE_TIMEOUT_S, RELOAD_INTERVAL_NS = 25_000, 40, SECOND // 2
 
 
@@ -121,6 +135,7 @@ class LifecycleScenario:
             self.checker.watch_health_checks()
         self.world.shared_services = {"mysqld": DATABASE, "proxy": PROXY}
         self.servers = [machine for machine in self.world.machines if machine.name not in self._base.witnesses]
+        self.stray_copy_due_ns = 0  # by when the last stray copy must have been probed, in world time
 
     def build_config(self, layout: dict[str, tuple[str, ...]]) -> ClusterConfig:
         servers, groups = self._base.resource_nodes, []
@@ -129,7 +144,13 @@ class LifecycleScenario:
             ip, first = f"192.168.100.{100 + index}", min(index, 1)
             address = Resource(ip, "address", ip, (), Address(ip, 24, DEVICE))
             scripts = (
-                Resource(service, "script", service, check=PROXY_CHECK if self.checks and service == "proxy" else None)
+                Resource(
+                    service,
+                    "script",
+                    service,
+                    policy=POLICY,
+                    check=PROXY_CHECK if self.checks and service == "proxy" else None,
+                )
                 for service in services
             )
             groups.append(GroupDef(name, servers[first:] + servers[:first], (address, *scripts)))
@@ -305,6 +326,52 @@ def _failing_stop(scenario: LifecycleScenario, rng: RandomStream) -> None:
     machine.agents |= {(group, "mysqld"): AgentBehavior(failing=frozenset({"stop"})) for group in GROUPS}
 
 
+MISBEHAVIORS = (
+    AgentBehavior(closes_first=True, failing=frozenset({"stop"})),
+    AgentBehavior(closes_first=True, hanging=frozenset({"stop"})),
+    AgentBehavior(closes_first=True, stop_ns=2 * SECOND),
+    AgentBehavior(fails_to_stop_if_dead=True),
+    AgentBehavior(has_stale_pid_file=True),
+    AgentBehavior(has_stale_pid_file=True, fails_to_stop_if_dead=True),
+    AgentBehavior(lifetime_ns=1),
+    AgentBehavior(lifetime_ns=300 * MS),
+    AgentBehavior(status_ns=2 * SECOND),
+    AgentBehavior(hanging=frozenset({"status"})),
+    AgentBehavior(failing=frozenset({"status", "stop"})),
+    AgentBehavior(failing=frozenset({"start"})),
+)
+
+
+def _misbehaving_agent(scenario: LifecycleScenario, rng: RandomStream) -> None:
+    """Replace the database's agent on one server or on all, and possibly make a new daemon probe it."""
+    behavior = rng.choice(list(MISBEHAVIORS))
+    for machine in scenario.servers if rng.chance(0.4) else [rng.choice(scenario.servers)]:
+        machine.agents |= dict.fromkeys(((group, "mysqld") for group in GROUPS), replace(behavior))
+        if rng.chance(0.3):
+            machine.kill_daemon()
+
+
+def _crash_database(scenario: LifecycleScenario, rng: RandomStream) -> None:
+    for machine in scenario.servers:
+        machine.kernel.services.discard(DATABASE)
+
+
+def _stray_copy(scenario: LifecycleScenario, rng: RandomStream) -> None:
+    """Start the proxy by hand on a standby."""
+    machine = rng.choice(scenario.servers)
+    if machine.engine is not None and not _may_own(machine):
+        machine.kernel.services.add(PROXY)
+        scenario.stray_copy_due_ns = scenario.world.now + STANDBY_PROBE_NS
+
+
+AGENT_FAULTS: dict[Callable[[LifecycleScenario, RandomStream], None], float] = {
+    _misbehaving_agent: 6.0,
+    _crash_database: 2.0,
+    _stray_copy: 1.0,
+    _command: 3.0,
+}
+
+
 def _fail_group_check(scenario: LifecycleScenario, rng: RandomStream) -> None:
     """Make the groups' check fail on one server or, with some skew, on all. It may last until the final repair."""
     duration_ns = rng.duration_ns(200, 8_000) if rng.chance(0.7) else 0
@@ -401,7 +468,7 @@ FAULTS: dict[Callable[[LifecycleScenario, RandomStream], None], float] = {
 
 
 def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> MajorityRunResult:
-    """Boot a cluster, inject up to eight faults and five check faults, repair them, and wait for the services."""
+    """Boot a cluster, inject faults of nodes, checks and agents, repair them, and wait for the services."""
     scenario, rng = LifecycleScenario(seed), RandomStream(seed, "course")
     world = scenario.world
     if on_start is not None:
@@ -417,6 +484,9 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
     streams = [(f"fault {number}", FAULTS) for number in range(int(rng.uniform(1, 9)))]
     if scenario.checks:
         streams += [(f"check fault {number}", CHECK_FAULTS) for number in range(int(rng.uniform(1, 6)))]
+    agent_rng = RandomStream(seed, "agents")
+    if agent_rng.chance(0.5):
+        streams += [(f"agent fault {number}", AGENT_FAULTS) for number in range(int(agent_rng.uniform(1, 6)))]
     for stream, faults in streams:
         fault_rng = RandomStream(seed, stream)
         fault = fault_rng.weighted_choice(list(faults.items()))
@@ -484,14 +554,15 @@ def _settle(scenario: LifecycleScenario) -> bool:
 
     An edit takes effect when its group has stopped, and a failed stop must be cleared. Nothing else may need a command.
     The time limit is suspended while the result of a fence is unknown: if the fencer has restarted, its target starts
-    nothing for the device's timeout (safety.md 12, rule 6).
+    nothing for the device's timeout (safety.md 12, rule 6). It is also suspended until a stray copy has been probed.
     """
     world, waited_s = scenario.world, 0
     fence_timeout_s = max(device.timeout_ns for device in scenario.desired_config.fencing) // SECOND
-    for second in range(SETTLE_TIMEOUT_S + fence_timeout_s):
+    for second in range(SETTLE_TIMEOUT_S + fence_timeout_s + STANDBY_PROBE_NS // SECOND):
         if waited_s >= SETTLE_TIMEOUT_S:
             break
-        waited_s += not any(node.engine and node.engine.state.is_being_fenced(node.name) for node in world.machines)
+        is_fencing = any(node.engine and node.engine.state.is_being_fenced(node.name) for node in world.machines)
+        waited_s += not is_fencing and world.now >= scenario.stray_copy_due_ns
         repair_all(world)
         world.run(1)
         if _end_maintenance(scenario):
@@ -504,7 +575,7 @@ def _settle(scenario: LifecycleScenario) -> bool:
             groups = machine.engine.state.groups.values() if machine.engine is not None else ()
             outdated = machine.config is not scenario.desired_config
             for group in groups:
-                if group.lifecycle.run_state is GroupRunState.BLOCKED:
+                if group.phase is GroupPhase.BLOCKED:
                     machine.run_command("group-clear", "", group.name)
                 elif second % 5 == 4 and (outdated or not group.is_current) and not group.lifecycle.stopped:
                     machine.run_command("group-stop", "", group.name)

@@ -175,9 +175,11 @@ class ResourceState(Struct):
         """Derive the state from a probe and the record. It is UNKNOWN if the probe must be repeated.
 
         In maintenance (`frozen`), the administrator starts and stops the resource, so the probe also erases the record.
+        A probe that hangs then remains UNKNOWN, because no stop may settle the question.
         """
         resource = self.resource
-        if self._count_timeout(outcome) and not resource.is_notifier:
+        is_inconclusive = self._count_timeout(outcome) or (frozen and outcome is OperationOutcome.UNKNOWN)
+        if is_inconclusive and not resource.is_notifier:
             self.state = ResourcePhase.UNKNOWN
             return
         was_started = self.record is RecordStage.STARTED

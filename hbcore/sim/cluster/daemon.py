@@ -78,9 +78,14 @@ class AgentBehavior(Struct):
     Attributes:
         start_ns: How long a start takes.
         stop_ns: How long a stop takes.
+        status_ns: How long a status takes.
         failing: The operations that fail: "start", "stop" or "status".
         hanging: The operations that run until their timeout.
         fixed_status: What a script without a status action reports, whether or not its service runs.
+        lifetime_ns: How long the service survives a successful start; 0 if it does not die.
+        closes_first: The status says "stopped" as soon as a stop has been attempted.
+        fails_to_stop_if_dead: The stop fails if the service is not running.
+        has_stale_pid_file: While the service is not running, the status fails until a stop has removed the file.
     """
 
     start_ns: int = 20 * MS
@@ -88,6 +93,11 @@ class AgentBehavior(Struct):
     failing: frozenset[str] = frozenset()
     hanging: frozenset[str] = frozenset()
     fixed_status: OperationOutcome | None = None
+    status_ns: int = STATUS_CHECK_NS
+    lifetime_ns: int = 0
+    closes_first: bool = False
+    fails_to_stop_if_dead: bool = False
+    has_stale_pid_file: bool = False
 
 
 class CrashPoint(Struct):
@@ -173,6 +183,7 @@ class SimDaemon:
         self.event_queue.clear()
         effects = self.engine.step(machine.now, *events)
         machine.world.checker.on_step(machine, self.engine, effects)
+        machine.world.checker.start_order.on_step(machine, self.engine, effects)
         crash_index = _find_crash_index(machine.crash_point, effects)
         dispatch_effects(effects[:crash_index], self)
         if machine.crash_point is not None and crash_index < len(effects):
@@ -351,9 +362,12 @@ class SimDaemon:
         machine, kernel, key = self.machine, self.machine.kernel, (run.group, run.resource.name)
         agent = machine.agents.get(key) or AgentBehavior()
         key = machine.world.shared_services.get(run.resource.name, key)
+        is_stop = run.operation == "stop"
+        if is_stop and agent.closes_first and key in kernel.services:
+            kernel.closed_services.add(key)
         if run.operation in agent.hanging:
             self._schedule_result(run.timeout_ns, run, OperationOutcome.UNKNOWN)
-        elif run.operation in agent.failing:
+        elif run.operation in agent.failing or (is_stop and agent.fails_to_stop_if_dead and key not in kernel.services):
             self._schedule_result(STATUS_CHECK_NS, run, OperationOutcome.FAILED)
         elif run.resource.drbd_resource:
             self.drbd.run(run)
@@ -361,12 +375,8 @@ class SimDaemon:
             self._schedule_result(STATUS_CHECK_NS, run, OperationOutcome.UNKNOWN, waited_ns)
         elif machine.is_io_blocked(key):
             self._schedule(TICK_NS, partial(self.run_script, run, waited_ns + TICK_NS))
-        elif run.operation == "status" and agent.fixed_status is not None:
-            self._schedule_result(STATUS_CHECK_NS, run, agent.fixed_status)
         elif run.operation == "status":
-            self._schedule_result(
-                STATUS_CHECK_NS, run, OperationOutcome.RUNNING if key in kernel.services else OperationOutcome.STOPPED
-            )
+            self._schedule_result(agent.status_ns, run, self._read_status(agent, key), agent.status_ns)
         elif run.not_after_ns and machine.now - waited_ns > run.not_after_ns:
             self._schedule_result(STATUS_CHECK_NS, run, OperationOutcome.LATE)
         else:
@@ -375,6 +385,19 @@ class SimDaemon:
                 duration_ns, partial(machine.finish_script, run.operation == "start", key, machine.daemon_starts)
             )
             self._schedule_result(duration_ns + MS, run, OperationOutcome.OK, duration_ns)
+            if is_stop:
+                agent.has_stale_pid_file = False
+            elif agent.lifetime_ns:
+                machine.schedule_in_kernel(duration_ns + agent.lifetime_ns, partial(kernel.services.discard, key))
+
+    def _read_status(self, agent: AgentBehavior, key: tuple[str, str]) -> OperationOutcome:
+        kernel = self.machine.kernel
+        if agent.fixed_status is not None:
+            return agent.fixed_status
+        if key not in kernel.services:
+            return OperationOutcome.FAILED if agent.has_stale_pid_file else OperationOutcome.STOPPED
+        is_closed = agent.closes_first and key in kernel.closed_services
+        return OperationOutcome.STOPPED if is_closed else OperationOutcome.RUNNING
 
     def _schedule_result(
         self, delay_ns: int, run: RunOperation, outcome: OperationOutcome, duration_ns: int = MS

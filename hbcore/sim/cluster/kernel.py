@@ -24,6 +24,7 @@ class SimKernel(Struct):
         gates: By group, when its lease runs out in the kernel and its addresses are blocked.
         tokens: By group, when its renewal token expires.
         services: The running resources other than addresses.
+        closed_services: Those that refuse requests, because a stop has been attempted.
         records: The records in the runtime directory, by group.
         stored: The state on disk.
     """
@@ -35,6 +36,7 @@ class SimKernel(Struct):
     gates: dict[str, int] = field(default_factory=dict)
     tokens: dict[str, int] = field(default_factory=dict)
     services: set[tuple[str, str]] = field(default_factory=set)  # (group, resource)
+    closed_services: set[tuple[str, str]] = field(default_factory=set)
     records: dict[str, GroupRecord] = field(default_factory=dict)
     stored: StoredState = field(default_factory=StoredState)
     incarnation: int = 0
@@ -44,6 +46,7 @@ class SimKernel(Struct):
         self.guard_installed, self.watchdog_fed_ns = False, 0
         for collection in (self.addresses, self.gated_groups, self.gates, self.tokens, self.services, self.records):
             collection.clear()
+        self.closed_services.clear()
 
     def write_record(self, record: GroupRecord) -> None:
         if record.resources:

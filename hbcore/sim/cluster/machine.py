@@ -504,6 +504,7 @@ class SimMachine:
         """Apply the result of a start or stop script, unless a newer daemon has killed the script."""
         if self.daemon_starts != daemon_starts:
             return
+        self.kernel.closed_services.discard(key)
         if started:
             self.kernel.services.add(key)
             self.world.checker.check_single_owner(self, key[0])

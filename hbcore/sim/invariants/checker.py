@@ -10,6 +10,7 @@
     L3  A live peer is not declared lost.
     L4  A group does not stay on a node where a health check fails while a healthy node is eligible (`health_checks`).
     D   DRBD loses no acknowledged write (see `replication`).
+    O   A service starts after its predecessors (see `start_order`).
     K   Hooks run in a valid sequence (see `hooks`).
     G   A gate closes with its lease, and a flushed guard is rebuilt.
 
@@ -41,6 +42,7 @@ from hbcore.sim.invariants.liveness import should_serve
 from hbcore.sim.invariants.ordering import OrderingChecker
 from hbcore.sim.invariants.outages import OutageTracker
 from hbcore.sim.invariants.replication import ReplicationChecker
+from hbcore.sim.invariants.start_order import StartOrderChecker
 
 if TYPE_CHECKING:
     from hbcore.sim.cluster.machine import SimMachine
@@ -105,10 +107,12 @@ class InvariantChecker:
 
     ordering: OrderingChecker = field(init=False)
     replication: ReplicationChecker = field(init=False)
+    start_order: StartOrderChecker = field(init=False)
 
     def __post_init__(self) -> None:
         self.ordering = OrderingChecker(self._record_violation)
         self.replication = ReplicationChecker(self._record_violation)
+        self.start_order = StartOrderChecker(self._record_violation)
 
     def attach(self, world: SimWorld) -> None:
         self._world = world

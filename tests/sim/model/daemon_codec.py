@@ -133,6 +133,7 @@ class DaemonCodec:
                     (
                         resource.state,
                         resource.operation if resource.op else "",
+                        resource.record,
                         resource.op - engine._operation_seq if resource.op else None,
                     )
                     for resource in lifecycle.resources
@@ -167,8 +168,8 @@ class DaemonCodec:
         lifecycle.after_stop, lifecycle.stop_reason = (
             (AfterStop.KEEP, ("", ())) if stop is None else (stop[0], (stop[1], ()))
         )
-        for (state, operation, op), resource_template in zip(resources, template.resources, strict=True):
-            resource: ResourceState = decode_fields(ResourceState, (state, operation), resource_template)
+        for (state, operation, record, op), resource_template in zip(resources, template.resources, strict=True):
+            resource: ResourceState = decode_fields(ResourceState, (state, operation, record), resource_template)
             resource.op = 0 if op is None else BASE_ID + op
             lifecycle.resources.append(resource)
         return lifecycle

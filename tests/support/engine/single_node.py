@@ -16,6 +16,7 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.model.config import MS, SECOND, Resource
 from hbcore.model.effects import (
     Effect,
+    GroupRecord,
     LogEvent,
     PersistState,
     PublishReport,
@@ -95,6 +96,7 @@ class SingleNode:
         ping_age_ms: int | None = None,
         extra_resources: tuple[Resource, ...] = (),
         resumed: bool = False,
+        records: tuple[GroupRecord, ...] = (),
     ) -> None:
         self.config = two_node_config(exclusive, no_address=no_address)
         (group,) = self.config.groups
@@ -117,7 +119,9 @@ class SingleNode:
         self._effect_counts: Counter[type[Effect]] = Counter()
         self._probes: list[tuple[int, SendProbe]] = []
         ping_sent_ns = {} if ping_age_ms is None else {PING: START_NS - ping_age_ms * MS}
-        self.engine = Engine(self.config, NAMES[index], stored, START_NS, ping_sent_ns=ping_sent_ns, resumed=resumed)
+        self.engine = Engine(
+            self.config, NAMES[index], stored, START_NS, ping_sent_ns=ping_sent_ns, resumed=resumed, records=records
+        )
         self.step(
             WallClockRead(START_NS),
             InterfacesRead(

@@ -7,6 +7,7 @@ from collections import Counter
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.schema import ClusterStatus
 from hbcore.daemon.api.status import StatusInputs, build_status, compute_alarm_flags
+from hbcore.engine.groups.resource_state import STANDBY_PROBE_NS
 from hbcore.model.config import MS, SECOND, GroupDef
 from hbcore.model.events import AlarmsChanged
 from hbcore.model.heartbeat import AlarmFlag
@@ -29,6 +30,11 @@ def _status_inputs(machine: SimMachine) -> StatusInputs:
     return StatusInputs(disk_error="ENOSPC", disk_flag=AlarmFlag.DISK_FULL) if machine.disk_full else StatusInputs()
 
 
+def _list_unrecorded_services(machine: SimMachine) -> list[tuple[str, str]]:
+    recorded = {entry.name for record in machine.kernel.records.values() for entry in record.resources}
+    return [(group, name) for group, name in machine.kernel.services if name not in recorded]
+
+
 class HealthObserver:
     """A check that no node reports OK for longer than the detection time while a group is down or duplicated.
 
@@ -43,18 +49,22 @@ class HealthObserver:
     def __init__(self, world: SimWorld, detection_ns: int = 0) -> None:
         """Start sampling the cluster.
 
-        By default, `detection_ns` covers one monitor interval, a silent daemon and the loss of its node.
+        By default, `detection_ns` covers one monitor interval, a silent daemon and the loss of its node. For a
+        copy that the cluster did not start, it begins after the interval of the probes on standbys.
         """
         self.violations: list[str] = []
         self.counts = Counter[str]()
         self._world = world
         self._detection_ns = detection_ns or 15 * SECOND + world.config.timing.deadtime_ns
         self._false_ok_since: dict[tuple[str, str], int] = {}  # by node and group
+        self._stray_since: dict[tuple[str, tuple[str, str]], int] = {}  # by node and service
         world.schedule(INTERVAL_NS, self._sample)
 
     def _sample(self) -> None:
         world = self._world
         false_ok = []
+        strays = ((node.name, service) for node in world.machines for service in _list_unrecorded_services(node))
+        self._stray_since = {key: self._stray_since.get(key, world.now) for key in strays}
         for machine in world.machines:
             if (status := status_of(machine)) is None:
                 continue
@@ -84,10 +94,17 @@ class HealthObserver:
             and not machine.paused
             and (
                 any(machine.kernel.is_answering(group.name, address.ip, machine.now) for address in group.addresses)
-                or (not group.can_be_gated and services & machine.kernel.services)
+                or (not group.can_be_gated and any(self._is_noticeable(machine, service) for service in services))
             )
         ]
         return len(owners) == 1 and services <= owners[0].kernel.services and passes_checks(owners[0], group)
+
+    def _is_noticeable(self, machine: SimMachine, service: tuple[str, str]) -> bool:
+        """True if the service runs on the machine, and is not a stray copy that no probe has had time to find."""
+        since_ns = self._stray_since.get((machine.name, service))
+        return service in machine.kernel.services and (
+            since_ns is None or self._world.now - since_ns > STANDBY_PROBE_NS
+        )
 
     @staticmethod
     def _report_alarms(machine: SimMachine) -> None:

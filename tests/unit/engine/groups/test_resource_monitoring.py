@@ -34,7 +34,7 @@ def monitored_owner(**options: object) -> SingleNode:
     """Return an owner on which a monitor has reported httpd as running, so that its status is trusted."""
     node = owner_node(**options)  # type: ignore[arg-type]
     node.run(MONITOR_INTERVAL_MS + 100, node.heartbeat(epoch=4))
-    assert resource_state(node).status_trusted
+    assert resource_state(node).has_said_running
     node.effects.clear()
     return node
 
@@ -64,7 +64,7 @@ def test_service_is_monitored_every_ten_seconds_but_its_address_is_not() -> None
 def test_zero_monitor_interval_disables_monitoring() -> None:
     node = monitored_owner()
     set_httpd_policy(node, monitor_ns=0)
-    resource_state(node).schedule_monitor(node.now)
+    resource_state(node).schedule_early_monitor(node.now)
     node.run(3 * MONITOR_INTERVAL_MS, node.heartbeat(epoch=4))
     assert node.resources_run("status") == []
 
@@ -160,25 +160,11 @@ def test_on_fail_ignore_only_logs_and_counts_failures() -> None:
 
 
 @pytest.mark.rule("order")
-def test_stopped_status_is_ignored_until_the_script_has_reported_running() -> None:
-    node = owner_node()
-    # as if the first monitor after the start had reported "stopped"
-    node.status_reliable = resource_state(node).status_trusted = False
-    node.effects.clear()
-    for _ in range(3):
-        crash_resource(node)
-    assert node.codes == ["monitor-unsupported"] and starts_and_stops(node) == [], "logged only once"
-    node.started.add("httpd")
-    node.run(MONITOR_INTERVAL_MS, node.heartbeat(epoch=4))
+def test_silent_status_is_a_failure_once_the_script_has_reported_running() -> None:
+    node = monitored_owner()
+    node.status_outcome = OperationOutcome.STOPPED_UNVERIFIED
     crash_resource(node)
-    assert starts_and_stops(node) == ["stop httpd", "start httpd"], "the status is trusted once it has reported running"
-
-
-def test_status_by_exit_code_is_trusted_from_the_start() -> None:
-    node = owner_node()
-    resource_state(node).status_trusted = False
-    crash_resource(node)
-    assert "resource-failed" in node.codes
+    assert starts_and_stops(node)[:2] == ["stop httpd", "start httpd"]
 
 
 @pytest.mark.rule("order")
@@ -273,7 +259,9 @@ def test_unverified_resource_starts_only_after_the_peer_has_released_the_group()
 
 
 def test_restarted_daemon_does_not_start_an_unverified_resource_again() -> None:
-    node = SingleNode(status=OperationOutcome.RUNNING_UNVERIFIED, resumed=True)
+    record = owner_node().group.written_record
+    assert record is not None
+    node = SingleNode(status=OperationOutcome.RUNNING_UNVERIFIED, resumed=True, records=(record,))
     node.run(5000, node.heartbeat())
     assert node.group.phase is GroupPhase.RUNNING and node.resources_run("start") == []
 

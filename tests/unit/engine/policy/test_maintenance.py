@@ -271,6 +271,8 @@ def test_exit_waits_for_a_failing_check_to_rise_but_no_longer(nodes: int, witnes
 def test_stopped_service_is_started_although_its_status_always_succeeds(nodes: int, witnesses: int) -> None:
     sim = database_in_maintenance(nodes, witnesses)
     sim.node(1).agents[DB] = AgentBehavior(fixed_status=OperationOutcome.RUNNING_UNVERIFIED)
+    sim.node(1).kill_daemon()  # it has seen the earlier script report "stopped"
+    sim.run(1)
     sim.node(1).kernel.services.discard(DB)
     complete(sim, "maintenance-off")
     assert nodes_running(sim) == ["node1"]
@@ -278,14 +280,14 @@ def test_stopped_service_is_started_although_its_status_always_succeeds(nodes: i
 
 @every_topology
 @pytest.mark.parametrize(("maintenance", "restarts"), [(True, False), (True, True), (False, True)])
-def test_service_whose_status_always_says_stopped_is_not_started_twice(
+def test_service_without_a_usable_status_is_not_started_twice(
     nodes: int, witnesses: int, maintenance: bool, restarts: bool
 ) -> None:
     """Without an address, no probe shows that the group runs on node2 and must not start on its preferred node."""
 
     def prepare(sim: MajoritySim) -> None:
         for machine in sim.world.machines:
-            machine.agents[DB] = AgentBehavior(fixed_status=OperationOutcome.STOPPED)
+            machine.agents[DB] = AgentBehavior(fixed_status=OperationOutcome.UNSUPPORTED)
 
     config = database_config(nodes, witnesses=witnesses, services=("mysqld",))
     group = replace(config.groups[0], resources=config.groups[0].resources[1:])
@@ -305,7 +307,7 @@ def test_service_whose_status_always_says_stopped_is_not_started_twice(
     assert len(nodes_running(sim)) == 1
     complete(sim, "group-stop", group=group.name)
     assert nodes_running(sim) == []
-    assert [group.unconfirmed_resources for group in sim.node(2).kernel.stored.groups] == [()]
+    assert sim.node(2).kernel.records == {}
 
 
 @every_topology

@@ -1,0 +1,59 @@
+"""Check invariant O: a service starts after its predecessors, and with a record (docs/decisions/0045).
+
+The check uses what really runs on the machine, not what the engine believes. A predecessor may have died unnoticed, so
+its absence counts only if the cluster has stopped it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from hbcore.engine.engine import Engine
+from hbcore.model.config import GroupDef
+from hbcore.model.effects import Effect, RunOperation, WriteRecord
+
+if TYPE_CHECKING:
+    from hbcore.sim.cluster.machine import SimMachine
+
+
+class StartOrderChecker:
+    """The check of every start. It reports violations by calling `record_violation(invariant, group, text)`."""
+
+    def __init__(self, record_violation: Callable[[str, str, str], None]) -> None:
+        self._record_violation = record_violation
+        self._stopped: set[tuple[str, str, str]] = set()  # (node, group, resource) whose last operation was a stop
+
+    def on_step(self, machine: SimMachine, engine: Engine, effects: list[Effect]) -> None:
+        records = machine.kernel.records
+        for effect in effects:
+            if type(effect) is WriteRecord:
+                records = records | {effect.record.definition.name: effect.record}
+            if type(effect) is not RunOperation:
+                continue
+            name = effect.resource.name
+            if effect.operation == "stop":
+                self._stopped.add((machine.name, effect.group, name))
+            elif effect.operation == "start" or _is_running(machine, effect.group, name):
+                self._stopped.discard((machine.name, effect.group, name))
+            if effect.operation != "start":
+                continue
+            record = records.get(effect.group)
+            if record is None or all(entry.name != name for entry in record.resources):
+                self._record_violation("O", effect.group, f"{machine.name} started {name} without a record")
+            if effect.resource.is_service and not _is_running(machine, effect.group, name):
+                self._check_order(machine, engine.state.groups[effect.group].definition, name)
+
+    def _check_order(self, machine: SimMachine, group: GroupDef, name: str) -> None:
+        services = [resource.name for resource in group.resources if resource.is_service]
+        position = services.index(name)
+        for earlier in services[:position]:
+            if (machine.name, group.name, earlier) in self._stopped and not _is_running(machine, group.name, earlier):
+                self._record_violation("O", group.name, f"{machine.name} started {name} before {earlier}")
+        for later in services[position + 1 :]:
+            if _is_running(machine, group.name, later):
+                self._record_violation("O", group.name, f"{machine.name} started {name} while {later} was running")
+
+
+def _is_running(machine: SimMachine, group: str, service: str) -> bool:
+    return machine.world.shared_services.get(service, (group, service)) in machine.kernel.services

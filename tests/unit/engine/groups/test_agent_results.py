@@ -1,0 +1,367 @@
+"""Imperfect agents, stray copies and the start order on every topology (docs/decisions/0045).
+
+The real engine and pulse run in the simulator. The tests judge by what runs on the hosts, by fencing and by health.
+"""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.api.analysis.health import evaluate_health
+from hbcore.daemon.api.status import StatusInputs, build_status
+from hbcore.engine.engine import Engine
+from hbcore.model.commands import Command, CommandVerb
+from hbcore.model.config import MS, SECOND, ClusterConfig, OnFail, Resource, ResourcePolicy
+from hbcore.model.effects import Effect, RunOperation
+from hbcore.model.events import OperationOutcome
+from hbcore.model.timing import PROFILES
+from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.sim.cluster.machine import SimMachine
+from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.invariants.majority import MajorityChecker
+from hbcore.sim.majority_scenario import with_fence_devices, with_ping_node
+from tests.support.engine.majority import database_config
+
+GROUP = "mysqld0"
+DISK, DB = (GROUP, "disk"), (GROUP, "db")
+STOP, STATUS = frozenset({"stop"}), frozenset({"status"})
+POLICY = ResourcePolicy(monitor_ns=2 * SECOND, stop_ns=2 * SECOND, status_ns=4 * SECOND, settle_ns=3 * SECOND)
+
+
+class Cluster(MajorityChecker):
+    """A simulated cluster with an address, a disk and a database, which must never start while it runs elsewhere.
+
+    Attributes:
+        operations: The starts and stops of services during the last `run`, such as "node1 stop db".
+        queried: The services whose status action has ever been run.
+    """
+
+    def __init__(self, config: ClusterConfig) -> None:
+        super().__init__()
+        self.operations: list[str] = []
+        self.queried: set[str] = set()
+        self._inputs = {node: StatusInputs() for node in config.nodes}
+        self.first, self.second, *_ = SimWorld(config, self).machines
+
+    def check_single_owner(self, machine: SimMachine, group: str) -> None:
+        """Do nothing: the tests start stray copies. `on_step` checks what the cluster starts."""
+
+    def on_step(self, machine: SimMachine, engine: Engine, effects: list[Effect]) -> None:
+        for run in effects:
+            if not isinstance(run, RunOperation) or run.resource.address:
+                continue
+            if run.operation == "status":
+                self.queried.add(run.resource.name)
+                continue
+            self.operations.append(f"{machine.name} {run.operation} {run.resource.name}")
+            assert run.operation == "stop" or run.group != GROUP or set(self.hosts) <= {machine.name}
+
+    def boot(self, seconds: float = 7) -> Cluster:
+        for machine in self.world.machines:
+            if not machine.powered:
+                machine.boot()
+        self.run(seconds)
+        return self
+
+    def run(self, seconds: float, verb: str = "", node: str = "") -> None:
+        """Advance the simulation, after running a command for the group on node1 if `verb` is given."""
+        self.operations.clear()
+        if verb:
+            assert self.first.run_command(verb, node, GROUP) == ""
+        self.world.run(seconds)
+        assert self.violations == []
+
+    @property
+    def hosts(self) -> list[str]:
+        return [machine.name for machine in self.world.machines if DB in machine.kernel.services]
+
+    @property
+    def fenced(self) -> int:
+        return self.counts["powered off by fencing"]
+
+    def problems(self, machine: SimMachine) -> dict[str, str]:
+        """Return the severity of each of the machine's health problems, by code."""
+        assert machine.engine is not None
+        machine.engine.state.extend_steady_state(machine.now)
+        status = build_status(machine.engine, self._inputs[machine.name], machine.now)
+        return {problem.code: problem.state for problem in evaluate_health(status).problems}
+
+
+@pytest.fixture(params=[(2, 0), (3, 1), (3, 0)], ids=["pair", "witness", "three"])
+def config(request: pytest.FixtureRequest) -> ClusterConfig:
+    nodes, witnesses = request.param
+    base = database_config(nodes, witnesses=witnesses, services=("disk", "db"))
+    return with_policy(with_fence_devices(with_ping_node(replace(base, timing=PROFILES["vm"]))))
+
+
+def with_resources(config: ClusterConfig, *resources: Resource) -> ClusterConfig:
+    return replace(config, groups=(replace(config.groups[0], resources=resources),))
+
+
+def with_policy(config: ClusterConfig, **changes: object) -> ClusterConfig:
+    address, disk, database = config.groups[0].resources
+    return with_resources(
+        config, address, replace(disk, policy=POLICY), replace(database, policy=replace(POLICY, **changes))
+    )
+
+
+def restart_hbcored(machine: SimMachine) -> None:
+    machine.kill_hbcored()
+    machine.start_hbcored()
+
+
+# -- Stops -------------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    "agent",
+    [
+        AgentBehavior(closes_first=True, hanging=STOP),
+        AgentBehavior(closes_first=True, failing=STOP),
+        AgentBehavior(fixed_status=OperationOutcome.UNSUPPORTED, failing=STOP),
+    ],
+    ids=["timeout", "error", "no status"],
+)
+@pytest.mark.parametrize("crashes", [False, True])
+def test_failed_stop_ends_in_fencing_whatever_the_status_says(
+    config: ClusterConfig, agent: AgentBehavior, crashes: bool
+) -> None:
+    c = Cluster(config).boot()
+    c.first.agents[DB] = agent
+    c.run(0.5, "group-move", "node2")
+    if crashes:
+        restart_hbcored(c.first)
+    c.run(25)
+    assert (c.fenced, c.hosts) == (1, ["node2"])
+
+
+def test_dead_service_whose_stop_fails_restarts_in_place(config: ClusterConfig) -> None:
+    c = Cluster(config).boot()
+    c.first.agents[DB] = AgentBehavior(fails_to_stop_if_dead=True)
+    c.first.kernel.services.remove(DB)
+    c.run(3)
+    assert c.operations == ["node1 stop db", "node1 start db"]
+
+
+def test_dead_service_whose_stop_times_out_does_not_restart_in_place(config: ClusterConfig) -> None:
+    c = Cluster(replace(config, fencing=())).boot()
+    c.first.agents[DB] = AgentBehavior(hanging=STOP)
+    c.first.kernel.services.remove(DB)
+    c.run(3)
+    c.first.agents[DB] = AgentBehavior(fails_to_stop_if_dead=True)
+    c.run(8)
+    assert set(c.operations) == {"node1 stop db"}
+
+
+@pytest.mark.parametrize("has_status", [True, False])
+def test_only_a_confirmed_cleanup_replaces_a_successful_stop(config: ClusterConfig, has_status: bool) -> None:
+    c = Cluster(with_policy(replace(config, fencing=()), has_status=has_status)).boot()
+    c.first.agents[DB] = AgentBehavior(closes_first=True, failing=STOP)
+    c.run(13, "group-move", "node2")
+    c.run(13, "group-start")
+    assert c.problems(c.first)["group-blocked"] == "critical"
+    assert c.second.engine is not None
+    assert c.second.engine.plan(c.second.now, Command(CommandVerb.CLEANUP, group=GROUP)).level == 3
+    c.first.kernel.services.remove(DB)
+    c.run(4, CommandVerb.CLEANUP)
+    assert c.hosts == ["node2"]
+
+
+# -- Probes ------------------------------------------------------------------------------------------------------------
+
+
+def test_failed_probe_leads_to_a_stop_and_then_a_start(config: ClusterConfig) -> None:
+    c = Cluster(config)
+    c.first.agents[DB] = AgentBehavior(has_stale_pid_file=True)
+    c.boot()
+    assert c.operations == ["node1 stop db", "node1 start disk", "node1 start db"]
+
+
+def test_hanging_probe_is_critical_until_a_stop_has_succeeded(config: ClusterConfig) -> None:
+    c = Cluster(config)
+    c.second.agents[DB] = AgentBehavior(hanging=STATUS)
+    c.boot(3)
+    assert "alarm-group-overdue" not in c.problems(c.first)
+    c.run(8)
+    assert c.problems(c.first)["alarm-group-overdue"] == "critical"
+    c.run(10)
+    assert c.operations == ["node2 stop db", "node1 start disk", "node1 start db"]
+
+
+def test_broken_agent_on_a_standby_causes_fencing_only_when_a_start_waits(config: ClusterConfig) -> None:
+    c = Cluster(config).boot()
+    c.second.agents[DB] = AgentBehavior(failing=STATUS | STOP)
+    restart_hbcored(c.second)
+    c.run(10)
+    c.first.kill_daemon()
+    c.run(3)
+    c.first.kernel.services.remove(DB)
+    c.run(5)
+    assert (c.fenced, c.hosts, c.problems(c.second)["group-blocked"]) == (0, ["node1"], "warning")
+    c.run(3, "group-stop")
+    assert c.fenced == 0
+    c.second.can_boot = False
+    c.run(15, "group-start")
+    assert (c.fenced, len(c.hosts)) == (1, 1)
+
+
+def test_agent_that_is_broken_everywhere_causes_no_fencing(config: ClusterConfig) -> None:
+    c = Cluster(config)
+    for machine in c.world.machines:
+        machine.agents[DB] = AgentBehavior(failing=STATUS | STOP)
+    c.boot(20)
+    assert (c.fenced, c.problems(c.first)["group-blocked"]) == (0, "critical")
+
+
+# -- Monitors ----------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("lifetime_ns", [1, 300 * MS])
+def test_group_leaves_a_node_on_which_its_service_dies_at_once(config: ClusterConfig, lifetime_ns: int) -> None:
+    c = Cluster(config).boot()
+    c.second.agents[DB] = AgentBehavior(lifetime_ns=lifetime_ns)
+    c.run(12, "group-move", "node2")
+    assert "node2 start db" in c.operations and c.hosts in (["node1"], ["node3"])
+
+
+def test_service_that_detaches_slowly_is_starting_until_its_status_says_running(config: ClusterConfig) -> None:
+    c = Cluster(config).boot()
+    c.second.agents[DB] = AgentBehavior(fixed_status=OperationOutcome.STOPPED)
+    c.run(2, "group-move", "node2")
+    assert c.hosts == ["node2"] and "health-group" in c.problems(c.first)
+    c.second.agents.clear()
+    c.run(5)
+    assert (c.operations, c.problems(c.first)) == ([], {})
+
+
+@pytest.mark.parametrize(
+    "status", [OperationOutcome.UNSUPPORTED, OperationOutcome.STOPPED_UNVERIFIED, OperationOutcome.UNCLEAR]
+)
+def test_script_with_an_unusable_status_keeps_running_with_a_warning(
+    config: ClusterConfig, status: OperationOutcome
+) -> None:
+    c = Cluster(config)
+    c.first.agents[DB] = AgentBehavior(fixed_status=status)
+    c.boot(10)
+    assert c.problems(c.first) == {"status-unusable": "warning"}
+    restart_hbcored(c.first)
+    c.run(8)
+    assert (c.operations, c.problems(c.first)) == ([], {"status-unusable": "warning"})
+
+
+def test_script_without_a_status_is_never_queried_and_its_record_ends_with_a_reboot(config: ClusterConfig) -> None:
+    config = with_policy(config, has_status=False)
+    c = Cluster(with_resources(config, config.groups[0].resources[2])).boot()
+    restart_hbcored(c.first)
+    c.run(8)
+    assert (c.operations, c.hosts, c.problems(c.first)) == ([], ["node1"], {})
+    c.first.power_off()
+    c.boot(10)
+    assert (len(c.hosts), c.queried) == (1, set())
+
+
+def test_health_is_not_ok_without_a_successful_monitor(config: ClusterConfig) -> None:
+    c = Cluster(with_policy(config, on_fail=OnFail.IGNORE)).boot()
+    c.first.agents[DB] = AgentBehavior(fixed_status=OperationOutcome.REMOTE_UNRESPONSIVE)
+    c.run(3)
+    assert c.problems(c.first) == {"unverified-monitor": "unknown"}
+    c.first.agents[DB] = AgentBehavior(fixed_status=OperationOutcome.STOPPED)
+    c.run(3)
+    assert c.problems(c.first) == {"alarm-failure-ignored": "critical"}
+
+
+# -- Order and adoption ------------------------------------------------------------------------------------------------
+
+
+def test_database_started_at_boot_is_stopped_before_its_disk_is_mounted(config: ClusterConfig) -> None:
+    c = Cluster(config)
+    c.first.kernel.services.add(DB)
+    c.second.kernel.services.add(DB)
+    c.boot()
+    assert c.operations == ["node2 stop db", "node1 stop db", "node1 start disk", "node1 start db"]
+
+
+def test_order_is_restored_at_the_end_of_maintenance(config: ClusterConfig) -> None:
+    c = Cluster(config).boot()
+    c.run(2, "maintenance-on")
+    c.first.kernel.services.remove(DISK)
+    c.run(4, "maintenance-off")
+    assert c.operations == ["node1 stop db", "node1 start disk", "node1 start db"]
+
+
+def test_copy_started_since_the_last_probe_is_stopped_before_a_takeover(config: ClusterConfig) -> None:
+    c = Cluster(config).boot()
+    c.second.kernel.services.add(DB)
+    c.run(3, "group-move", "node2")
+    assert c.operations[2:] == ["node2 stop db", "node2 start disk", "node2 start db"]
+
+
+def test_missing_address_or_notifier_restarts_nothing(config: ClusterConfig) -> None:
+    c = Cluster(with_resources(config, Resource("MailTo", "script", "MailTo"), *config.groups[0].resources))
+    c.first.kernel.services |= {DISK, DB}
+    c.first.agents[GROUP, "MailTo"] = AgentBehavior(failing=STATUS)
+    c.boot()
+    assert c.operations == ["node1 start MailTo"]
+
+
+def test_resource_is_stopped_by_its_record_after_a_crash_and_an_edit(config: ClusterConfig) -> None:
+    c = Cluster(config).boot()
+    for machine in c.world.machines:
+        machine.config = with_resources(config, *config.groups[0].resources[:2])
+        restart_hbcored(machine)
+    c.run(8)
+    c.run(3, "group-move", "node2")
+    assert c.operations == ["node1 stop db", "node1 stop disk", "node2 start disk"]
+
+
+# -- Stray copies ------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("owner_probes", [False, True])
+def test_copy_on_the_preferred_node_does_not_outrank_the_owner(config: ClusterConfig, owner_probes: bool) -> None:
+    c = Cluster(config).boot()
+    c.first.request_shutdown()
+    c.run(5)
+    c.first.start_hbcored()
+    c.run(5)
+    c.first.power_off()
+    c.first.kernel.services |= {DISK, DB}
+    if owner_probes:
+        c.second.agents[DB] = AgentBehavior(status_ns=3 * SECOND)
+        c.second.kill_daemon()
+    c.boot(10)
+    assert (c.operations, c.hosts) == (["node1 stop db", "node1 stop disk"], ["node2"])
+
+
+def test_stray_copy_is_stopped_within_a_minute_and_raises_an_alarm(config: ClusterConfig) -> None:
+    c = Cluster(config).boot()
+    c.second.kernel.services |= {DISK, DB}
+    c.run(60)
+    assert c.operations == ["node2 stop db", "node2 stop disk"]
+    assert c.problems(c.second) == {"alarm-stray-copy": "warning"}
+    assert c.second.run_command(CommandVerb.CLEANUP, "", GROUP) == ""
+    assert c.problems(c.second) == {}
+
+
+@pytest.mark.parametrize("status", [OperationOutcome.RUNNING, OperationOutcome.FAILED])
+def test_status_that_is_not_stopped_after_a_stop_only_warns(config: ClusterConfig, status: OperationOutcome) -> None:
+    c = Cluster(config).boot()
+    c.first.agents[DB] = AgentBehavior(fixed_status=status, status_ns=100 * MS)
+    c.run(8, "group-move", "node2")
+    assert c.operations.count("node1 stop db") == 1
+    assert c.problems(c.first) == {"status-not-stopped": "warning"}
+
+
+@pytest.mark.parametrize("is_declared", [True, False])
+def test_service_of_the_node_or_of_another_group_is_no_stray_copy(config: ClusterConfig, is_declared: bool) -> None:
+    web = Resource("web", "script", "web", policy=replace(POLICY, per_node=is_declared))
+    config = with_resources(config, *config.groups[0].resources, web)
+    other = replace(config.groups[0], name="other", prefer=("node2", "node1"), resources=(web,), exclusive=False)
+    c = Cluster(config if is_declared else replace(config, groups=(*config.groups, other)))
+    c.world.shared_services = {"web": (GROUP, "web")}
+    c.boot()
+    c.second.kernel.services.add((GROUP, "web"))
+    c.second.kill_daemon()
+    c.run(65)
+    assert (c.operations, c.problems(c.second)) == ([], {})
