@@ -292,7 +292,7 @@ def _render_takeover_table() -> str:
 def _render_policy_table(policy: ResourcePolicy) -> str:
     durations = {
         "monitor": f"The interval between `status` checks, at least {format_time(hbcore_yaml.MIN_MONITOR_INTERVAL_NS)}"
-        f", or `{hbcore_yaml.MONITOR_NEVER}`. The first check is one second after the start",
+        f", or `{hbcore_yaml.MONITOR_NEVER}`. The first checks follow the start at once and after 1 s",
         "start": "The timeout of the `start` operation",
         "stop": "The timeout of the `stop` operation",
         "status": "The timeout of the `status` operation",

@@ -9,6 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.model.config import SECOND, ClusterConfig, GroupDef, Resource, ResourcePolicy
+from hbcore.model.effects import GroupRecord, RecordStage, ResourceRecord
 from hbcore.model.events import AlarmsChanged
 from hbcore.model.heartbeat import AlarmFlag
 from hbcore.model.timing import PROFILES
@@ -161,7 +162,7 @@ def test_resource_moved_out_of_a_running_group_waits_for_that_group_to_stop(node
     ids=["reloads", "reloads and keeps the old definition", "keeps the old configuration"],
 )
 def test_node_that_missed_a_split_does_not_complete_the_old_group(reloads: bool, keeps_proxy: bool) -> None:
-    """node1 boots with the proxy running, and wins the contest for the group that used to contain the database.
+    """node1 returns with its proxy running, and wins the contest for the group that used to contain the database.
 
     A reload keeps the old definition only if the edit drops a running resource, in this case the proxy.
     """
@@ -182,6 +183,7 @@ def test_node_that_missed_a_split_does_not_complete_the_old_group(reloads: bool,
     sim.node(1).power_off()
     sim.node(1).boot()
     sim.node(1).kernel.services.add(PROXY)
+    sim.node(1).kernel.write_record(GroupRecord(config.groups[0], (ResourceRecord("proxy", RecordStage.STARTED),)))
     run_exclusively(sim, 1)
     if reloads:
         reload(sim, split, 1)

@@ -323,7 +323,7 @@ def test_unsent_fence_is_cancelled_when_the_stop_succeeds() -> None:
     assert sim.node(1).run_command("standby", "node1") == ""
     seconds_until(sim, lambda: sim.checker.counts["fencing-stop-failed"])
     sim.node(1).kernel.services.discard(DB)
-    assert sim.node(1).run_command("group-clear", "", GROUP) == ""
+    assert sim.node(1).run_command(CommandVerb.CLEANUP, "", GROUP) == ""
     run_exclusively(sim, 10)
     assert (nodes_running(sim), resets(sim)) == (["node2"], 0)
 

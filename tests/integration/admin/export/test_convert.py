@@ -12,7 +12,7 @@ from hbcore.admin.export.conversion import Handover
 from hbcore.admin.export.convert import PacemakerExport
 from hbcore.agents.exit_status import AgentClass, classify_status
 from hbcore.model.config import Severity
-from hbcore.model.events import OperationOutcome
+from hbcore.model.events import RUNNING_OUTCOMES, OperationOutcome
 from hbcore.pacemaker.cib import policies, primitives
 from hbcore.pacemaker.tools import parse_xml
 from tests.support.config.export import export, install_agent, render_fencing, write_cluster
@@ -201,9 +201,9 @@ def test_script_agent_passes_arguments_and_failures(tmp_path: Path) -> None:
 def test_script_agent_interprets_a_status_as_hbcored_does(style: AgentClass, tmp_path: Path) -> None:
     (script := tmp_path / "script").write_text('#!/bin/sh\necho "$1"; exit "$2"')
     script.chmod(0o755)
-    codes = {OperationOutcome.STOPPED: 7, OperationOutcome.UNKNOWN: 1}
+    codes = {OperationOutcome.STOPPED: 7, OperationOutcome.STOPPED_UNVERIFIED: 7} | dict.fromkeys(RUNNING_OUTCOMES, 0)
     texts = ("running", "usage", "is Not running", "NOT OK", "isn't running", "running\nmountd stopped", "ok", "BROKEN")
-    for text in texts if style is AgentClass.HEARTBEAT else texts[:2]:
+    for text in texts if style is AgentClass.HEARTBEAT else texts[:3]:
         for code in (0, 1, 3, 4) if text != "running" else (0, 3, 127):
             result = run_agent("monitor", path=str(script), style=style, arg1=text, arg2=str(code))
-            assert result.returncode == codes.get(classify_status(style, code, text), 0), (text, code)
+            assert result.returncode == codes.get(classify_status(style, code, text), 1), (text, code)

@@ -274,7 +274,9 @@ def test_peer_shutdown_releases_even_groups_that_it_does_not_report() -> None:
 @pytest.mark.parametrize(("epoch", "yields"), [(3, False), (4, True), (5, True)])
 def test_found_group_yields_to_a_holder_with_an_equal_or_higher_epoch(epoch: int, yields: bool) -> None:
     stored = replace(KNOWN_PEER, groups=(StoredGroup("web", 4, assigned=True),))
-    node = SingleNode(stored=stored, status=OperationOutcome.RUNNING)
+    record = owner_node().group.written_record
+    assert record is not None
+    node = SingleNode(stored=stored, status=OperationOutcome.RUNNING, records=(record,))
     node.slow = True
     node.step(node.heartbeat(OwnershipState.HOLDS, epoch, state=GroupRunState.STARTED))
     assert (node.codes.count("yielded"), node.group.phase is GroupPhase.STOPPING) == (yields, yields)

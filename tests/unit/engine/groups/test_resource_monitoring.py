@@ -297,7 +297,7 @@ def test_unresponsive_server_or_missing_script_causes_no_recovery_or_move(outcom
     node = monitored_owner()
     node.status_outcome = outcome
     node.run(5 * MONITOR_INTERVAL_MS, node.heartbeat(epoch=4))
-    assert starts_and_stops(node) == [] and node.codes == [] and resource_state(node).failures == 0
+    assert starts_and_stops(node) == [] and node.codes == ["status-unknown"] and resource_state(node).failures == 0
     node.status_outcome = OperationOutcome.STOPPED
     crash_resource(node)
     assert "resource-failed" in node.codes, "a definite result counts as a failure again"

@@ -167,5 +167,6 @@ def test_restart_that_a_lease_expiry_cuts_short_is_not_done() -> None:
     sim.run(0.5)
     assert machine.engine is not None
     controller.on_lease_expired(machine.engine.state, machine.engine.state.groups[GROUP], machine.now, machine.now)
+    machine.agents.clear()
     assert "-mysqld" not in record_changes(sim, 1.5)
     assert (command.done_ns, bool(command.failed_ns)) == (0, True)

@@ -94,7 +94,7 @@ def test_stopped_service_is_left_alone_and_started_afterwards(nodes: int, witnes
     complete(sim, "maintenance-off")
     assert (nodes_running(sim), sim.checker.counts["starts"], sim.checker.counts["resource-failed"]) == (
         ["node1"],
-        1,
+        2,  # the proxy follows the database
         0,
     )
 
@@ -148,7 +148,7 @@ def test_duplicate_prevents_the_exit_and_a_moved_instance_is_adopted(nodes: int,
 def test_unknown_state_prevents_the_exit(nodes: int, witnesses: int) -> None:
     sim = database_in_maintenance(nodes, witnesses)
     sim.node(1).kernel.services.discard(DB)
-    sim.node(2).agents[DB] = AgentBehavior(failing=frozenset({"status"}))
+    sim.node(2).agents[DB] = AgentBehavior(fixed_status=OperationOutcome.UNKNOWN)
     command = submit(sim, "maintenance-off")
     run_exclusively(sim, 2)
     assert ([unmet.code for unmet in command.unmet], nodes_running(sim)) == (["maintenance-probing"], [])
@@ -436,9 +436,10 @@ def test_witness_runs_no_status_action() -> None:
     sim = database_in_maintenance(3, 1)
     sim.run(5)
     operations = [
-        {entry.operation for entry in engine(sim, node).state.groups[DATABASE].lifecycle.resources} for node in (2, 3)
+        {entry.has_said_stopped for entry in engine(sim, node).state.groups[DATABASE].lifecycle.resources}
+        for node in (2, 3)
     ]
-    assert operations == [{"monitor"}, {""}]
+    assert operations == [{True}, {False}]
 
 
 def test_forecast_of_a_change_starts_nothing_in_a_frozen_group() -> None:

@@ -258,7 +258,7 @@ def test_restarted_node_does_not_vote_for_a_deadtime() -> None:
 
 STATUS = frozenset({"status"})
 BROKEN_PROBES = [
-    pytest.param(AgentBehavior(failing=STATUS), id="fails"),
+    pytest.param(AgentBehavior(failing=STATUS | {"stop"}), id="fails"),
     pytest.param(AgentBehavior(hanging=STATUS), id="hangs"),
 ]
 
@@ -428,7 +428,7 @@ def test_found_resource_does_not_override_an_inconclusive_probe(watchdog: bool) 
         machine.power_off()
     sim.node(1).kernel.services.add(PROXY)
     sim.node(2).kernel.services.add(DB)
-    sim.node(2).agents[DB] = AgentBehavior(failing=STATUS)
+    sim.node(2).agents[DB] = AgentBehavior(failing=STATUS | {"stop"})
     boot(sim, 2, 3)
     run_exclusively(sim, 1)
     boot(sim, 1)
@@ -439,7 +439,7 @@ def test_found_resource_does_not_override_an_inconclusive_probe(watchdog: bool) 
 def test_hot_restart_does_not_override_an_inconclusive_probe() -> None:
     sim = cold_start(database_config())
     sim.node(2).kernel.services.add(DB)
-    sim.node(2).agents[DB] = AgentBehavior(failing=STATUS)
+    sim.node(2).agents[DB] = AgentBehavior(failing=STATUS | {"stop"})
     boot(sim, 1, 2, 3)
     run_exclusively(sim, 2)
     sim.partition(2)
@@ -535,7 +535,7 @@ def test_constraint_on_a_deleted_group_is_dropped_at_reload(kind: str) -> None:
 def test_planned_move_is_refused_unless_a_third_node_is_known_to_be_stopped(operation: str) -> None:
     sim = MajoritySim(database_config())
     sim.node(3).kernel.services.add(PROXY)
-    sim.node(3).agents[PROXY] = AgentBehavior(failing=frozenset({operation}))
+    sim.node(3).agents[PROXY] = AgentBehavior(failing=frozenset({operation, "stop"}))
     sim.node(3).kill_daemon()
     run_exclusively(sim, 2)
     assert sim.node(1).run_command("group-move", "node2", "mysqld0") != ""
@@ -545,7 +545,7 @@ def test_planned_move_is_refused_unless_a_third_node_is_known_to_be_stopped(oper
 
 def test_what_if_counts_only_nodes_that_can_vote_for_the_group() -> None:
     sim = MajoritySim(
-        build_cluster(3), lambda sim: sim.node(3).agents.update({("httpd0", "httpd"): AgentBehavior(failing=STATUS)})
+        build_cluster(3), lambda sim: sim.node(3).agents.update({("httpd0", "httpd"): AgentBehavior(hanging=STATUS)})
     )
     engine = sim.node(2).engine
     assert engine is not None
