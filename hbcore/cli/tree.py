@@ -68,6 +68,7 @@ COMMANDS = {
     "group maintenance": "operate.actions:group_maintenance",
     "group move": "operate.actions:move_group",
     "group unpin": "operate.actions:unpin_group",
+    "group test": "configure.group:test_failover",
     "group cleanup": "operate.actions:cleanup_group",
     "group clear": "operate.actions:clear_group",
     "group ban": "operate.actions:ban_group",

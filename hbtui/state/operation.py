@@ -37,11 +37,13 @@ class Outcome(Struct, frozen=True):
             previewed and confirmed again).
         text: The summary.
         details: What failed, or what limits the success.
+        notes: What a failed change did or left out.
     """
 
     kind: Literal["done", "failed", "rejected"]
     text: str
     details: Sequence[str] = ()
+    notes: Sequence[str] = ()
 
 
 def is_effect_done(effect: PlannedEffect, status: ClusterStatus) -> bool | None:
@@ -215,7 +217,7 @@ class Operation:
             return Outcome("rejected", result.refusal.text)
         entry = self._record_acceptance()
         if result.refusal is not None:
-            return Outcome("failed", result.refusal.text)
+            return Outcome("failed", result.refusal.text, notes=validation.list_caveats(result))
         caveats = validation.list_caveats(result)
         entry.caveat = " ".join(caveats)
         code = "tui-change-done" if request.IS_UNDOABLE and not caveats else "tui-plan-done"

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from hbcore.api.requests.failover import RunFailoverTest
 from hbcore.api.schema import HOOKS_RESOURCE, Action, GroupStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
@@ -33,6 +34,12 @@ def confirm_placement(verb: str, app: BaseApp) -> None:
     if group is not None and (nodes := app.model.list_destinations(verb, group.name)):
         instance_node = (app.model.selected_resource() or "").partition("@")[2]
         app.confirm(Action(verb=verb, group=group.name, node=instance_node if instance_node in nodes else nodes[0]))
+
+
+def confirm_test(app: BaseApp) -> None:
+    if (group := app.model.selected_group()) is not None:
+        title = format_message("tui-title-group-test", group=group.display_name)
+        app.confirm(RunFailoverTest(group=group.display_name), title)
 
 
 def open_output(app: BaseApp) -> None:
@@ -136,6 +143,9 @@ ACTIONS = (
     UiAction("group.cleanup", "c", "Cleanup", partial(confirm_on_group, "cleanup"),
              "Clear the failures of the group or resource", "groups", GROUP,
              mutates=True, requires="cleanup", footer=1, suggested=when(needs_cleanup)),
+    UiAction("group.test", "T", "Test failover", confirm_test, "Move the group to each node, and connect to it",
+             "groups", GROUP, mutates=True, requires="edit",
+             blocker=require(lambda group: group.state == "started", "tui-blocked-not-running")),
     UiAction("ui.output", "l", "Logs", open_output, "Script output from all nodes", "groups", GROUP,
              requires="output", footer=5),
     UiAction("group.standby", "s", "Standby its node", partial(confirm_on_node, "standby"),

@@ -50,7 +50,7 @@ RESERVED_LINES = 16  # for everything except the steps
 def notify_outcome(app: BaseApp, title: str, operation: Operation, outcome: Outcome) -> None:
     """Show the outcome in a toast, with a clickable undo key if the operation can be undone."""
     if outcome.kind != "done":
-        text = operation.model.shorten_names("\n".join([outcome.text, *outcome.details]))
+        text = operation.model.shorten_names("\n".join([outcome.text, *outcome.details, *outcome.notes]))
         app.notify(text, title=title, severity="error", timeout=PROBLEM_TOAST_TIMEOUT_S, markup=False)
         return
     if outcome.details:
@@ -341,6 +341,7 @@ class ConfirmDialog(ModalScreen[bool]):
             warnings.insert(0, (format_message("tui-undo-later-change"), "warn"))
         if self.sent_at is not None:
             warnings = [(text, "bad") for text in self.failure.details] if self.failure else []
+            warnings += [(text, "muted") for text in self.failure.notes] if self.failure else []
         warning_lines = preview_view.render_warnings(warnings, model, width)
         settings = (
             preview_view.render_settings(preview, model.glyphs.arrow, width) if isinstance(preview, DraftResult) else []

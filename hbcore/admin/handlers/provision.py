@@ -17,11 +17,11 @@ from hbcore.admin import local_daemon, service
 from hbcore.admin.change.staging import stage_files
 from hbcore.admin.check.addresses import probe_addresses
 from hbcore.admin.check.preflight import get_local_node_name
-from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback, answer_query, plan_change
+from hbcore.admin.dispatch import AdminContext, answer_query
 from hbcore.admin.doctor.collect import collect_facts
 from hbcore.admin.inventory import list_services
 from hbcore.admin.keepalived.syntax import ImportReport, parse_file
-from hbcore.api.errors import ControlError, make_message
+from hbcore.api.errors import ControlError
 from hbcore.api.node_facts import NodeFacts
 from hbcore.api.requests.provision import (
     HostSubnet,
@@ -31,21 +31,19 @@ from hbcore.api.requests.provision import (
     ProbeHeartbeats,
     ReadKeepalivedFiles,
     ReadStatus,
-    RehearseFailover,
     SurveyHost,
 )
-from hbcore.api.schema import Action, ApplyResult, ClusterStatus, DraftResult
+from hbcore.api.schema import ClusterStatus
 from hbcore.host.net import procfs_net
 from hbcore.host.services import (
     has_systemd,
 )
-from hbcore.messages.coded_text import coded, join_sentences
+from hbcore.messages.coded_text import coded
 
 PROBE_TIMEOUT_S = 8.0  # the hosts may start their probes seconds apart
 PROBE_INTERVAL_S = 0.1
 PROBE_LINGER_S = 0.3  # keep answering, in case the last reply was lost
 ADDRESS_PROBE_GAP_MS = 150
-MOVE_TIMEOUT_S = 300  # a database may take minutes to stop
 
 
 @answer_query.register
@@ -135,43 +133,3 @@ def read_keepalived_files(request: ReadKeepalivedFiles, context: AdminContext) -
             text = coded(problem.code, **dict(problem.args))
             raise ControlError("problem-at", location=problem.location.file, text=text)
     return {path: text.encode("utf-8", "surrogateescape") for path, text in texts.items()}
-
-
-@plan_change.register
-def plan_rehearsal(request: RehearseFailover, context: AdminContext) -> ChangePlan:
-    status = local_daemon.get_status()
-    group = next((group for group in status.groups if group.name == request.group), None)
-    is_pinned = any(override.group == request.group for override in status.location_overrides)
-    if group is None or group.state != "started" or group.node is None or is_pinned:
-        raise ControlError("setup-test-not-possible", group=group.display_name if group else request.group)
-    route = [*(node for node in group.prefer if node != group.node), group.node]
-
-    def apply(on_progress: ProgressCallback) -> ApplyResult:
-        messages = []
-        try:
-            for node in route:
-                on_progress(make_message("setup-test-moving", group=group.display_name, node=node))
-                began = time.monotonic()
-                # The pin expires by itself if this process is killed.
-                _run_action(Action(verb="group-move", group=group.name, node=node, duration_s=MOVE_TIMEOUT_S))
-                seconds = f"{time.monotonic() - began:.1f}"
-                messages.append(make_message("setup-test-moved", group=group.display_name, node=node, seconds=seconds))
-        finally:
-            with contextlib.suppress(ControlError):  # do not hide the error of a failed move
-                _run_action(Action(verb="group-unpin", group=group.name))
-        return ApplyResult(changed=True, messages=messages)
-
-    steps = [make_message("setup-step-test", group=group.display_name)]
-    return ChangePlan(DraftResult(command=context.command, steps=steps), apply)
-
-
-def _run_action(action: Action) -> None:
-    """Execute an action and wait for its effect. Raises ControlError if it is refused or fails."""
-    response = local_daemon.call(lambda client: client.execute_action(action))
-    if (refusal := response.plan.refusal) is not None:
-        raise ControlError("setup-test-failed", reason=refusal.coded)
-    result = local_daemon.call(
-        lambda client: client.wait_settled(response.command_id, MOVE_TIMEOUT_S), timeout_s=2 * MOVE_TIMEOUT_S
-    )
-    if not result.ok:
-        raise ControlError("setup-test-failed", reason=join_sentences(message.coded for message in result.messages))

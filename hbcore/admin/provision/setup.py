@@ -32,7 +32,8 @@ from hbcore.admin.provision.hosts import (
 from hbcore.admin.provision.plan import ProvisionOutcome, ProvisionPlan, ProvisionStep
 from hbcore.admin.provision.preflight import check_hosts
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.requests.provision import HostSubnet, RehearseFailover
+from hbcore.api.requests.failover import RunFailoverTest
+from hbcore.api.requests.provision import HostSubnet
 from hbcore.api.schema import ClusterStatus, GroupStatus, Message
 from hbcore.config.load import HBCORE_YAML, parse_draft
 from hbcore.config.parsers import hbcore_yaml
@@ -58,7 +59,7 @@ class SetupOptions(Struct, frozen=True, kw_only=True):
         ping: The address of the ping node.
         profile: The timing profile.
         overwrite: Replace the configuration of hosts that belong to another cluster.
-        test_failover: Finally, move the group to every other server and back.
+        test_failover: Finally, test the group as `hbctl group test` does.
     """
 
     servers: tuple[str, ...]
@@ -291,8 +292,9 @@ def _verify(
     ]
     if options.test_failover:
         groups = (g for g in config.groups if not options.address or _has_address(g, options.address))
-        request = RehearseFailover(group=next(groups).name)
-        messages += ProvisionStep(first.node, first.channel, request, "", []).run(on_progress)
+        request = RunFailoverTest(group=next(groups).name)
+        base = plan.preview(first.node, first.channel, request).base
+        messages += ProvisionStep(first.node, first.channel, request, base, []).run(on_progress)
     stopped = [
         make_message("setup-group-pending", group=group.display_name, reason=_join_reasons(group))
         for group in status.groups

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Annotated
 
 from msgspec import Meta
 
 from hbcore.api.node_facts import NodeFacts
-from hbcore.api.requests.base import ChangeRequest, QueryRequest
+from hbcore.api.requests.base import QueryRequest
 from hbcore.api.requests.config_files import MAX_FILES
 from hbcore.api.schema import ApiStruct, ClusterStatus
 
@@ -97,18 +96,3 @@ class ReadKeepalivedFiles(QueryRequest[dict[str, bytes]], frozen=True, kw_only=T
     """Return the keepalived.conf at `path` and the files that it includes, without their passwords, by path."""
 
     path: Annotated[str, Meta(pattern=r"\A/", max_length=4096)]
-
-
-class _SetupStep(ChangeRequest, frozen=True, kw_only=True):
-    """A step of `hbctl cluster setup`, which has no command of its own."""
-
-    COMMAND = "cluster setup"
-
-    def list_arguments(self) -> Iterator[str]:
-        return iter(())
-
-
-class RehearseFailover(_SetupStep, frozen=True, kw_only=True):
-    """Move the running group with the ID `group` to every other node that could run it, and then back."""
-
-    group: Annotated[str, Meta(max_length=255)]

@@ -1,4 +1,4 @@
-"""`hbctl group add | edit | delete`."""
+"""`hbctl group add | edit | delete | test`."""
 
 from __future__ import annotations
 
@@ -7,9 +7,19 @@ from typing import Any
 
 import click
 
+from hbcore.api.requests.failover import RunFailoverTest
 from hbcore.api.requests.group import AddGroup, DeleteGroup, EditGroup, GroupSettings, ResourceAddition
 from hbcore.cli.changes import run_change
-from hbcore.cli.command import HbctlCommand, Invocation, argument, combine_decorators, command, edit_options, option
+from hbcore.cli.command import (
+    HbctlCommand,
+    Invocation,
+    argument,
+    combine_decorators,
+    command,
+    confirmation_options,
+    edit_options,
+    option,
+)
 from hbcore.cli.passwords import fill_passwords
 from hbcore.messages import format_message
 
@@ -128,3 +138,11 @@ def edit(
 @edit_options
 def delete(invocation: Invocation, group: str, keep_comments: bool) -> int:
     return run_change(invocation, DeleteGroup(group=group, keep_comments=keep_comments))
+
+
+@command
+@argument("group", help="help-group-full-name")
+@option("--port", "ports", metavar="PORT", type=click.IntRange(1, 65535), multiple=True, help="help-group-test-port")
+@confirmation_options
+def test_failover(invocation: Invocation, group: str, ports: Sequence[int]) -> int:
+    return run_change(invocation, RunFailoverTest(group=group, port=list(ports)))

@@ -24,6 +24,7 @@ _SIOCGIFCONF = 0x8912  # netdevice(7)
 # ifreq: a label, then a sockaddr_in with two bytes each of family and port before the address
 _IFREQ = struct.Struct(f"16s4x4s{2 * struct.calcsize('l')}x")
 _MAX_ADDRESSES = 1000
+_TCP_LISTEN = "0A"  # net/tcp_states.h
 
 
 def list_interfaces(proc: Path = PROC) -> list[str]:
@@ -76,6 +77,22 @@ def list_local_addresses(proc: Path = PROC) -> set[str]:
     for line in read_text(proc / "net" / "if_inet6").splitlines():
         addresses.add(str(IPv6Address(bytes.fromhex(line.partition(" ")[0]))))
     return addresses
+
+
+def list_tcp_listeners(proc: Path = PROC) -> set[tuple[str, int]]:
+    """Return the address and port of each listening TCP socket. An IPv4-mapped address is returned as IPv4."""
+    listeners = set()
+    for name in ("tcp", "tcp6"):
+        for line in read_text(proc / "net" / name).splitlines()[1:]:  # the kernel lists listeners first
+            fields = line.split()  # slot, local address:port, remote address:port, state
+            if len(fields) > 3 and fields[3] == _TCP_LISTEN:
+                digits, port = fields[1].split(":")
+                words = [int(digits[n : n + 8], 16) for n in range(0, len(digits), 8)]
+                address = ip_address(struct.pack(f"={len(words)}I", *words))
+                if isinstance(address, IPv6Address) and address.ipv4_mapped:
+                    address = address.ipv4_mapped
+                listeners.add((str(address), int(port, 16)))
+    return listeners
 
 
 def list_connected_subnets(proc: Path = PROC) -> Subnets:

@@ -102,6 +102,10 @@ MESSAGES: dict[str, str] = {
     "help-group-unpin": "Let a moved group return to its preferred node. This removes the pin that a move or takeover "
     "left, and any ban. With automatic failback, the group moves back now.",
     "example-group-unpin": "hbctl group unpin web",
+    "help-group-test": "Test a group's failover. It moves to each eligible node and back, and another node connects to"
+    " its virtual IPs after each move. Each move interrupts the service.",
+    "example-group-test": "hbctl group test web\nhbctl group test web --port 80 --port 443",
+    "help-group-test-port": "a TCP port that must answer; repeatable (default: those that answer before the test)",
     "help-group-cleanup": "Clear a group's failures, so that it is tried again. Run it after you have fixed the "
     "cause. A pin is kept.",
     "example-group-cleanup": "hbctl group cleanup web",
@@ -161,4 +165,38 @@ MESSAGES: dict[str, str] = {
     "show-fencing-off": "off",
     "show-no-groups": "No groups are configured. Add one with `hbctl group add`.",
     "show-check-failing": "check {check} is failing on {node}",
+    # hbctl group test
+    "group-test-not-running": "{group} cannot be tested, because it is not running on exactly one node. See `hbctl "
+    "group show {group}`.",
+    "group-test-no-target": "No other node can run {group} now. {reasons}",
+    "group-test-running": "{group} is already being tested. If that test was killed, run `hbctl group unpin {group}`.",
+    "group-test-override": "{group} has a pin or ban for {node} that the test could not restore. Run `hbctl group "
+    "unpin {group}` first.",
+    "group-test-outdated": "The placement or the eligible nodes have changed since the preview. Run the test again.",
+    "group-test-bad-address": "{ip} is not a virtual IP of {group} on another node.",
+    "group-test-step-move": "Move {group} to {nodes}, and then back to {node}.",
+    "group-test-interrupts": "Each move interrupts {groups}.",
+    "group-test-step-connect": "After each move, connect to {endpoints} from another node.",
+    "group-test-moving": "Moving {group} to {node}...",
+    "group-test-restoring": "Restoring the placement and pins...",
+    "group-test-served": "{group} on {node}: downtime about {seconds} s; {client} connected to {endpoints}.",
+    "group-test-moved": "{group} on {node}: downtime about {seconds} s; client access was not tested.",
+    "group-test-restored": "{group} is back on {node}.",
+    "group-test-move-failed": "{group} did not move to {node}: {reason}",
+    "group-test-no-effect": "The command did not take effect.",
+    "group-test-no-answer": "{client} cannot connect to {endpoints} on {node}. Check the firewall of {node}, and the "
+    "address on which the service listens.",
+    "group-test-left": "{group} did not keep running on {node}. See `hbctl events`.",
+    "group-test-not-restored": "The placement of {group} on {node} was not restored: {reason}",
+    "group-test-skipped-node": "Not tested: {node}. {reason}",
+    "group-test-remaining": "Not tested: {nodes}, because the test stops at the first failure.",
+    "group-test-no-address": "Not tested: client access, because {group} has no virtual IP.",
+    "group-test-no-port": "Not tested: client access, because no TCP port of {group} is known. Name one with `hbctl "
+    "group test {group} --port PORT`.",
+    "group-test-too-many": "Not tested: the addresses and ports after the first {max}.",
+    "group-test-closed": "Not tested: {endpoints}, to which {client} could not connect even before the test.",
+    "group-test-unrelated": "Not tested: {endpoints}. The service stayed on {origin}, so it is not part of the group, "
+    "and it does not answer on {node}.",
+    "group-test-no-client": "Not tested: client access on {node}, because no node without the virtual IP could be "
+    "asked to connect. Run the test on another node too.",
 }

@@ -19,7 +19,7 @@ MESSAGES: dict[str, str] = {
     "gateway). Repeat it for redundant links.",
     "help-setup-profile": "The timing profile. The default, vm, detects a failure in 3 s and tolerates the pauses of "
     "virtual machines; standard takes 0.5 s.",
-    "help-setup-test-failover": "Finally, move the group to every other node and back.",
+    "help-setup-test-failover": "Finally, run `hbctl group test` on the group.",
     "help-setup-overwrite": "Replace the configuration of another cluster, keeping backups. Its hbcored must be "
     "stopped.",
     # usage
@@ -74,7 +74,6 @@ MESSAGES: dict[str, str] = {
     "setup-step-replace": "replace the configuration, keeping the old files as NAME{suffix}",
     "setup-step-unit": "install hbcored.service, and the groups haclient and haviewer",
     "setup-step-start": "enable and start hbcored",
-    "setup-step-test": "move {group} to every other node and back",
     "setup-then-test": "The failover test interrupts the service briefly at each move.",
     "setup-needs-yes": "Nothing was changed: this would stop {units}. Add --yes to confirm.",
     # progress and results
@@ -93,10 +92,6 @@ MESSAGES: dict[str, str] = {
     "setup-ready": "The cluster is running on {nodes}. Watch it with `hbctl status` or `hbtui`.",
     "setup-group-running": "{group} is running on {node}.",
     "setup-missing": "Not fully protected yet:",
-    "setup-test-not-possible": "the failover was not tested, because {group} is not running or is pinned to a node",
-    "setup-test-moving": "Failover test: moving {group} to {node}...",
-    "setup-test-moved": "Failover test: {group} moved to {node} in {seconds} s.",
-    "setup-test-failed": "the failover test failed: {reason}",
     # installing files on one host
     "install-private-new": "create {name} (contents not shown)",
     "install-private-differs": "replace {name} (contents not shown)",

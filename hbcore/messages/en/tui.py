@@ -140,6 +140,7 @@ MESSAGES: dict[str, str] = {
     "tui-title-group-start": "Start {group}",
     "tui-title-group-stop": "Stop {group}",
     "tui-title-group-move": "Move {group} to {node}",
+    "tui-title-group-test": "Test the failover of {group}",
     "tui-title-group-unpin": "Unpin {group}",
     "tui-title-group-clear": "Fail back {group}",
     "tui-title-group-clear-only": "Clear the pins, bans and failures of {group}",

@@ -51,6 +51,17 @@ def groups(c: Cluster) -> dict[str, list[str]]:
     }
 
 
+@pytest.mark.slow
+def test_failover_test_connects_only_from_its_own_node_and_says_so(c: Cluster) -> None:
+    owner = website_owner(c)
+    result = c.hbctl(owner, "group", "test", "website", "--json", timeout=300)
+    assert result.code == 0, result
+    report = json.loads(result.out)
+    assert [move["client"] for move in report["moves"]] == [owner, owner, None]
+    assert [message["code"] for message in report["untested"]] == ["group-test-no-client"]
+    assert website_owner(c) == owner and status(c)["location_overrides"] == []
+
+
 def test_group_is_added_edited_and_deleted(c: Cluster) -> None:
     new = "--name", "shop", "--prefer", "node2", "--starts-after", "website"
     result = c.hbctl("node1", "group", "add", IP, DUMMY, *new, "--yes")

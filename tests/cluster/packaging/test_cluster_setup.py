@@ -69,7 +69,7 @@ def test_cluster_that_a_sudo_user_sets_up_survives_a_reboot_of_both_nodes(admin:
     assert admin.network.fetch_page() == "node1"
     print(f"first page after {time.monotonic() - started:.1f} s")
     report = admin.run_json(*setup, "--sudo", "--test-failover")
-    assert [message["code"] for message in report["messages"]].count("setup-test-moved") == 2
+    assert [message["code"] for message in report["messages"]].count("group-test-served") == 2
     assert servers[0].status()["location_overrides"] == []
     for server in servers:
         server.shut_down()
