@@ -35,7 +35,6 @@ STOP_RETRIES = 10  # as in Linux-HA heartbeat: ten retries, each one second afte
 FAILURE_BACKOFF_NS = 10 * SECOND  # a group avoids a node for this long after its first failure there
 MAX_BACKOFF_DOUBLINGS = 5
 MAINTENANCE_PROBE_NS = 5 * SECOND  # interval of the status checks of a frozen group
-RECHECK_WAIT_NS = 2 * SECOND  # the longest that the search for services started out of order delays a start
 
 
 class OwnershipLoss(StrEnum):
@@ -521,7 +520,7 @@ class GroupLifecycle:
         # Clients must not reach a database that runs on the wrong disk, so this also precedes an address.
         if rechecks := self._next_monitors(self._stopped_resources, now_ns, next_op):
             return rechecks
-        if any(entry.op for entry in self._stopped_resources) and now_ns - self.since_ns < RECHECK_WAIT_NS:
+        if any(entry.op for entry in self._stopped_resources):
             return []
         if names := [entry.resource.name for entry in self._list_recovery_stops()]:
             self.log.add("restarting-in-order", "warning", "stop", resources=abbreviate_names(names))
@@ -655,16 +654,18 @@ class GroupLifecycle:
             self._apply_finding(now_ns, entry, entry.evaluate_monitor(now_ns, outcome))
         elif self.phase is GroupPhase.IDLE:
             self._apply_finding(now_ns, entry, entry.evaluate_standby_probe(now_ns, outcome))
-        elif self.phase in (GroupPhase.STARTING, GroupPhase.RECOVERING) and entry.state is ResourcePhase.STOPPED:
+        elif self.phase is GroupPhase.STARTING and entry.state is ResourcePhase.STOPPED:
             self._recheck_done(now_ns, entry, outcome)
         elif entry.state is ResourcePhase.STARTED:  # services that die together are recovered together
             entry.is_dead = outcome is OperationOutcome.STOPPED
 
     def _recheck_done(self, now_ns: int, entry: ResourceState, outcome: OperationOutcome) -> None:
         entry.next_monitor_ns = 0
-        if outcome is OperationOutcome.RUNNING and not entry.is_used_by_other_group:
+        if outcome is OperationOutcome.RUNNING:
             entry.set_state(ResourcePhase.FAILED, now_ns)
             entry.record = RecordStage.FOUND
+        elif outcome is OperationOutcome.UNKNOWN and not entry.is_stop_unverified:  # it may be starting slowly
+            entry.set_state(ResourcePhase.FAILED, now_ns)
 
     def _apply_finding(self, now_ns: int, entry: ResourceState, finding: MonitorFinding | None) -> None:
         is_new = finding is not entry.finding

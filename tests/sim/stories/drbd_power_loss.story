@@ -9,8 +9,8 @@ ends 33
 ---
     0.538  node2  node1 joined
     0.538  node1  node2 joined
-    0.580  *      node1 is serving drbd0
-    0.623  node1  drbd0 started
+    0.581  *      node1 is serving drbd0
+    0.624  node1  drbd0 started
     5.000  *      node1 loses power
     5.000  *      node1 stopped serving drbd0
     5.400  node2  node1 is unreachable (no heartbeat within deadtime)

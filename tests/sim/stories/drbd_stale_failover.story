@@ -9,8 +9,8 @@ ends 34
 ---
     0.538  node2  node1 joined
     0.538  node1  node2 joined
-    0.580  *      node1 is serving drbd0
-    0.623  node1  drbd0 started
+    0.581  *      node1 is serving drbd0
+    0.624  node1  drbd0 started
     3.000  *      DRBD's replication link is cut
     5.800  node1  drbd0: DRBD resource r0 has lost its connection to node2
    12.600  node2  drbd0: DRBD resource r0 has lost its connection to node1
@@ -27,7 +27,7 @@ ends 34
    29.000  node1  drbd0: DRBD resource r0 has begun a resync to node2
    29.000  node2  drbd0: DRBD resource r0 has connected to node1
    29.000  node2  drbd0: DRBD resource r0 has begun a resync from node1
-   29.040  *      node1 is serving drbd0
-   29.083  node1  drbd0 started
+   29.041  *      node1 is serving drbd0
+   29.084  node1  drbd0 started
    30.800  node1  drbd0: DRBD resource r0 is in sync with node2
    30.800  node2  drbd0: DRBD resource r0 is in sync with node1

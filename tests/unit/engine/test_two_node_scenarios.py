@@ -663,9 +663,9 @@ def test_takeover_uses_the_longer_of_two_differing_deadtimes() -> None:
 @pytest.mark.rule("order")
 def test_unknown_status_blocks_only_its_own_group() -> None:
     config = two_node_config()
-    other = replace(config.groups[0], name="other", resources=(Resource("other", "script", "other"),))
+    other = replace(config.groups[0], name="other", resources=(Resource("other", "script", "other"),), exclusive=True)
     sim = TwoNodeSim(replace(config, groups=(*config.groups, other)))
-    sim.nodes[0].fails.add("status other")
+    sim.nodes[0].fails |= {"status other", "stop other"}
     sim.boot(0)
     sim.boot(1)
     sim.until(lambda: sim.vip_owners() == (0,), 5)

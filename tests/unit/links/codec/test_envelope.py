@@ -69,7 +69,7 @@ def with_groups(*groups: GroupReport) -> Heartbeat:
 def test_encoding_matches_hand_computed_bytes() -> None:
     report = [
         *(1, 0xABCDEF12, 0xABCDEF01, "0.1.0", 500, 0),  # mode, two digests, release, deadtime, grace period
-        bytes.fromhex("deadbeef cafebabe 0125 0000 00000380"),  # epoch 7, then seven flags
+        bytes.fromhex("deadbeef cafebabe 0125 0000 00000e00"),  # epoch 7, then nine flags
         bytes.fromhex("020000000001 0a000001"),
         [],
         0,  # alarm flags
@@ -323,7 +323,7 @@ def test_ages_and_epochs_are_capped() -> None:
     decoded = receive(encode(replace(heartbeat, header=replace(SAMPLE_HEARTBEAT.header, echoes=(echo,))), SHA1))
     assert isinstance(decoded, Heartbeat)
     assert decoded.header.echoes[0].age_us == 65_504_000
-    assert decoded.report.groups[0].epoch == 2**41 - 1
+    assert decoded.report.groups[0].epoch == 2**39 - 1
 
 
 def test_free_text_is_sanitized_and_truncated_when_encoding() -> None:
@@ -421,6 +421,8 @@ group_reports = st.builds(
     replicas_protected=st.booleans(),
     replicas_blocked=st.booleans(),
     replicas_connected=st.booleans(),
+    stray=st.booleans(),
+    unresolved=st.booleans(),
 )
 macs = st.binary(min_size=6, max_size=6).filter(lambda mac: not mac[0] & 1)
 ipv4_interfaces = st.builds(
