@@ -18,7 +18,7 @@ from hbcore.engine.policy import replication
 from hbcore.engine.policy.maintenance import ADOPTED
 from hbcore.engine.state import EngineState
 from hbcore.model.effects import HeldLease, PublishReport, SetLeases
-from hbcore.model.heartbeat import CheckHealth, GroupReport, NodeReport
+from hbcore.model.heartbeat import CheckHealth, Connectivity, GroupReport, NodeReport
 
 READY_PHASES = (
     GroupPhase.IDLE,
@@ -40,7 +40,7 @@ class GroupSnapshot(Struct, frozen=True):
         ping_target: The ping node or gateway that verifies its network; "" if there is none.
         lease: The lease for pulse to renew, if any.
         unprobed: It is not yet known whether the group runs on this node.
-        at_risk: The group is exclusive and some of its resources may be running on this node.
+        at_risk: See `SetLeases.at_risk`.
         frozen: The group is in maintenance.
         needs_watchdog: The group is exclusive and not frozen.
     """
@@ -67,7 +67,7 @@ def snapshot_group(state: EngineState, group: Group, now_ns: int) -> GroupSnapsh
         group.environment.ping_target,
         lease,
         group.phase is GroupPhase.PROBING,
-        group.exclusive and not group.frozen and not (group.lifecycle.fully_probed and group.lifecycle.stopped),
+        _is_at_risk(state, group, now_ns),
         group.frozen,
         group.exclusive and not group.frozen,
     )
@@ -157,6 +157,21 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         stray=group.lifecycle.is_stray and not group.frozen,
         unresolved=group.phase is GroupPhase.BLOCKED and group.lifecycle.is_precautionary_stop,
     )
+
+
+def _is_at_risk(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the watchdog must reset this node when it has neither a lease for the group nor a majority.
+
+    A node that may work alone, in a pair or with forced quorum, has no lease while it probes or stops a group that it
+    does not own. That is no reason for a reset, unless it is isolated and its peer may presume that it has stopped.
+    """
+    if not group.exclusive or group.frozen or (group.lifecycle.fully_probed and group.lifecycle.stopped):
+        return False
+    if group.holds_lease:
+        return True
+    if state.uses_majority:
+        return not state.quorum_forced
+    return bool(group.carrier_lost_ns) or state.group_connectivity(group, now_ns) is Connectivity.FAILED
 
 
 def _is_armed(state: EngineState, group: Group) -> bool:

@@ -69,7 +69,8 @@ class SetLeases(Struct, frozen=True, tag="set-leases"):
     Attributes:
         held: All current leases.
         undetermined: Groups whose local state a restarted daemon does not know yet. Pulse keeps their existing leases.
-        at_risk: Exclusive groups that may have a resource running on this node, with or without a lease.
+        at_risk: Exclusive groups that may have a resource running on this node, and for which the watchdog resets it
+            unless they have a lease or a majority hears the node.
         frozen: Groups in maintenance. They have no lease, and their addresses must neither be blocked nor expire.
         disarm_watchdog: Every exclusive group is in maintenance, so nothing relies on the watchdog.
     """

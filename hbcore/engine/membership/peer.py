@@ -112,7 +112,8 @@ class FenceAttempt(Struct):
     cancellable: bool = False  # the attempt is automatic, so it ends with its cause
     cancelled: bool = False
     announced: bool = False  # this daemon has set the "fencing" override for the peer
-    owned_at_contact: int = 0  # how many exclusive groups this node owned at its last contact with the peer
+    held_count: int = 0  # two-node mode: how many exclusive groups this node reports as held
+    held_since_ns: int = 0  # since when this daemon has reported that number
     status_only: bool = False  # the attempt only queries the power state
     confirmed_off_ns: int = 0  # when the fence device confirmed the power-off; 0 once that has been processed
     incarnation: int = 0  # the incarnation of the peer to which the confirmation applies

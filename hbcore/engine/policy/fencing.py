@@ -21,8 +21,8 @@ from hbcore.engine.membership import grace, quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import replication
 from hbcore.engine.policy.two_node_table import PeerState, has_stable_connectivity
-from hbcore.engine.state import ACTIVE_STATES, FENCING_OVERRIDE, EngineState
-from hbcore.model.config import NEVER, SECOND
+from hbcore.engine.state import ACTIVE_STATES, FENCING_OVERRIDE, EngineState, definition_differs
+from hbcore.model.config import SECOND
 from hbcore.model.effects import CancelFence, FenceNode, LogEvent
 from hbcore.model.events import FenceFinished
 from hbcore.model.heartbeat import Connectivity, OwnershipState
@@ -54,8 +54,8 @@ def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode | 
             continue
         _confirm_fenced(state, peer, now_ns)
         attempt = peer.fence_attempt
-        if peer.is_in_contact(now_ns):
-            attempt.owned_at_contact = sum(group.exclusive and group.is_owner for group in state.groups.values())
+        if not state.uses_majority:
+            _track_held_groups(state, peer, now_ns)
         if attempt.started_ns:
             if attempt.cancellable and not _find_causes(state, peer, now_ns):
                 attempt.cancellable, attempt.cancelled = False, True
@@ -185,14 +185,16 @@ def _find_due_cause(state: EngineState, peer: PeerView, now_ns: int) -> FenceCau
         return None
     attempt.due_since_ns = attempt.due_since_ns or now_ns
     cause = causes[0][1]
+    turn_ns = attempt.due_since_ns
     if state.uses_majority:
-        delay_ns = _turn_delay_ns(state, peer, [group for group, _ in causes], now_ns)
-    elif cause is FenceCause.REPLICA:  # DRBD may have noticed late, but the peer's head start began with its silence
+        turn_ns += _turn_delay_ns(state, peer, [group for group, _ in causes], now_ns)
+    elif cause is FenceCause.REPLICA and not peer.left:
+        # DRBD may have noticed late, but the peer's head start began with its silence.
         overdue_ns = grace.unreachable_for_ns(state, peer, causes[0][0], now_ns) - peer.grace_ns
-        delay_ns = 0 if peer.left or overdue_ns >= _race_delay_ns(state, peer) else NEVER
-    else:
-        delay_ns = 0 if cause is FenceCause.STOP_FAILED else _race_delay_ns(state, peer)
-    return cause if now_ns >= max(attempt.retry_ns, attempt.due_since_ns + delay_ns) else None
+        turn_ns = _race_turn_ns(state, peer, now_ns - overdue_ns)
+    elif cause in (FenceCause.SILENT, FenceCause.DEAF):
+        turn_ns = _race_turn_ns(state, peer, attempt.due_since_ns)
+    return cause if now_ns >= max(attempt.retry_ns, turn_ns) else None
 
 
 def _find_causes(state: EngineState, peer: PeerView, now_ns: int) -> list[tuple[Group, FenceCause]]:
@@ -294,19 +296,55 @@ def _turn_delay_ns(state: EngineState, peer: PeerView, groups: list[Group], now_
     return nodes_ahead * max(FENCER_HEAD_START_NS, state.lease.deadtime_ns)
 
 
-def _race_delay_ns(state: EngineState, peer: PeerView) -> int:
-    """Return how long this node waits before fencing the peer, so that two nodes do not fence each other.
+def _race_turn_ns(state: EngineState, peer: PeerView, start_ns: int) -> int:
+    """Return when this node may fence its only peer, if the race between them began at `start_ns` (safety.md 11.4).
 
-    If both ran exclusive groups or neither did, the node that ran fewer waits, or on a tie the one whose name sorts
-    last. If only one node ran any, that node waits, so that an ordinary failover is not delayed. Both nodes use the
-    counts from their last contact, so they agree even if they have stopped groups since.
+    The first two turns are assigned by the number of exclusive groups that each node holds. A node takes one of them
+    only if the peer knows its count, so two nodes that both do have compared the same numbers.
     """
-    local_count = peer.fence_attempt.owned_at_contact
-    peer_count = sum(
-        group.exclusive and report is not None and report.ownership is OwnershipState.HOLDS
-        for group in state.groups.values()
-        for report in [peer.group_report(group.wire_id)]
-    )
-    if bool(local_count) != bool(peer_count):
-        return FENCE_DELAY_NS if local_count else 0
-    return FENCE_DELAY_NS if (local_count, peer.name) < (peer_count, state.node_name) else 0
+    if not peer.heard_ns:  # it is only queried for its power state
+        return start_ns
+    if _is_count_shared(state, peer):
+        return start_ns if _wins_by_count(state, peer) else start_ns + FENCE_DELAY_NS
+    # The later turns alternate by name. They count from the last contact, because `start_ns` is later on a node whose
+    # daemon has restarted, which could cancel out a fixed difference between the delays.
+    round_ns = 2 * FENCE_DELAY_NS
+    earliest_ns = start_ns + round_ns
+    origin_ns = peer.two_way_ns or peer.heard_ns
+    if state.node_name < peer.name:
+        origin_ns += FENCE_DELAY_NS
+    return earliest_ns + (origin_ns - earliest_ns) % round_ns
+
+
+def _list_held_groups(state: EngineState) -> list[Group]:
+    """Return the exclusive groups that this node's heartbeats report as held."""
+    groups = state.groups.values()
+    return [group for group in groups if group.exclusive and group.ownership_state is OwnershipState.HOLDS]
+
+
+def _track_held_groups(state: EngineState, peer: PeerView, now_ns: int) -> None:
+    attempt = peer.fence_attempt
+    count = len(_list_held_groups(state))
+    if count != attempt.held_count or not attempt.held_since_ns:
+        attempt.held_count = count
+        attempt.held_since_ns = now_ns
+
+
+def _is_count_shared(state: EngineState, peer: PeerView) -> bool:
+    """True if the peer has echoed a heartbeat with this node's current count, and defines those groups identically."""
+    if peer.report_as_of_ns < peer.fence_attempt.held_since_ns:
+        return False
+    return not any(definition_differs(peer, group) for group in _list_held_groups(state))
+
+
+def _wins_by_count(state: EngineState, peer: PeerView) -> bool:
+    """True if this node holds more exclusive groups than the peer or, on a tie, its name sorts first.
+
+    If only one node holds any, the other one wins, so that an ordinary failover is not delayed.
+    """
+    local_count = peer.fence_attempt.held_count
+    reports = (peer.group_report(group.wire_id) for group in state.groups.values() if group.exclusive)
+    peer_count = sum(report is not None and report.ownership is OwnershipState.HOLDS for report in reports)
+    if local_count == peer_count:
+        return state.node_name < peer.name
+    return local_count == 0 or 0 < peer_count < local_count

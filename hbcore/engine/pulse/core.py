@@ -479,16 +479,29 @@ class PulseCore:
         return min(due_ns, now_ns + 3 * keepalive_ns // 2)
 
     def can_feed_watchdog(self, now_ns: int) -> bool:
-        """True if every exclusive group that may be running here has a valid lease.
+        """True if this node has quorum, or every exclusive group that may be running here has a valid lease.
 
         The result is False until a daemon has reported which groups those are. A new lease counts only once it has been
         renewed, so restarting hbcored cannot postpone the reset that the other nodes rely on.
         """
-        leases, at_risk = self.leases.by_group, self.daemon.at_risk
-        return at_risk is not None and all(
+        at_risk = self.daemon.at_risk
+        if at_risk is None:
+            return False
+        leases = self.leases.by_group
+        is_leased = all(
             name in leases and not leases[name].expired_ns and now_ns <= leases[name].verified_until_ns
             for name in at_risk
         )
+        return is_leased or (self.daemon.is_presumed_alive(now_ns) and self._is_heard_by_majority(now_ns))
+
+    def _is_heard_by_majority(self, now_ns: int) -> bool:
+        """True if more than half of all nodes have heard this one within the lease time of an exclusive group.
+
+        Every election needs one of them, and none of them presumes a reset any sooner than it would for an owner.
+        """
+        oldest_ns = max(LONG_AGO_NS, now_ns - self.lease_timing.lease_ns - self.lease_timing.grace_ns)
+        hearing = 1 + sum(peer.echo_ns >= oldest_ns for peer in self.peers.values())
+        return 2 * hearing > 1 + len(self.peers)
 
     def _renew_leases(self, now_ns: int) -> list[PulseEffect]:
         peers = self.peers.values()

@@ -5,14 +5,17 @@ The real engine runs in the simulator. The tests check the owners, the hosts' po
 
 from __future__ import annotations
 
+from itertools import combinations
+
 import pytest
 
 from hbcore.engine.policy import fencing
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.events import Actor, CommandReceived, FenceFinished
-from hbcore.sim.majority_scenario import build_cluster, with_fence_devices, with_watchdog
+from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.sim.majority_scenario import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
 from hbcore.sim.membership_scenario import with_nodes
-from tests.support.engine.majority import MajoritySim
+from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running, run_exclusively
 
 THREE = with_fence_devices(build_cluster(3, 1, exclusive_groups=1))
 DATABASE = "mysqld0"
@@ -69,6 +72,35 @@ def test_partitioned_pair_fences_only_one_node() -> None:
     assert (fence_count(sim), sim.node(1).powered, sim.node(2).powered) == (1, True, False)
 
 
+@pytest.mark.parametrize(
+    ("reloads", "interval_s"),
+    [
+        ((1,), 0),
+        *(
+            pytest.param(reloads, interval_s, marks=pytest.mark.system)
+            for reloads, interval_s in (((2,), 0), ((1, 2), 0), ((2, 1), 10))
+        ),
+    ],
+)
+@pytest.mark.parametrize("groups", [1, pytest.param(2, marks=pytest.mark.system)])
+def test_reloads_during_a_partition_never_make_a_pair_fence_each_other(
+    reloads: tuple[int, ...], interval_s: int, groups: int
+) -> None:
+    """The devices fail, so that both nodes can try. Their commands must be a whole turn apart."""
+    pair = with_fence_devices(build_cluster(2, groups, exclusive_groups=groups))
+    sim = MajoritySim(pair)
+    sim.world.fence_devices_fail = True
+    sim.partition(1)
+    for number in reloads:
+        assert sim.node(number).hot_restart(pair) == ""
+        sim.world.run(interval_s)
+    sim.world.run(48)
+    attempts = [entry for entry in sim.world.log if entry.code == "fencing"]
+    assert attempts
+    for first, second in combinations(attempts, 2):
+        assert first.node == second.node or second.at_ns - first.at_ns > 0.9 * fencing.FENCE_DELAY_NS
+
+
 def test_failed_fence_is_retried_after_a_delay() -> None:
     sim = MajoritySim(THREE)
     sim.node(1).power_off()
@@ -99,6 +131,31 @@ def test_partitioned_owner_stops_its_database_and_avoids_a_watchdog_reset() -> N
     assert sim.owners(DATABASE) == []
     sim.run(22)
     assert (sim.owners(DATABASE), sim.checker.counts["restarted by the watchdog"]) == (["node2"], 0)
+
+
+def start_hanging_probe(sim: MajoritySim, number: int) -> None:
+    sim.node(number).agents[DB] = AgentBehavior(hanging=frozenset({"status", "stop"}))
+    sim.node(number).kill_daemon()
+
+
+@pytest.mark.parametrize("nodes", [2, 3])
+def test_slow_probe_does_not_trigger_the_watchdog(nodes: int) -> None:
+    """That is, until the node is isolated: the database may be running there."""
+    sim = MajoritySim(with_watchdog(with_ping_node(database_config(nodes))))
+    start_hanging_probe(sim, 2)
+    run_exclusively(sim, 13)
+    assert (nodes_running(sim), sim.checker.counts["restarted by the watchdog"]) == (["node1"], 0)
+    sim.world.network.interface_faults[1, DEVICE] = "silent"
+    run_exclusively(sim, 16)
+    assert (nodes_running(sim), sim.checker.counts["restarted by the watchdog"]) == (["node1"], 1)
+
+
+def test_slow_probe_does_not_reset_the_survivor_of_a_pair() -> None:
+    sim = MajoritySim(with_watchdog(with_ping_node(database_config(2))))
+    start_hanging_probe(sim, 2)
+    sim.node(1).power_off()
+    run_exclusively(sim, 18)
+    assert sim.checker.counts["restarted by the watchdog"] == 0
 
 
 def test_hbcored_restart_does_not_trigger_the_watchdog() -> None:
