@@ -120,7 +120,6 @@ def build_draft(
         _check_drbd_nodes(parsed.groups, [node for node in nodes if node not in witnesses], resources_report)
     _check_addresses(parsed, resources_report)
     _check_block_devices(parsed.groups, resources_report)
-    _check_shared_services(parsed.groups, resources_report)
     _check_name_collisions(parsed.groups, resources_report)
     if not parsed.groups and not parsed.haresources_failed:
         resources_report.warning(0, "no-group")
@@ -136,6 +135,7 @@ def build_draft(
         for g, prefer in zip(parsed.groups, preferences, strict=True)
     )
     groups = tuple(_apply_drbd_rules(g, options.get(g.name), parsed.ha_cf, yaml_report) for g in groups)
+    _check_shared_services(parsed.groups, groups, resources_report)
     groups = _apply_guard_modes(groups, parsed, options, yaml_report)
     groups = apply_constraints(
         groups, {name: group_options.constraint_entries for name, group_options in options.items()}, yaml_report
@@ -201,6 +201,9 @@ def _build_group(
 ) -> GroupDef:
     exclusive, reason, source = exclusivity.classify_group(group.resources)
     if options is not None and options.exclusive is not None:
+        if not options.exclusive and reason == "weight-filesystem":
+            name = options.title or group.name
+            report.error(options.exclusive_line, "filesystem-not-exclusive", group=name, resource=source)
         exclusive, reason, source = options.exclusive, "weight-tagged", f"{file_names[2]}:{options.exclusive_line}"
     resources = group.resources if options is None else _apply_policies(group, options, report)
     enabled_count = len(resources) if options is None else _count_enabled(resources, options, report)
@@ -398,18 +401,33 @@ def _check_block_devices(groups: Sequence[GroupLine], report: ProblemReport) -> 
                 report.error(line, "disk-duplicate", device=device, other=other_line)
 
 
-def _check_shared_services(groups: Sequence[GroupLine], report: ProblemReport) -> None:
-    """Warn about a service in two groups: if they share a node, stopping one group stops it for both."""
-    group_by_spec: dict[str, str] = {}
-    for group in groups:
-        for resource, line in zip(group.resources, group.resource_lines, strict=True):
+def _check_shared_services(lines: Sequence[GroupLine], groups: Sequence[GroupDef], report: ProblemReport) -> None:
+    """Reject a service that two exclusive groups could run on different nodes, and warn about other shared resources.
+
+    If two groups share a node, stopping one of them stops such a resource for both.
+    """
+    uses: dict[tuple[str, ...], list[tuple[GroupDef, Resource]]] = {}
+    for parsed, group in zip(lines, groups, strict=True):
+        line_by_name = {r.name: line for r, line in zip(parsed.resources, parsed.resource_lines, strict=True)}
+        for resource in (*group.resources, *group.disabled):
             if resource.address is not None or resource.drbd_resource:
                 continue
-            spec = format_resource(resource)
-            if group_by_spec.get(spec, group.name) != group.name:
-                other = group_by_spec[spec]
-                report.warning(line, "script-shared", value=mask_secrets(spec), group=group.name, other=other)
-            group_by_spec.setdefault(spec, group.name)
+            earlier = uses.setdefault(exclusivity.identify_service(resource), [])
+            others = [(other, copy) for other, copy in earlier if other is not group]
+            earlier.append((group, resource))
+            conflicts = [other for other, copy in others if other.exclusive and not _may_both_run(resource, copy)]
+            line = line_by_name[resource.name]
+            if group.exclusive and conflicts:
+                report.error(line, "service-shared", resource=resource.name, group=group.name, other=conflicts[0].name)
+            elif others:
+                spec = mask_secrets(format_resource(resource))
+                report.warning(line, "script-shared", value=spec, group=group.name, other=others[0][0].name)
+
+
+def _may_both_run(resource: Resource, copy: Resource) -> bool:
+    """True if two uses of one resource may be on different nodes. `_check_block_devices` covers file systems."""
+    is_service = resource.filesystem is None and not resource.is_notifier
+    return not is_service or (resource.policy.per_node and copy.policy.per_node)
 
 
 def _check_name_collisions(groups: Sequence[GroupLine], report: ProblemReport) -> None:

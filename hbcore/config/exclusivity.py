@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hbcore.config.mounts import is_network_share
-from hbcore.model.config import Resource
+from hbcore.config.mounts import is_network_share, is_writable_local_mount
+from hbcore.model.config import WRAPPER_PARAMETERS, Resource
 
 NON_EXCLUSIVE_SCRIPTS = frozenset(
     {
@@ -18,6 +18,12 @@ NON_EXCLUSIVE_SCRIPTS = frozenset(
         "ldirectord", "ipvsadm", "LVSSyncDaemonSwap", "SendArp", "MailTo", "Delay", "Dummy",
     }
 )  # fmt: skip
+# The names of scripts, unit aliases and OCF agents that control the same daemon.
+_CANONICAL_SERVICE_NAMES = {
+    "mysql": "mariadb", "mysqld": "mariadb", "pgsql": "postgresql", "redis-server": "redis", "smb": "smbd",
+    "nfs": "nfs-server", "nfs-kernel-server": "nfs-server", "nfsserver": "nfs-server",
+    "apache": "httpd", "apache2": "httpd", "bind9": "named",
+}  # fmt: skip
 
 
 def classify_group(resources: Sequence[Resource]) -> tuple[bool, str, str]:
@@ -25,14 +31,29 @@ def classify_group(resources: Sequence[Resource]) -> tuple[bool, str, str]:
 
     Returns:
         Whether it is exclusive, the message code of the reason, and the name of the deciding resource. That is the
-        DRBD resource, the first exclusive resource, or the first resource if none is exclusive.
+        DRBD resource, a writable local file system, the first exclusive resource, or else the first resource.
     """
     if volume := next((r for r in resources if r.drbd_resource), None):
         return True, "weight-drbd", volume.drbd_resource
+    if mount := next(filter(is_writable_local_mount, resources), None):
+        return True, "weight-filesystem", mount.name
     exclusive = next((r for r in resources if not _is_non_exclusive(r)), None)
     if exclusive is not None:
         return True, "weight-unknown-agent", exclusive.name
     return False, "weight-known-light", resources[0].name if resources else ""
+
+
+def identify_service(resource: Resource) -> tuple[str, ...]:
+    """Return a key that is equal for the spellings of one service, such as `mysql` and `systemd:mariadb`.
+
+    Other arguments make it another instance. The order of named parameters does not matter.
+    """
+    name = _get_service_name(resource)
+    args = list(resource.args)
+    is_wrapper = resource.agent == "script" and len(args) <= len(WRAPPER_PARAMETERS.get(resource.kind, ()))
+    if resource.agent == "ocf" or is_wrapper:
+        args = sorted(f"{key}={value}" for key, value in resource.parameters.items())
+    return (_CANONICAL_SERVICE_NAMES.get(name, name), *args)
 
 
 def _is_non_exclusive(resource: Resource) -> bool:

@@ -13,6 +13,7 @@ from hbcore.model.config import GroupDef, Resource
 
 CLUSTER_FILE_SYSTEMS = ("gfs2", "ocfs2")  # several nodes may mount these at the same time
 _DEVICELESS_FILE_SYSTEMS = ("tmpfs", "ramfs", "overlay", "none", "glusterfs", "ceph", "9p", "virtiofs")
+_READ_ONLY_FILE_SYSTEMS = ("iso9660", "squashfs", "erofs")
 DISK_DIR_BY_TAG = {"UUID": "by-uuid", "LABEL": "by-label", "PARTUUID": "by-partuuid", "PARTLABEL": "by-partlabel"}
 
 
@@ -56,6 +57,15 @@ def mounts_block_device(resource: Resource) -> bool:
     if to_device_path(device).startswith("/dev/"):
         return True
     return fstype not in _DEVICELESS_FILE_SYSTEMS and not fstype.startswith("fuse.")
+
+
+def is_writable_local_mount(resource: Resource) -> bool:
+    """True for a Filesystem resource that two nodes would corrupt by mounting it at the same time."""
+    _, _, fstype = resource.filesystem or ("", "", "")
+    if not mounts_block_device(resource) or fstype in (*CLUSTER_FILE_SYSTEMS, *_READ_ONLY_FILE_SYSTEMS):
+        return False
+    modes = [option for option in resource.mount_options if option in ("ro", "rw")]
+    return not modes or modes[-1] == "rw"  # mount(8): the last option wins
 
 
 def is_network_share(device: str) -> bool:

@@ -18,6 +18,7 @@ GROUP_ARGUMENTS_BY_CODE: Mapping[str, tuple[str, ...]] = {
     "reload-exclusive-resource-moved": ("name",),
     "constraint-cycle": ("group", "other"),
     "script-shared": ("group", "other"),
+    "service-shared": ("group", "other"),
     "group-hash-collision": (),
     "yaml-group-name-duplicate": (),
 }

@@ -378,7 +378,7 @@ class GroupDef(Struct, frozen=True):
         exclusive: True if the group must never run on two nodes at once; False if a short overlap is harmless
             (safety.md 1).
         exclusive_reason: Message code that explains `exclusive`: "weight-known-light", "weight-unknown-agent",
-            "weight-drbd" or "weight-tagged".
+            "weight-drbd", "weight-filesystem" or "weight-tagged".
         exclusive_source: The resource or file that determined `exclusive`.
         title: The display name, or "" if the group is only named after its first resource.
         takeover_delay_ns: How long the owner must be lost before another node takes over, or MANUAL_TAKEOVER.

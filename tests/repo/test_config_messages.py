@@ -65,6 +65,7 @@ DYNAMIC_CODES: dict[str, set[str]] = {
     "weight-known-light": {"source"},
     "weight-unknown-agent": {"source"},
     "weight-drbd": {"source"},
+    "weight-filesystem": {"source"},
     "weight-tagged": {"source"},
     "subject-check": {"name"},
     "subject-hook": {"event", "group"},

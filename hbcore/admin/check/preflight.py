@@ -24,6 +24,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.admin.check import fence_agents, mounts, promotable, secrets, unicast, units
+from hbcore.admin.check.scripts import check_status_action
 from hbcore.agents import metadata, ocf
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import NO_DIRECTOR_FILE, UNIT_DIRS, AgentPaths, MissingAgent, ResolvedAgent, find_agent
@@ -110,7 +111,8 @@ def run_preflight(
             then only warnings, because one broken script must not keep every group off this node.
         state_dir: The state directory. If a node is `joining` with the configuration that it has last run, errors in
             agents and `respawn` programs are only warnings too. Their cause is then a change to the host, such as a
-            package upgrade. The exception is a missing agent that `_would_block_failover`.
+            package upgrade. The exceptions are a missing agent that `_would_block_failover`, and a script that ignores
+            its arguments, because a probe would start its service.
         proc: The procfs mount point from which to read routes, addresses and sysctls.
     """
     loaded = load_config(config_dir, node)
@@ -124,7 +126,8 @@ def run_preflight(
         scripts, agent_problems = _check_agents(local_config, config_dir, check_host)
         agent_problems += _check_respawn_programs(draft) if check_host else ()
         has_run = joining and state_dir is not None and config is not None and has_run_config(state_dir, config)
-        is_tolerated = has_run and not _would_block_failover(local_config, scripts)
+        has_unsafe_probe = any(problem.code == "script-ignores-arguments" for problem in agent_problems)
+        is_tolerated = has_run and not has_unsafe_probe and not _would_block_failover(local_config, scripts)
         problems += _downgrade_errors(agent_problems) if is_tolerated else agent_problems
         if check_host and local_node in draft.nodes:
             problems += (
@@ -316,7 +319,7 @@ def _check_agents(
                 installed.append(units.ConfiguredAgent(agent, resource, group.location.line))
                 check_agent(agent, resource, group.location.line, findings)
                 _check_start_timeout(agent, resource, group, findings)
-                _check_status_action(agent, resource, group, findings)
+                check_status_action(agent, resource, group.location.line, findings)
                 promotable.check_promotion(agent, resource, group.location.line, findings)
             elif resource.kind not in missing_kinds and (check_host or (resource.agent == "script" and agent.path)):
                 missing_kinds.add(resource.kind)
@@ -352,13 +355,6 @@ def _check_start_timeout(agent: ResolvedAgent, resource: Resource, group: GroupD
                 group=group.display_name,
                 resource=resource.name,
             )
-
-
-def _check_status_action(agent: ResolvedAgent, resource: Resource, group: GroupDef, findings: ProblemReport) -> None:
-    """Reject `has_status: false` for a plain name that stands for an OCF agent or a load balancer on this host."""
-    is_script = agent.kind in (AgentClass.HEARTBEAT, AgentClass.LSB)
-    if not resource.policy.has_status and resource.may_be_script and not is_script:
-        findings.error(group.location.line, "has-status-not-script", resource=resource.name)
 
 
 def _check_permissions(path: Path, line: int, findings: ProblemReport) -> None:

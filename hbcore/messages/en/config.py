@@ -334,6 +334,7 @@ HARESOURCES = {
     "weight-known-light": "safe to run on two nodes briefly",
     "weight-unknown-agent": "{source} may be unsafe to run on two nodes, even briefly",
     "weight-drbd": "DRBD resource {source} must be primary on one node only",
+    "weight-filesystem": "{source} is a local file system, which only one node may mount",
     "weight-tagged": "set in {source}",
     "too-many-resources": "more than {limit} resources across all groups",
     "resource-duplicate": "{value} appears twice in this group: remove one",
@@ -400,6 +401,9 @@ HARESOURCES = {
     "address",
     "vip-is-static": "{ip} is this node's static address on {device} and its only one in {subnet}, so a failover would "
     "disconnect the node: use another address",
+    "service-shared": "exclusive groups {other} and {group} could run {resource} on two nodes: merge them. If each "
+    "node may run its own instance, set `per_node: true` in both (`hbctl group add|edit --policy "
+    "{resource}:per_node=true`)",
     "script-shared": "{value} is in both group {other} and group {group}: if they run on the same node, stopping one "
     "group also stops this resource in the other",
 }
@@ -464,6 +468,11 @@ YAML = {
     "reports changes immediately: remove the line",
     "has-status-not-script": "{resource} always has a status: remove `has_status: false`, which is only for scripts in "
     "resource.d and init.d",
+    "script-ignores-arguments": "script {resource} ignores its arguments, so every status check would run it, even on "
+    "a standby: set `has_status: false` for it in hbcore.yaml (`hbctl group add|edit --policy "
+    "{resource}:has_status=false`)",
+    "filesystem-not-exclusive": "group {group} must be exclusive, because mounting {resource} on two nodes would "
+    "corrupt it: remove `exclusive: false` (`--auto-exclusive` in `hbctl group add|edit`)",
     "per-node-storage": "{resource} is a disk, and using it on two nodes could corrupt it: remove `per_node: true`",
     "policy-monitor-interval": "{resource} cannot be monitored more than once per second: use `monitor: 1` or more, or "
     "`never`",

@@ -62,7 +62,7 @@ def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     write_file(config / "ha.cf", HA_CF.format(interface="eth0", nodes=" ".join(NODES)), 0o644)
     write_file(config / "haresources", f"{SERVER1} idle\n", 0o644)
     write_file(config / "hbcore.yaml", HBCORE_YAML, 0o644)
-    write_file(config / "resource.d/idle", "#!/bin/sh\necho stopped\n", 0o755)
+    write_file(config / "resource.d/idle", "#!/bin/sh\ncase $1 in status) echo stopped ;; esac\n", 0o755)
     write_file(config / "authkeys", AUTHKEYS)
     write_file(config / "resource.d/leaky", FAILING_SCRIPT, 0o755)
     write_file(config / "ocf/resource.d/test/vault", OCF_AGENT, 0o755)

@@ -36,7 +36,7 @@ guard: auto
 """,
 }
 SCRIPTS = ("httpd", "named", "Filesystem")
-SCRIPT = "#!/bin/sh\necho running\n"
+SCRIPT = "#!/bin/sh\ncase $1 in status) echo running ;; esac\n"
 
 
 class InvalidConfig(Struct, frozen=True):

@@ -40,7 +40,7 @@ def copy_tutorial(name: str, destination: Path, *scripts: str) -> Path:
         (destination / "authkeys").chmod(0o600)
     (destination / "resource.d").mkdir()
     for script in scripts:
-        (destination / "resource.d" / script).write_text("#!/bin/sh\n")
+        (destination / "resource.d" / script).write_text("#!/bin/sh\necho $1\n")
         (destination / "resource.d" / script).chmod(0o755)
     return destination
 

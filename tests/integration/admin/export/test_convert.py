@@ -125,6 +125,19 @@ def test_unmonitored_resource_has_only_a_probe(tmp_path: Path) -> None:
     assert [(op.get("interval"), op.get("timeout"), op.get("enabled")) for op in monitors] == [("0s", "7s", None)]
 
 
+@pytest.mark.parametrize(
+    ("policy", "severity", "code"),
+    [
+        ("has_status: false", Severity.ERROR, "export-no-status"),
+        ("per_node: true", Severity.ERROR, "export-per-node"),
+        ("settle: 30", Severity.WARNING, "export-settle"),
+    ],
+)
+def test_policy_that_pacemaker_lacks_is_reported(policy: str, severity: Severity, code: str, tmp_path: Path) -> None:
+    result = export(write_cluster(tmp_path, f"{VIP} httpd", options(f"resources: {{httpd: {{{policy}}}}}")))
+    assert f"haresources:1 {code}" in list_problems(result, severity)
+
+
 def test_fence_devices_keep_their_order_and_the_busier_node_wins_a_race(tmp_path: Path) -> None:
     yaml = """fencing:
       node1: {agent: fence_scsi, devices: /dev/sdb, key: a1}

@@ -259,7 +259,7 @@ def test_shared_secrets_are_copied_only_to_a_node_that_needs_them(pair: ConfigPa
     )
     for folder in (pair.here, pair.there):
         (folder / "resource.d").mkdir()
-        pair.write(folder, "resource.d/db", "#!/bin/sh\n", 0o755)
+        pair.write(folder, "resource.d/db", "#!/bin/sh\necho $1\n", 0o755)
     (pair.here / "secrets").mkdir()
     for name in ("pdu", "db", "unused"):
         pair.write(pair.here, f"secrets/{name}", f"{KEY}\n", 0o600)

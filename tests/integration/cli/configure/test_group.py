@@ -292,3 +292,36 @@ def test_new_exclusive_group_gets_manual_failback(place: Path, words: list[str],
     config = load_config(place, None).config
     assert config is not None and config.auto_failback
     assert config.has_auto_failback(config.groups[-1]) is automatic
+
+
+def assert_refused(config_dir: Path, code: str, *args: str) -> None:
+    before = read_files(config_dir)
+    result = hbctl(config_dir, *args, "--json")
+    assert (result.returncode, read_files(config_dir)) == (1, before)
+    assert f'"{code}"' in result.stdout, result
+
+
+def test_script_that_ignores_its_arguments_is_added_only_without_a_status(place: Path) -> None:
+    (place / "resource.d/bounce").write_text("#!/bin/sh\nservice nfs restart\n")
+    (place / "resource.d/bounce").chmod(0o755)
+    add = ("group", "add", "192.168.100.110/24/eth0", "bounce")
+    assert_refused(place, "script-ignores-arguments", *add)
+    hbctl_ok(place, *add, "--policy", "bounce:has_status=false")
+    assert_refused(place, "script-ignores-arguments", "resource", "set", "bounce", "--has-status", "true")
+
+
+def test_service_joins_a_second_exclusive_group_only_if_both_declare_it_per_node(place: Path) -> None:
+    (place / "resource.d/db").write_text(SCRIPT)
+    (place / "resource.d/db").chmod(0o755)
+    hbctl_ok(place, "group", "add", "192.168.100.110/24/eth0", "db")
+    add = ("group", "add", "192.168.100.111/24/eth0", "db", "--policy", "db:per_node=true")
+    assert_refused(place, "service-shared", *add)
+    hbctl_ok(place, "resource", "set", "db", "--per-node", "true")
+    hbctl_ok(place, *add)
+
+
+def test_group_with_a_disk_cannot_be_made_non_exclusive_and_check_does_not_suggest_it(tmp_path: Path) -> None:
+    directory = write_config(tmp_path / "ha.d", BASE)
+    hbctl_ok(directory, "group", "add", *SHOP[:2], "--name", "shop")
+    assert "group-exclusivity-assumed" not in [problem.code for problem in run_preflight(directory).problems]
+    assert_refused(directory, "filesystem-not-exclusive", "group", "edit", "shop", "--no-exclusive")

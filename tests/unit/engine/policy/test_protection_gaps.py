@@ -37,9 +37,17 @@ def with_guard(guard: GuardMode) -> TwoNodeSim:
     return guarded(TwoNodeSim(replace(two_node_config(), groups=(replace(web, guard=guard),))))
 
 
+def without_status() -> TwoNodeSim:
+    (web,) = two_node_config().groups
+    *others, script = web.resources
+    script = replace(script, policy=replace(script.policy, has_status=False))
+    return guarded(TwoNodeSim(replace(two_node_config(), groups=(replace(web, resources=(*others, script)),))))
+
+
 PING_TARGET_ARGS = (("ping_target", PING),)
 CASES: dict[str, tuple[Callable[[], TwoNodeSim], int, list[ProtectionGap], str]] = {
     "non-exclusive": (lambda: guarded(TwoNodeSim()), 160, [("H2", PING_TARGET_ARGS), ("H5", ())], "two-node"),
+    "has_status: false": (without_status, 160, [("H2", PING_TARGET_ARGS), ("H5", ()), ("no-status", ())], "two-node"),
     "a short key": (
         lambda: guarded(TwoNodeSim()),
         127,
