@@ -1,8 +1,9 @@
 """Inject random faults into real clusters, and judge them by the ledger that their database writes: `make chaos`.
 
 Each round builds a cluster (two nodes, two and a witness, or three) with fence devices and default timing, injects a
-few faults, repairs them, and waits for the database. A round fails if two instances ever wrote at the same time, if the
-database does not come back, or if a daemon logged a traceback. `--seed N` repeats a round's faults.
+few faults, repairs them, and waits for the database. A round fails if two instances ever wrote at the same time, if a
+resource was started out of order, if the database does not come back, or if a daemon logged a traceback.
+`--seed N` repeats a round's faults.
 
 Rounds are appended to build/measurements/chaos.jsonl, so an interrupted run resumes. Logs of failed rounds are saved
 next to it. docs/internals/verification/chaos.md is replaced once the rounds add up to two hours.
@@ -24,6 +25,7 @@ from typing import Any
 
 from hbcore.model.config import HookEvent
 from tests.support.cluster.database import TOPOLOGIES, DatabaseCluster
+from tests.support.cluster.faulty_agent import SERVICES, UNWRAPPED_DIR, AgentFault, FaultyAgents
 from tests.support.cluster.harness import VIP, LabError
 from tests.support.cluster.ledger import find_overlaps
 from tests.support.paths import ROOT
@@ -38,6 +40,7 @@ SECOND_VIP, RENAMED_VIP = "192.168.100.101", "192.168.100.102"
 # Each hook logs its event. After the round, the last entry on the node that runs the database must be "active".
 LOG_EVENT = "sh -c 'echo $HBCORE_EVENT >> /var/log/hooks'"
 HOOKS_YAML = f"groups:\n  {VIP}:\n    hooks:\n" + "".join(f"      {event}: {LOG_EVENT}\n" for event in HookEvent)
+TIMEOUTS_YAML = "    resources: {db: {stop: 15}}\n"  # longer than a slow stop, but one that hangs ends within the round
 # Continues the group in HOOKS_YAML. The check fails while the node has the setting `check-fails`.
 CHECKS_YAML = """    checks: [backend]
     all_fail: {all_fail}
@@ -53,6 +56,7 @@ Each round starts a cluster with fence devices and default timing, injects up to
 for the database without any operator command, except to end a maintenance. The nodes differ in installed services,
 interface names, boot time and disk speed.
 The database appends to a ledger that all nodes share, so two writers are seen from outside.
+The scripts can misbehave, and check that each resource starts after its predecessors.
 In two rounds of three, the group has a health check, with `all_fail: keep` or `stop`.
 `make chaos ARGS="--seed N"` repeats the faults of one round.
 """
@@ -63,6 +67,7 @@ class Round:
 
     def __init__(self, cluster: DatabaseCluster, rng: random.Random) -> None:
         self.cluster, self.rng = cluster, rng
+        self.agents = FaultyAgents(cluster)
         self.used_maintenance = False
         for node in cluster.nodes:
             cluster.configure(node, "boot-seconds", rng.choice((0, 1, 4)))
@@ -84,6 +89,18 @@ class Round:
         if result.code:
             raise LabError(verb, result.err)
 
+    def require_server(self, node: str) -> None:
+        if node not in self.cluster.servers:
+            raise LabError("witness", "it has no services")
+
+    def reboot(self, node: str) -> None:
+        self.cluster.power_off(node)
+        self.cluster.power_on(node)
+
+    def repair(self) -> None:
+        self.agents.repair()
+        self.cluster.repair()
+
     def end_maintenance(self) -> bool:
         """Turn maintenance off, as the administrator would, and return whether every node has left it."""
         deadline = time.monotonic() + RECOVERY_LIMIT_S
@@ -96,7 +113,7 @@ class Round:
                     if group["maintenance"] in ("on", "pending"):
                         self.cluster.hbctl(node, "maintenance", "off", "--yes", "--no-wait")
                     elif node in self.cluster.servers and "maintenance-duplicate" in str(group["reasons"]):
-                        self.cluster.run(node, "/etc/ha.d/resource.d/proxy", "stop")  # it was started at boot
+                        self.cluster.run(node, f"{UNWRAPPED_DIR}/proxy", "stop")  # it was started at boot
         return not self.used_maintenance
 
     def wait_for_writer(self) -> bool:
@@ -167,16 +184,40 @@ class Round:
 
     def rolled_back_disk(self, node: str) -> None:
         self.cluster.roll_back_at_next_boot(node)
-        self.cluster.power_off(node)
-        self.cluster.power_on(node)
+        self.reboot(node)
 
     def service_at_boot(self, node: str) -> None:
-        """Reboot a server with a part of the group running. Starting the database itself would be a second writer."""
-        if node not in self.cluster.servers:
-            raise LabError("witness", "it has no services")
-        self.cluster.start_at_next_boot(node, "proxy")
+        """Reboot a server with the database's successor running. The database itself would be a second writer."""
+        self.require_server(node)
+        self.agents.start_at_next_boot(node, "proxy")
+        self.reboot(node)
+
+    def failing_stop_with_stopped_status(self, node: str) -> None:
+        self.require_server(node)
+        self.agents.inject(node, "db", AgentFault.STOP_FAILS)
+        self.move(node)
+
+    def hanging_stop_with_stopped_status(self, node: str) -> None:
+        self.require_server(node)
+        self.agents.inject(node, "db", AgentFault.STOP_HANGS)
+        self.move(node)
+
+    def failing_probe(self, node: str) -> None:
+        self.require_server(node)
         self.cluster.power_off(node)
+        self.agents.inject(node, self.rng.choice(SERVICES), AgentFault.STATUS_FAILS)
         self.cluster.power_on(node)
+
+    def slow_probe(self, node: str) -> None:
+        self.require_server(node)
+        fault = self.rng.choice((AgentFault.STATUS_SLOW, AgentFault.STATUS_HANGS))
+        self.agents.inject(node, self.rng.choice(SERVICES), fault)
+        self.cluster.kill(node, "daemon")
+
+    def death_after_start(self, node: str) -> None:
+        self.require_server(node)
+        self.agents.inject(node, "db", AgentFault.DIES)
+        self.restart(node)
 
     def failing_check(self, node: str) -> None:
         self.cluster.configure(node, "check-fails")
@@ -198,7 +239,7 @@ class Round:
         if result.code:
             raise LabError("maintenance", result.err + result.out)
         if (writer := self.cluster.sole_writer()) is not None:
-            self.cluster.run(writer, "sh", "-c", "cd /etc/ha.d/resource.d && ./db stop && ./db start")
+            self.cluster.run(writer, "sh", "-c", f"cd {UNWRAPPED_DIR} && ./db stop && ./db start")
         if self.rng.random() < 0.5:  # otherwise the remaining faults happen during the maintenance
             self.cluster.hbctl(node, "maintenance", "off", "--yes", "--no-wait")
 
@@ -228,6 +269,11 @@ FAULTS: tuple[Callable[[Round, str], None], ...] = (
     Round.read_only_disk,
     Round.rolled_back_disk,
     Round.service_at_boot,
+    Round.failing_stop_with_stopped_status,
+    Round.hanging_stop_with_stopped_status,
+    Round.failing_probe,
+    Round.slow_probe,
+    Round.death_after_start,
     Round.move,
     Round.restart,
     Round.edit,
@@ -244,13 +290,16 @@ def run_round(seed: int) -> Result:
     faults, refused, problems = [], [], []
     all_fail = ALL_FAIL_MODES[seed // len(TOPOLOGIES) % len(ALL_FAIL_MODES)]
     choices = (*FAULTS, *CHECK_FAULTS) if all_fail else FAULTS
-    yaml = HOOKS_YAML + (CHECKS_YAML.format(all_fail=all_fail) if all_fail else "")
+    yaml = HOOKS_YAML + TIMEOUTS_YAML + (CHECKS_YAML.format(all_fail=all_fail) if all_fail else "")
     with DatabaseCluster(topology, yaml=yaml) as cluster:
         current = Round(cluster, rng)
         if rng.random() < 0.3:
             node = rng.choice(cluster.servers)
-            cluster.start_at_next_boot(node, "db")
+            current.agents.start_at_next_boot(node, "db")
             faults.append(f"database_at_cold_start {node}")
+        elif rng.random() < 0.3:
+            current.agents.start_at_next_boot("node1", "proxy")
+            faults.append("successor_at_cold_start node1")
         cluster.start()
         if not current.wait_for_writer():
             problems.append("the database never started")
@@ -265,14 +314,15 @@ def run_round(seed: int) -> Result:
                 refused.append(f"{fault.__name__} {node}: {str(refusal).strip()[:200]}")
             time.sleep(rng.choice((0.3, 1, 3, 7, 9)))
             if rng.random() < 0.5:
-                cluster.repair()
-        cluster.repair()
+                current.repair()
+        current.repair()
         if not current.end_maintenance():
             problems.append("the maintenance did not end")
         if not current.wait_for_writer():
             problems.append("the database did not come back")
         elif not current.wait_for_active_hook():
             problems.append("the last hook on the database's node was not `active`")
+        problems += current.agents.list_order_violations()
         records, fences = cluster.ledger.records(), cluster.fence_count()
         logs = "".join(f"--- {node}\n{cluster.read_logs('hbcored.err', [node])}" for node in cluster.nodes)
     problems += [f"{older} wrote after {newer} had started" for older, newer in sorted(find_overlaps(records))]
@@ -325,7 +375,7 @@ def render_page(results: list[Result]) -> Iterator[str]:
     yield f"- {minutes} minutes, counted per cluster; clusters running side by side: {clusters}"
     yield f"- commits: {', '.join(dict.fromkeys(result['commit'] for result in results))}"
     yield f"- {sum_field(results, 'starts')} database starts, {sum_field(results, 'fences')} fences"
-    yield f"- rounds with two writers, no recovery or a traceback: {len(failed)}"
+    yield f"- rounds with two writers, a wrong start order, no recovery or a traceback: {len(failed)}"
     yield from (f"  - seed {result['seed']}: {'; '.join(result['problems'])}" for result in failed)
     yield ""
     yield "| fault | times |"
