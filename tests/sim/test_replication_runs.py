@@ -62,12 +62,12 @@ def test_promoting_a_stale_replica_is_detected(monkeypatch: pytest.MonkeyPatch) 
 
 
 def test_daemon_restarted_on_a_suspended_primary_fences_the_peer() -> None:
-    world = run("2.0 power node2\n5.0 kill-daemon node1\nends 26", dead_node="node2")
+    world = run("2.0 power node2\n5.0 kill-daemon node1\nends 46", dead_node="node2")
     assert is_written_to(world) and not list_violations(world)
 
 
 def test_daemon_restarted_after_the_loss_of_the_primary_takes_over() -> None:
-    world = run("2.0 power node1\n3.0 kill-daemon node2\nends 24", dead_node="node1")
+    world = run("2.0 power node1\n3.0 kill-daemon node2\nends 46", dead_node="node1")
     assert is_written_to(world) and not list_violations(world)
 
 

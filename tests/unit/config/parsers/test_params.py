@@ -121,7 +121,7 @@ def test_secret_is_never_left_in_haresources() -> None:
 
 
 def test_warning_about_a_shared_service_hides_a_password_with_spaces() -> None:
-    options = "{resources: {db: {params: {password: one CANARY}}}}"
+    options = "{exclusive: false, resources: {db: {params: {password: one CANARY}}}}"
     yaml = hbcore_yaml.parse(f"schema: 1\ngroups:\n  192.0.2.1: {options}\n  192.0.2.2: {options}\n")[0]
     groups = haresources.parse("n1 192.0.2.1 db\nn1 192.0.2.2 db\n")[0]
     problems = cluster.build_draft(cluster.ParsedFiles(ha_cf.parse("node n1 n2\nbcast eth0\n")[0], groups, yaml))[1]
