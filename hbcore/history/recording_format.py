@@ -22,7 +22,7 @@ from typing import Any, BinaryIO
 import msgspec
 from msgspec import Struct
 
-from hbcore.model.effects import Effect, PersistState, RunHook, RunOperation
+from hbcore.model.effects import Effect, PersistState, RunHook, RunOperation, WriteRecord
 from hbcore.model.events import Event
 
 FORMAT_VERSION = 1
@@ -122,7 +122,7 @@ class RecordingEncoder:
             return self._encode_redacted(item)
         effects = [
             msgspec.Raw(self._encode_redacted(effect))
-            if isinstance(effect, RunOperation | RunHook | PersistState)
+            if isinstance(effect, RunOperation | RunHook | PersistState | WriteRecord)
             else effect
             for effect in item.effects
         ]

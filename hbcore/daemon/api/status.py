@@ -1072,9 +1072,9 @@ def _add_overdue_alarm(
         return
     since_ns = inputs.pending_since_ns.setdefault(group.name, now_ns)
     resources = group.definition.resources
-    limit_ns = max(resource.policy.status_ns for resource in resources)  # probes run in parallel
+    policies = [resource.policy for resource in resources if resource.is_service] or [resources[0].policy]
+    limit_ns = max(policy.status_ns for policy in policies)  # probes run in parallel
     if is_changing:
-        policies = (resource.policy for resource in resources if resource.is_service)
         limit_ns += sum(policy.stop_ns + policy.start_ns + policy.settle_ns for policy in policies)
     if now_ns - since_ns > limit_ns:
         alarm("alarm-group-overdue", group.name, "critical", since_ns, group=group.definition.display_name)

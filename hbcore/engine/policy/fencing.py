@@ -30,6 +30,7 @@ from hbcore.model.heartbeat import Connectivity, OwnershipState
 FENCE_RETRY_NS = 60 * SECOND  # pause after all devices have failed
 IN_FLIGHT_GRACE_NS = 2 * SECOND  # heartbeats sent before the node was fenced have arrived by then
 FENCE_DELAY_NS = 10 * SECOND  # head start for the peer in a two-node fence race; longer than a device needs
+RACE_SKEW_NS = 2 * SECOND  # a node that enters a fence race more than this late has missed its turn
 FENCER_HEAD_START_NS = 2 * SECOND  # majority mode: time for an earlier node to announce that it is fencing
 AGENT_CALLS_PER_DEVICE = 4  # two attempts, each followed by a status query
 
@@ -304,13 +305,17 @@ def _race_turn_ns(state: EngineState, peer: PeerView, start_ns: int) -> int:
     """
     if not peer.heard_ns:  # it is only queried for its power state
         return start_ns
-    if _is_count_shared(state, peer):
-        return start_ns if _wins_by_count(state, peer) else start_ns + FENCE_DELAY_NS
-    # The later turns alternate by name. They count from the last contact, because `start_ns` is later on a node whose
-    # daemon has restarted, which could cancel out a fixed difference between the delays.
+    origin_ns = peer.two_way_ns or peer.heard_ns
     round_ns = 2 * FENCE_DELAY_NS
     earliest_ns = start_ns + round_ns
-    origin_ns = peer.two_way_ns or peer.heard_ns
+    if _is_count_shared(state, peer):
+        punctual_ns = origin_ns + peer.grace_ns + RACE_SKEW_NS
+        has_one_owner = bool(peer.fence_attempt.held_count) != bool(_count_peer_groups(state, peer))
+        if has_one_owner or start_ns <= punctual_ns:
+            return start_ns if _wins_by_count(state, peer) else start_ns + FENCE_DELAY_NS
+        earliest_ns = max(start_ns, punctual_ns + round_ns)
+    # The later turns alternate by name. They count from the last contact, because `start_ns` is later on a node whose
+    # daemon or grace period has restarted, which could cancel out a fixed difference between the delays.
     if state.node_name < peer.name:
         origin_ns += FENCE_DELAY_NS
     return earliest_ns + (origin_ns - earliest_ns) % round_ns
@@ -320,6 +325,12 @@ def _list_held_groups(state: EngineState) -> list[Group]:
     """Return the exclusive groups that this node's heartbeats report as held."""
     groups = state.groups.values()
     return [group for group in groups if group.exclusive and group.ownership_state is OwnershipState.HOLDS]
+
+
+def _count_peer_groups(state: EngineState, peer: PeerView) -> int:
+    """Return how many exclusive groups the peer last reported as held."""
+    reports = (peer.group_report(group.wire_id) for group in state.groups.values() if group.exclusive)
+    return sum(report is not None and report.ownership is OwnershipState.HOLDS for report in reports)
 
 
 def _track_held_groups(state: EngineState, peer: PeerView, now_ns: int) -> None:
@@ -343,8 +354,7 @@ def _wins_by_count(state: EngineState, peer: PeerView) -> bool:
     If only one node holds any, the other one wins, so that an ordinary failover is not delayed.
     """
     local_count = peer.fence_attempt.held_count
-    reports = (peer.group_report(group.wire_id) for group in state.groups.values() if group.exclusive)
-    peer_count = sum(report is not None and report.ownership is OwnershipState.HOLDS for report in reports)
+    peer_count = _count_peer_groups(state, peer)
     if local_count == peer_count:
         return state.node_name < peer.name
     return local_count == 0 or 0 < peer_count < local_count

@@ -257,7 +257,7 @@ class SimDaemon:
             if fence.node in self._canceled_fences or machine.world.fence_devices_fail:
                 self.send_events(FenceFinished(fence.node, fence.incarnation, "power-off failed"))
             else:
-                machine.schedule_in_kernel(POWER_OFF_DELAY_NS, power_off)
+                machine.world.schedule(POWER_OFF_DELAY_NS, power_off)  # the device acts even if the sender is lost
 
         def power_off() -> None:
             machine.world.checker.count("powered off by fencing")

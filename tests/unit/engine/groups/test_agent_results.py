@@ -88,7 +88,10 @@ class Cluster(MajorityChecker):
         return {problem.code: problem.state for problem in evaluate_health(status).problems}
 
 
-@pytest.fixture(params=[(2, 0), (3, 1), (3, 0)], ids=["pair", "witness", "three"])
+@pytest.fixture(
+    params=[(2, 0), pytest.param((3, 1), marks=pytest.mark.system), pytest.param((3, 0), marks=pytest.mark.slow)],
+    ids=["pair", "witness", "three"],
+)
 def config(request: pytest.FixtureRequest) -> ClusterConfig:
     nodes, witnesses = request.param
     base = database_config(nodes, witnesses=witnesses, services=("disk", "db"))

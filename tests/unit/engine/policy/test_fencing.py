@@ -101,6 +101,22 @@ def test_reloads_during_a_partition_never_make_a_pair_fence_each_other(
         assert first.node == second.node or second.at_ns - first.at_ns > 0.9 * fencing.FENCE_DELAY_NS
 
 
+@pytest.mark.system
+def test_lost_pings_do_not_cancel_out_the_fence_delay() -> None:
+    """The grace period of the node that has the first turn restarts, and ends just as the second turn begins."""
+    sim = MajoritySim(with_ping_node(with_fence_devices(build_cluster(2, 2, exclusive_groups=2))))
+    world = sim.world
+    sim.partition(1)
+    world.network.pairs_cut.add("eth0")
+    for up_s, down_s in ((3, 2.5), (2, 2.1)):
+        world.run(up_s)
+        world.network.pings_cut.add(0)
+        world.run(down_s)
+        world.network.pings_cut.clear()
+    world.run(7)
+    assert sim.checker.counts["powered off by fencing"] == 1
+
+
 def test_failed_fence_is_retried_after_a_delay() -> None:
     sim = MajoritySim(THREE)
     sim.node(1).power_off()
