@@ -66,12 +66,12 @@ class AdoptionPlan(Struct, frozen=True):
 
 def build_inspection(files: FileContents, old_groups: Sequence[GroupDef] = ()) -> InspectServices:
     """Return the query for the resources that `files` add to `old_groups`, except addresses and notifiers."""
-    known = {(group.name, r.agent, r.kind, r.args) for group in old_groups for r in group.resources}
+    known = {(group.name, r.identity) for group in old_groups for r in group.resources}
     refs = [
         ResourceRef(group=group.name, name=resource.name)
         for group in parse_draft(files).groups
         for resource in _list_services(group)
-        if (group.name, resource.agent, resource.kind, resource.args) not in known
+        if (group.name, resource.identity) not in known
     ]
     return InspectServices(files={name: files.get(name) for name in FILE_NAMES}, resources=refs)
 
@@ -207,7 +207,7 @@ class _AdoptionPlanner:
 
 
 def _list_services(group: GroupDef) -> list[Resource]:
-    return [resource for resource in group.resources if resource.address is None and not resource.is_notifier]
+    return [resource for resource in group.resources if resource.is_service]
 
 
 def _contains_service(group: GroupDef, resource: Resource) -> bool:

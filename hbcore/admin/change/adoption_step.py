@@ -34,7 +34,8 @@ def add_adoption(
     Raises:
         ControlError: A node that is up could not inspect them.
     """
-    old_groups = parse_draft(before).groups
+    # A group that was added by hand is still new until the daemon has loaded it.
+    old_groups = [group for group in parse_draft(before).groups if group.name in rollout.groups]
     inspection = adoption.build_inspection(after, old_groups)
     if plan.preview.has_errors or not inspection.resources:
         return plan

@@ -129,7 +129,7 @@ def _probe(resource: Resource, config_dir: Path) -> ServiceState:
         return "unknown"
     if result is None:
         return "stopped"
-    if result.outcome in (OperationOutcome.UNKNOWN, OperationOutcome.FAILED):
+    if result.outcome in (OperationOutcome.UNKNOWN, OperationOutcome.UNCLEAR, OperationOutcome.FAILED):
         return "unknown"
     return "running" if result.outcome is OperationOutcome.RUNNING else "stopped"
 
