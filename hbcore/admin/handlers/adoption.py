@@ -26,6 +26,7 @@ from hbcore.api.requests.adoption import InspectServices, ReleaseServices, Resou
 from hbcore.api.schema import ApplyResult, DraftResult
 from hbcore.config.load import parse_draft
 from hbcore.drbd import tools as drbd_tools
+from hbcore.engine.groups.resource_state import NOT_RUNNING_OUTCOMES
 from hbcore.host.services import UnitActivation, query_activations, query_units
 from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.model.config import SECOND, ClusterConfig, Resource
@@ -127,11 +128,9 @@ def _probe(resource: Resource, config_dir: Path) -> ServiceState:
         result = _run_script(resource, "status", PROBE_TIMEOUT_NS, config_dir)
     except OSError:  # its secret arrives with the change
         return "unknown"
-    if result is None:
+    if result is None or result.outcome in NOT_RUNNING_OUTCOMES:
         return "stopped"
-    if result.outcome in (OperationOutcome.UNKNOWN, OperationOutcome.UNCLEAR, OperationOutcome.FAILED):
-        return "unknown"
-    return "running" if result.outcome is OperationOutcome.RUNNING else "stopped"
+    return "running" if result.outcome is OperationOutcome.RUNNING else "unknown"
 
 
 def _is_drbd_primary(name: str) -> bool:
