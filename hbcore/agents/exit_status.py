@@ -49,15 +49,17 @@ _UNIT_STATES = {
 
 # The words that heartbeat takes for "running", as whole words; then weaker indications of that; then negations.
 _CLEARLY_RUNNING = re.compile(r"\b(OK|[Rr]unning)\b")
-_MAYBE_RUNNING = re.compile(r"OK|\b(?i:ok|running|started|active)\b")
+_MAYBE_RUNNING = re.compile(r"OK|\b(?i:ok|running|started|active|online)\b")
 _NOT_RUNNING = re.compile(
-    r"\b(not\s+(ok|running|started|active)|isn'?t\s+running|no\s+longer\s+running|stopped|inactive|dead|down|failed)\b",
+    r"\b(not\s+(ok|running|started|active|online)|isn'?t\s+running|no\s+longer\s+running"
+    r"|stopped|inactive|dead|down|failed)\b",
     re.I,
 )
 _LEGACY_NOT_RUNNING = re.compile(r"[Nn][Oo][Tt] [Rr]unning")
-_CLEARLY_STOPPED = re.compile(r"\b(not\s+running|stopped|dead)\b", re.I)
+_CLEARLY_STOPPED = re.compile(r"(?<!\d )\b(not\s+running|stopped|dead)\b", re.I)  # not "0 dead letters"
 # The list of actions tells the script's own usage from that of a command which it called with an empty PID.
 _USAGE = re.compile(r"\busage\b.{0,200}\bstart\b.{0,80}\bstop\b|\bstart ?\| ?stop\b", re.I)
+_USAGE_LINES = 3  # later lines may quote the log of the service, as `systemctl status` does
 _SHELL_FAILED = (126, 127)  # the shell could not run it
 
 
@@ -74,7 +76,7 @@ def classify_status(kind: AgentClass, code: int, stdout: str, stderr: str = "") 
         return OperationOutcome.UNKNOWN
     if kind is AgentClass.OCF:
         return _OCF_MONITOR.get(code, OperationOutcome.FAILED)
-    if _USAGE.search(stdout) or _USAGE.search(stderr):
+    if any(_USAGE.search(line) for text in (stdout, stderr) for line in text.strip().splitlines()[:_USAGE_LINES]):
         return OperationOutcome.UNSUPPORTED
     if kind is AgentClass.LSB:
         outcome = _classify_lsb_status(code, stdout)

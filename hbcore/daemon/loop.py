@@ -124,7 +124,7 @@ class DaemonLoop:
         stored, damaged = node_state.load(state_dir, clock.unix_ns() // SECOND)
         self._inputs.damaged_files = node_state.get_quarantined() + ([damaged] if damaged else [])
         node_state.record_config(state_dir, config)
-        self._records = RecordStore(self._runtime / "records")
+        self._records = RecordStore(self._runtime)
         now = clock.now_ns()
         self._engine = Engine(
             replace(config, accepted_risks=()),  # accepting a risk must not affect any decision

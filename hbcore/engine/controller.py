@@ -35,6 +35,7 @@ from hbcore.engine.policy.interface import HandOver, Keep, Lose, OwnershipPolicy
 from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement
 from hbcore.engine.state import ABSENT_PEER_BLOCKERS, EngineState
 from hbcore.model.config import SECOND
+from hbcore.model.effects import RecordStage
 from hbcore.model.heartbeat import CheckHealth, NodeMode
 from hbcore.model.replication import DiskState
 
@@ -71,6 +72,8 @@ def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
     if group.stray_address:
         _probe_stray_resources(state, group, now_ns)
     if group.phase is GroupPhase.PROBING:
+        if _is_stray_duplicate(state, group, now_ns):
+            group.lifecycle.abandon_inconclusive_probes(now_ns)
         if group.lifecycle.busy or not group.lifecycle.fully_probed:
             return
         _finish_probe(state, group, now_ns)
@@ -103,6 +106,8 @@ def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
         case Yield(node):
             if group.phase is not GroupPhase.IDLE:
                 group.log.add("yielded", "error", "failure", peer=node)
+                if _is_stray_duplicate(state, group, now_ns):
+                    group.lifecycle.record_stray_copies(now_ns)
                 _stop_unowned(state, group, OwnershipLoss.YIELDED, now_ns)
         case Wait():
             _stop_if_unwanted(state, group, now_ns)
@@ -231,6 +236,14 @@ def _mark_shared_services(state: EngineState, group: Group) -> None:
         entry.is_used_by_other_group = entry.resource.identity in in_use
 
 
+def _is_stray_duplicate(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if this node has a stray copy of an exclusive group that the cluster runs on another node."""
+    if not group.exclusive or not group.lifecycle.is_stray:
+        return False
+    report = state.peer_reports(group).get(state.running_node(group.name, now_ns))
+    return report is not None and not report.stray
+
+
 def _finish_probe(state: EngineState, group: Group, now_ns: int) -> None:
     """End the check of the group's resources: enter FOUND if any is running, and otherwise IDLE.
 
@@ -242,12 +255,11 @@ def _finish_probe(state: EngineState, group: Group, now_ns: int) -> None:
     lifecycle.finish_probe(now_ns)
     if not lifecycle.has_instance:
         return
-    names = abbreviate_names([record.name for record in lifecycle.records])
+    names = abbreviate_names([record.name for record in lifecycle.records if record.stage is not RecordStage.SUSPECTED])
     if not names:
         _stop_unowned(state, group, "probe-failed", now_ns)
         return
     if seeks_stray_copies:
-        group.log.add("stray-copy", "error", "failure", resources=names)
         lifecycle.record_stray_copies(now_ns)
         _stop_unowned(state, group, "stray-copy", now_ns)
         return
@@ -373,6 +385,7 @@ def _stop_unowned(state: EngineState, group: Group, reason: str, now_ns: int) ->
     """Stop the local resources of a group that this node is not entitled to run."""
     if not group.is_owner:
         select_policy(state).withdraw_claim(state, group, now_ns)
+    group.lifecycle.disregard_shared_services(now_ns)
     group.lifecycle.begin_stop(now_ns, AfterStop.YIELD, reason)
 
 

@@ -145,6 +145,7 @@ class PersistState(Struct, frozen=True, tag="persist-state"):
 class RecordStage(StrEnum):
     """What this node last did with a resource that may be running."""
 
+    SUSPECTED = "suspected"  # only a probe has failed, and no stop has succeeded since
     FOUND = "found"  # it was seen running, and the cluster has neither started nor adopted it
     STARTING = "starting"  # a start has begun, and has not succeeded
     STARTED = "started"
@@ -152,11 +153,13 @@ class RecordStage(StrEnum):
 
 
 class ResourceRecord(Struct, frozen=True):
-    """The record of a resource that may be running on this node. `has_said_running` shows that its status works."""
+    """The record of a resource that may be running on this node. The flags are those of `ResourceState`."""
 
     name: str
     stage: RecordStage
     has_said_running: bool = False
+    has_said_stopped: bool = False
+    is_settling: bool = False
 
 
 class GroupRecord(Struct, frozen=True):
@@ -218,6 +221,7 @@ class FenceNode(Struct, frozen=True, tag="fence-node"):
     incarnation: int  # the incarnation of the node that fencing ends
     status_only: bool = False  # only query whether the node is off
     keep_off: bool = False  # the node must not come back by itself, or it could join a majority that excludes this node
+    min_off_ns: int = 0  # how long the node stays off before it is powered on again
 
 
 class CancelFence(Struct, frozen=True, tag="cancel-fence"):

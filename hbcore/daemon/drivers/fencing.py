@@ -126,6 +126,7 @@ class Fencer:
                 if any(device.is_storage_fence for device in fenced):
                     await asyncio.sleep(SELF_FENCE_WAIT_S)
                 self._step(FenceFinished(request.node, request.incarnation))
+                await asyncio.sleep(request.min_off_ns / SECOND)
             for device in fenced:  # storage fencing needs no "on": the node reboots and registers its key itself
                 power_on = (device.reboot and not request.keep_off) or fenced != devices
                 if power_on and not (device.is_storage_fence or device.is_reset_only):

@@ -18,6 +18,7 @@ from hbcore.engine.groups.resource_state import (
     NOT_RUNNING_OUTCOMES,
     STANDBY_PROBE_NS,
     STATUS_RETRY_NS,
+    UNRECOVERABLE_OUTCOMES,
     MonitorFinding,
     Operation,
     ResourcePhase,
@@ -31,6 +32,7 @@ from hbcore.model.heartbeat import GroupRunState
 
 STOP_RETRY_NS = SECOND
 NOTIFY_TIMEOUT_NS = 5 * SECOND  # the longest that a notifier may delay the resources after it
+BEFORE_STOP_TIMEOUT_NS = 5 * SECOND  # the longest that the status of a hung service may delay its recovery
 STOP_RETRIES = 10  # as in Linux-HA heartbeat: ten retries, each one second after the previous attempt ended
 FAILURE_BACKOFF_NS = 10 * SECOND  # a group avoids a node for this long after its first failure there
 MAX_BACKOFF_DOUBLINGS = 5
@@ -142,8 +144,11 @@ class GroupLifecycle:
         """Take over the records of an earlier daemon. Each must name one of the resources."""
         entries = {entry.resource.name: entry for entry in self.resources}
         for record in records:
-            entries[record.name].record = record.stage
-            entries[record.name].has_said_running = record.has_said_running
+            entry = entries[record.name]
+            entry.record = record.stage
+            entry.has_said_running = record.has_said_running
+            entry.has_said_stopped = record.has_said_stopped
+            entry.is_settling = record.is_settling
 
     def skip_probe(self) -> None:
         """Mark all resources as stopped without probing them. Only for a witness, which never runs any."""
@@ -183,7 +188,9 @@ class GroupLifecycle:
     def records(self) -> tuple[ResourceRecord, ...]:
         """The records of the resources that may be running, in start order."""
         return tuple(
-            ResourceRecord(entry.resource.name, entry.record, entry.has_said_running)
+            ResourceRecord(
+                entry.resource.name, entry.record, entry.has_said_running, entry.has_said_stopped, entry.is_settling
+            )
             for entry in self.resources
             if entry.record is not None
         )
@@ -196,7 +203,7 @@ class GroupLifecycle:
     @property
     def is_stray(self) -> bool:
         """True if resources may be running, but the cluster has neither started nor adopted any of them."""
-        return {entry.record for entry in self.resources} - {None} == {RecordStage.FOUND}
+        return {entry.record for entry in self.resources} - {None, RecordStage.SUSPECTED} == {RecordStage.FOUND}
 
     @property
     def is_precautionary_stop(self) -> bool:
@@ -225,7 +232,7 @@ class GroupLifecycle:
             return self._observed_state
         if self.is_precautionary_stop:
             return GroupRunState.UNKNOWN
-        if self.phase is GroupPhase.RUNNING and not self.is_serving:
+        if self.phase in ACTIVE_PHASES and any(entry.is_settling for entry in self.resources):
             return GroupRunState.STARTING
         if self.needs_recovery or (self.phase is GroupPhase.FOUND and len(self.running) < len(self.resources)):
             return GroupRunState.STARTING
@@ -247,7 +254,7 @@ class GroupLifecycle:
     @property
     def _has_only_shared_services(self) -> bool:
         """True if all that a probe has found are services that may run here without this group."""
-        return self.is_stray and all(entry.is_shared for entry in self.resources if entry.record)
+        return self.is_stray and all(entry.is_shared for entry in self.resources if entry.record is RecordStage.FOUND)
 
     # -- Transitions and operations ------------------------------------------------------------------------------------
 
@@ -260,11 +267,29 @@ class GroupLifecycle:
     def finish_probe(self, now_ns: int) -> None:
         """Leave PROBING, and record whether the whole group was found running."""
         if self._has_only_shared_services:
-            for entry in self.running:
-                entry.mark_stopped(now_ns)
+            self.disregard_shared_services(now_ns)
         self.seeks_stray_copies = False
         self.found_complete = self.fully_running
         self.return_to_idle_or_found(now_ns)
+
+    def disregard_shared_services(self, now_ns: int) -> None:
+        """Forget the services that were only found running, and may do so without this group."""
+        for entry in self.running:
+            if entry.is_shared and entry.record is RecordStage.FOUND:
+                entry.mark_stopped(now_ns)
+
+    def abandon_inconclusive_probes(self, now_ns: int) -> None:
+        """End the probes that wait to be repeated, so that they do not delay the stop of a stray copy.
+
+        A resource whose status hung is stopped too. One that lacks its script or share could not be.
+        """
+        for entry in self.resources:
+            if entry.state is ResourcePhase.UNKNOWN and entry.retry_ns and not entry.op:
+                entry.retry_ns = 0
+                if entry.has_timed_out or entry.record:
+                    entry.mark_failed(now_ns)
+                else:
+                    entry.mark_stopped(now_ns)
 
     def return_to_idle_or_found(self, now_ns: int) -> None:
         """Enter FOUND if any resource may be running, otherwise IDLE."""
@@ -289,15 +314,16 @@ class GroupLifecycle:
         self.enter_phase(GroupPhase.STARTING, now_ns)
 
     def _schedule_rechecks(self, now_ns: int) -> None:
-        """Probe each stopped service of an exclusive group that has a stopped predecessor once more.
+        """Probe each stopped service of an exclusive group once more, if a predecessor must start first.
 
         The last probe may be a minute old. If a database has been started since, its disk must not be mounted over it.
         """
-        stopped = [entry for entry in self._stopped_resources if entry.resource.is_service]
-        for position, entry in enumerate(stopped):
+        missing = [entry for entry in self.resources if entry.resource.is_service and not entry.is_started]
+        for position, entry in enumerate(missing):
             entry.next_monitor_ns = 0
-            if self.exclusive and position > 0 and not entry.is_used_by_other_group:
-                entry.schedule_monitor(now_ns, 0)
+            can_be_probed = entry.resource.policy.has_status and not entry.is_used_by_other_group
+            if self.exclusive and position > 0 and can_be_probed and entry.state is ResourcePhase.STOPPED:
+                entry.next_monitor_ns = now_ns
 
     @property
     def _stopped_resources(self) -> list[ResourceState]:
@@ -336,10 +362,16 @@ class GroupLifecycle:
                 entry.set_state(ResourcePhase.FAILED, now_ns)
 
     def record_stray_copies(self, now_ns: int) -> None:
-        """Count the running resources as failures, and keep their names for an alarm until the failure timeout."""
-        self.stray_copies = tuple(entry.resource.name for entry in self.running)
+        """Count the services that are certainly running as failures, and raise an alarm for the failure timeout."""
+        copies = [
+            entry for entry in self.running if entry.has_run and entry.resource.is_service and not entry.is_shared
+        ]
+        if not copies:
+            return
+        self.stray_copies = tuple(entry.resource.name for entry in copies)
         self.stray_since_ns = now_ns
-        for entry in self.running:
+        self.log.add("stray-copy", "error", "failure", resources=abbreviate_names(self.stray_copies))
+        for entry in copies:
             entry.failures += 1
 
     def begin_maintenance(self, now_ns: int) -> None:
@@ -554,11 +586,14 @@ class GroupLifecycle:
         """
 
         def is_unaffected(entry: ResourceState) -> bool:
-            is_in_order = entry.state is ResourcePhase.STARTED or entry.resource.is_notifier
+            is_in_order = entry.is_started or entry.resource.is_notifier
             return is_in_order and entry.resource.name != self.restart_from
 
         scripts = (entry for entry in self.resources if entry.resource.agent != "address")
-        return [entry for entry in dropwhile(is_unaffected, scripts) if entry.state is not ResourcePhase.STOPPED]
+        affected = list(dropwhile(is_unaffected, scripts))
+        if affected and affected[0].state is ResourcePhase.STARTED and affected[0].presumed_running:
+            del affected[0]  # its start is harmless if it runs, but may be what mounts the disk
+        return [entry for entry in affected if entry.state is not ResourcePhase.STOPPED]
 
     def _next_recovery_stop(self, now_ns: int, next_op: int) -> list[RunOperation]:
         """Return the next stop operation of a recovery, or enter STARTING if none remains."""
@@ -567,7 +602,22 @@ class GroupLifecycle:
             self.restart_from = ""
             self.enter_phase(GroupPhase.STARTING, now_ns)
             return []
-        return [] if self.busy or now_ns < due[-1].retry_ns else [self._stop(due[-1], now_ns, next_op)]
+        entry = due[-1]
+        if self.busy or now_ns < entry.retry_ns:
+            return []
+        if self._needs_status_before_stop(entry):
+            timeout_ns = min(entry.resource.policy.status_ns, BEFORE_STOP_TIMEOUT_NS)
+            return [self._run(entry, Operation.BEFORE_STOP, timeout_ns, next_op)]
+        return [self._stop(entry, now_ns, next_op)]
+
+    def _needs_status_before_stop(self, entry: ResourceState) -> bool:
+        """True if the service of a script may have died since its last monitor; see `_may_restart_unstopped`."""
+        resource = entry.resource
+        if not (self.exclusive and resource.may_be_script and resource.is_service and resource.policy.has_status):
+            return False
+        return (
+            entry.record is RecordStage.STARTED and not entry.is_dead and entry.operation is not Operation.BEFORE_STOP
+        )
 
     def _next_address_removals(self, now_ns: int, next_op: int) -> list[RunOperation]:
         """Return the stop operations for all of the group's addresses, if they must be removed urgently.
@@ -585,7 +635,7 @@ class GroupLifecycle:
         return [self._stop(entry, now_ns, next_op + offset) for offset, entry in enumerate(due)]
 
     def _next_stop(self, now_ns: int, next_op: int) -> list[RunOperation]:
-        if self.busy or self.phase is not GroupPhase.STOPPING:
+        if self.busy or not (self.phase is GroupPhase.STOPPING or self.is_precautionary_stop):
             return []
         batch = _next_batch(reversed(self.resources), lambda entry: entry.state is ResourcePhase.STOPPED)
         due = [entry for entry in batch if now_ns >= entry.retry_ns]
@@ -656,16 +706,17 @@ class GroupLifecycle:
             self._apply_finding(now_ns, entry, entry.evaluate_standby_probe(now_ns, outcome))
         elif self.phase is GroupPhase.STARTING and entry.state is ResourcePhase.STOPPED:
             self._recheck_done(now_ns, entry, outcome)
-        elif entry.state is ResourcePhase.STARTED:  # services that die together are recovered together
-            entry.is_dead = outcome is OperationOutcome.STOPPED
+
+    def _status_before_stop_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
+        entry.is_dead = entry.interpret(now_ns, event.outcome) is OperationOutcome.STOPPED
 
     def _recheck_done(self, now_ns: int, entry: ResourceState, outcome: OperationOutcome) -> None:
         entry.next_monitor_ns = 0
         if outcome is OperationOutcome.RUNNING:
             entry.set_state(ResourcePhase.FAILED, now_ns)
             entry.record = RecordStage.FOUND
-        elif outcome is OperationOutcome.UNKNOWN and not entry.is_stop_unverified:  # it may be starting slowly
-            entry.set_state(ResourcePhase.FAILED, now_ns)
+        elif outcome not in (*NOT_RUNNING_OUTCOMES, *UNRECOVERABLE_OUTCOMES) and not entry.is_stop_unverified:
+            entry.mark_failed(now_ns)
 
     def _apply_finding(self, now_ns: int, entry: ResourceState, finding: MonitorFinding | None) -> None:
         is_new = finding is not entry.finding
@@ -751,6 +802,8 @@ class GroupLifecycle:
         if event.outcome is OperationOutcome.OK:
             self._record_stopped(now_ns, entry)
             return
+        if self.phase is GroupPhase.PROBING:  # the failure has been cleared meanwhile
+            return
         if entry.resource.is_notifier:
             self._count_failed_notification(entry)
             self._record_stopped(now_ns, entry)
@@ -800,11 +853,15 @@ class GroupLifecycle:
         self._warn("notification-failed", entry)
 
     def _retry_stop(self, now_ns: int, entry: ResourceState) -> None:
-        """Schedule another stop attempt, and block the group once STOP_RETRIES is exceeded."""
+        """Schedule another stop attempt, and block the group once STOP_RETRIES is exceeded.
+
+        A precautionary stop is still tried from time to time, so that a standby recovers together with its agent.
+        """
         entry.stop_failing_since_ns = entry.stop_failing_since_ns if entry.stop_failures else now_ns
         entry.stop_failures += 1
         entry.set_state(ResourcePhase.FAILED, now_ns)
-        entry.retry_ns = now_ns + STOP_RETRY_NS
+        is_given_up = self.phase is GroupPhase.BLOCKED and self.is_precautionary_stop
+        entry.retry_ns = now_ns + (STANDBY_PROBE_NS if is_given_up else STOP_RETRY_NS)
         if entry.stop_failures > STOP_RETRIES:
             self._block(entry, now_ns)
 
@@ -843,5 +900,6 @@ RESULT_HANDLERS = {
     Operation.MONITOR: GroupLifecycle._monitor_done,
     Operation.START: GroupLifecycle._start_done,
     Operation.STOP: GroupLifecycle._stop_done,
+    Operation.BEFORE_STOP: GroupLifecycle._status_before_stop_done,
     Operation.VERIFY_STOP: GroupLifecycle._stop_verified,
 }

@@ -45,6 +45,7 @@ class Operation(StrEnum):
     STOP = "stop"
     PROBE = "probe"  # establishes an unknown state
     MONITOR = "monitor"  # verifies a known state; a start or stop cancels it
+    BEFORE_STOP = "before-stop"  # precedes the stop of a recovery, to find out whether the service has died
     VERIFY_STOP = "verify-stop"  # follows a failed stop that may be tolerated
 
 
@@ -100,7 +101,7 @@ class ResourceState(Struct):
         self.check_passing = None
         self.check_output = ""
         self.finding = None
-        self.is_settling = self.has_timed_out = False
+        self.is_settling = self.has_timed_out = self.is_stop_confirmed = False
         self.next_monitor_ns = 0
 
     def mark_stopped(self, now_ns: int) -> None:
@@ -108,6 +109,11 @@ class ResourceState(Struct):
         self.set_state(ResourcePhase.STOPPED, now_ns)
         self.record = None
         self.presumed_running = self.is_dead = False
+
+    def mark_failed(self, now_ns: int) -> None:
+        """Enter FAILED, with a record, so that a later daemon demands a successful stop too."""
+        self.set_state(ResourcePhase.FAILED, now_ns)
+        self.record = self.record or RecordStage.SUSPECTED
 
     @property
     def is_started(self) -> bool:
@@ -119,7 +125,7 @@ class ResourceState(Struct):
         """True if the resource was started or seen running on this node, and has not been stopped since."""
         if self.record is RecordStage.FOUND:
             return not self.presumed_running
-        return self.record is not None
+        return self.record not in (None, RecordStage.SUSPECTED)
 
     @property
     def is_shared(self) -> bool:
@@ -186,26 +192,41 @@ class ResourceState(Struct):
         if outcome in RUNNING_OUTCOMES:
             self.set_state(ResourcePhase.STARTED, now_ns)
             self.presumed_running = outcome is OperationOutcome.RUNNING_UNVERIFIED and (frozen or not was_started)
-            self.record = self.record or RecordStage.FOUND
-        elif outcome is OperationOutcome.STOPPED and (frozen or not resource.is_service):
+            if self.record in (None, RecordStage.SUSPECTED):
+                self.record = RecordStage.FOUND
+        elif self._is_shown_stopped(outcome, frozen=frozen):
             self.mark_stopped(now_ns)
         elif resource.address is not None:
             self.state = ResourcePhase.UNKNOWN
-        elif outcome in NOT_RUNNING_OUTCOMES and (self.record is None or self.is_stop_confirmed):
-            self.mark_stopped(now_ns)
-        elif was_started and (outcome in UNUSABLE_OUTCOMES or resource.is_notifier):
+        elif was_started:
+            self._resume_monitoring(now_ns, outcome)
+        else:
+            self.mark_failed(now_ns)
+        is_stop_untried = self.record in (RecordStage.STARTING, RecordStage.STARTED)
+        self.is_dead = outcome is OperationOutcome.STOPPED and is_stop_untried
+
+    def _is_shown_stopped(self, outcome: OperationOutcome, *, frozen: bool) -> bool:
+        """True if a probe that has not said "running" makes a stop unnecessary."""
+        if outcome is OperationOutcome.STOPPED and (frozen or not self.resource.is_service):
+            return True
+        if self.resource.is_notifier:
+            return self.record is not RecordStage.STARTED
+        return outcome in NOT_RUNNING_OUTCOMES and (self.record is None or self.is_stop_confirmed)
+
+    def _resume_monitoring(self, now_ns: int, outcome: OperationOutcome) -> None:
+        """Judge a started resource whose probe has not said "running" as its next monitor would have."""
+        resource = self.resource
+        if self.is_settling and resource.is_monitored:
+            self.set_state(ResourcePhase.STARTED, now_ns)
+            self.is_settling = True
+        elif outcome in UNUSABLE_OUTCOMES or resource.is_notifier:
             self.set_state(ResourcePhase.STARTED, now_ns)
             self.finding = MonitorFinding.UNUSABLE if resource.is_monitored else None
-        elif resource.is_notifier:
-            self.mark_stopped(now_ns)
-        elif was_started and resource.policy.on_fail is OnFail.IGNORE:
+        elif resource.policy.on_fail is OnFail.IGNORE:
             self.set_state(ResourcePhase.STARTED, now_ns)
             self.finding = MonitorFinding.FAILED
         else:
-            self.set_state(ResourcePhase.FAILED, now_ns)
-        was_stopping = self.record in (RecordStage.STOPPING, RecordStage.FOUND)
-        self.is_dead = self.state is ResourcePhase.FAILED and outcome is OperationOutcome.STOPPED and not was_stopping
-        self.is_stop_confirmed = False
+            self.mark_failed(now_ns)
 
     def evaluate_monitor(self, now_ns: int, outcome: OperationOutcome) -> MonitorFinding | None:
         """Return what a monitor of a started resource shows, or None if all is well, and schedule the next one."""
@@ -218,7 +239,7 @@ class ResourceState(Struct):
         if outcome in RUNNING_OUTCOMES:
             if was_settling:
                 self.schedule_early_monitor(now_ns)
-            return None
+            return None if outcome is OperationOutcome.RUNNING else MonitorFinding.UNUSABLE
         if outcome is OperationOutcome.UNSUPPORTED:
             return MonitorFinding.UNUSABLE
         age_ns = now_ns - self.since_ns

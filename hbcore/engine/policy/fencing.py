@@ -109,7 +109,9 @@ def _begin_attempt(state: EngineState, peer: PeerView, cause: FenceCause | None,
         now_s, by = state.unix_s(now_ns), state.node_name
         state.overrides.put(FENCING_OVERRIDE, peer.name, by, now_s=now_s, by=by, expires_s=now_s + limit_ns // SECOND)
     incarnation = state.current_incarnation(peer, now_ns) if state.uses_majority else peer.incarnation
-    return FenceNode(peer.name, incarnation, status_only, keep_off=state.quorum_forced)
+    # A node that is back before it counts as lost would block the group again, and be fenced forever.
+    min_off_ns = max(state.lease.deadtime_ns, peer.deadtime_ns) if cause is FenceCause.STOP_FAILED else 0
+    return FenceNode(peer.name, incarnation, status_only, keep_off=state.quorum_forced, min_off_ns=min_off_ns)
 
 
 def on_fence_result(state: EngineState, event: FenceFinished, now_ns: int) -> None:
@@ -217,6 +219,11 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
         cause = FenceCause.SILENT if peer.state(now_ns) is PeerState.LOST else FenceCause.DEAF
     if cause is None or state.find_local_blocker(group, now_ns, ignore=NOT_STOPPED_BLOCKERS):
         return None
+    # This node could not start the group either. Of two copies that do not stop, however, one must go.
+    if group.lifecycle.is_precautionary_stop or (
+        group.phase is GroupPhase.BLOCKED and cause is not FenceCause.STOP_FAILED
+    ):
+        return None
     # A delayed takeover reserves the group only once its owner is silent, so fencing would merely begin that wait.
     return cause if cause is FenceCause.SILENT or not group.definition.takeover_delay_ns else None
 
@@ -230,10 +237,12 @@ def _is_blocked_on(state: EngineState, peer: PeerView, group: Group, now_ns: int
 
 
 def _is_start_waiting(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if only nodes that must be fenced keep this node from starting the group."""
+    """True if only nodes that must be fenced, and can all be spared, keep this node from starting the group."""
     if group.phase not in UNSTARTED_PHASES or group.lifecycle.fully_running:
         return False
     blocked = {name for name, report in state.peer_reports(group).items() if report.is_blocked}
+    if not quorum.is_quorate(state, [peer for peer in quorum.contact_peers(state, now_ns) if peer.name not in blocked]):
+        return False
     return all(
         name in blocked or grace.has_expired(state, state.peers[name], group, now_ns)
         for name in state.nodes_not_stopped(group, now_ns)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+from collections.abc import Container
 from pathlib import Path
 
 import msgspec
@@ -15,7 +16,7 @@ from msgspec import Struct
 
 from hbcore.host.procfs import list_directory, read_text
 from hbcore.host.storage import atomic_file
-from hbcore.model.effects import GroupRecord
+from hbcore.model.effects import GroupRecord, RecordStage
 
 BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
@@ -28,15 +29,15 @@ class RecordFile(Struct, frozen=True):
 
 
 class RecordStore:
-    """The record files in one directory.
+    """The record files of the hbcored with this runtime directory.
 
     Attributes:
         error: Why a record could not be written, or "" if all are current.
     """
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, runtime_dir: Path) -> None:
         self.error = ""
-        self._directory = directory
+        self._directory = runtime_dir / "records"
         self._boot_id = read_text(BOOT_ID).strip()
         self._unwritten: dict[str, GroupRecord] = {}  # by group
 
@@ -46,14 +47,25 @@ class RecordStore:
         for path in list_directory(self._directory):
             with contextlib.suppress(OSError, msgspec.DecodeError):
                 content = msgspec.json.decode(path.read_bytes(), type=RecordFile)
-                if content.boot_id == self._boot_id and path == self._build_path(content.record):
+                if content.boot_id == self._boot_id and path == self.build_path(content.record):
                     records.append(content.record)
         return records
+
+    def find_orphan(self, groups: Container[str]) -> GroupRecord | None:
+        """Return the record of a group that is not among `groups`, and has a service that a probe might not find."""
+        for record in self.load():
+            services = {resource.name for resource in record.definition.resources if resource.is_service}
+            hidden = (
+                entry for entry in record.resources if not entry.has_said_running or entry.stage is RecordStage.STOPPING
+            )
+            if record.definition.name not in groups and any(entry.name in services for entry in hidden):
+                return record
+        return None
 
     def write(self, record: GroupRecord) -> None:
         """Replace a group's record, or erase it if it has no resources. A failure sets `error`."""
         group = record.definition.name
-        path = self._build_path(record)
+        path = self.build_path(record)
         try:
             if record.resources:
                 self._directory.mkdir(mode=0o700, exist_ok=True)
@@ -77,6 +89,6 @@ class RecordStore:
         for record in list(self._unwritten.values()):
             self.write(record)
 
-    def _build_path(self, record: GroupRecord) -> Path:
+    def build_path(self, record: GroupRecord) -> Path:
         """Return the path of a group's file. A group's name may contain a slash."""
         return self._directory / f"{hashlib.sha256(record.definition.name.encode()).hexdigest()[:16]}.json"

@@ -264,7 +264,8 @@ class SimDaemon:
             if target.powered:
                 target.power_off()
                 machine.world.schedule(
-                    POWER_ON_DELAY_NS, lambda: None if target.powered or fence.keep_off else target.boot()
+                    fence.min_off_ns + POWER_ON_DELAY_NS,
+                    lambda: None if target.powered or fence.keep_off else target.boot(),
                 )
             self._schedule(STATUS_CHECK_NS, partial(self.send_events, FenceFinished(fence.node, fence.incarnation)))
 

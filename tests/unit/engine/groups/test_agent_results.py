@@ -20,7 +20,7 @@ from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.majority_scenario import with_fence_devices, with_ping_node
+from hbcore.sim.majority_scenario import DEVICE, with_fence_devices, with_ping_node
 from tests.support.engine.majority import database_config
 
 GROUP = "mysqld0"
@@ -147,6 +147,14 @@ def test_dead_service_whose_stop_fails_restarts_in_place(config: ClusterConfig) 
     assert c.operations == ["node1 stop db", "node1 start db"]
 
 
+def test_services_that_die_together_restart_in_place(config: ClusterConfig) -> None:
+    c = Cluster(config).boot()
+    c.first.agents[DB] = AgentBehavior(fails_to_stop_if_dead=True, status_ns=60 * MS)
+    c.first.kill_services()
+    c.run(3)
+    assert c.operations == ["node1 stop db", "node1 stop disk", "node1 start disk", "node1 start db"]
+
+
 def test_dead_service_whose_stop_times_out_does_not_restart_in_place(config: ClusterConfig) -> None:
     c = Cluster(replace(config, fencing=())).boot()
     c.first.agents[DB] = AgentBehavior(hanging=STOP)
@@ -204,14 +212,37 @@ def test_broken_agent_on_a_standby_causes_fencing_only_when_a_start_waits(config
     assert (c.fenced, c.hosts, c.problems(c.second)["group-blocked"]) == (0, ["node1"], "warning")
     c.run(3, "group-stop")
     assert c.fenced == 0
-    c.second.can_boot = False
     c.run(15, "group-start")
     assert (c.fenced, len(c.hosts)) == (1, 1)
 
 
-def test_agent_that_is_broken_everywhere_causes_no_fencing(config: ClusterConfig) -> None:
+def test_standby_with_a_broken_agent_fences_nobody_and_recovers_with_it(config: ClusterConfig) -> None:
+    c = Cluster(config).boot()
+    c.second.agents[DB] = AgentBehavior(failing=STATUS | STOP)
+    c.second.kill_daemon()
+    c.run(10)
+    c.world.network.heartbeats_cut |= {(DEVICE, 0, 1), (DEVICE, 1, 0)}
+    c.run(12)
+    c.world.network.heal()
+    c.second.agents.clear()
+    c.run(50)
+    assert (c.fenced, c.hosts, c.problems(c.second)) == (0, ["node1"], {})
+
+
+def test_timed_out_stop_after_a_failed_probe_is_remembered_by_the_next_daemon(config: ClusterConfig) -> None:
+    c = Cluster(replace(config, fencing=()))
+    c.second.kernel.services.add(DB)
+    c.second.agents[DB] = AgentBehavior(closes_first=True, failing=STATUS, hanging=STOP)
+    c.boot()
+    c.second.agents[DB].failing = frozenset()
+    c.second.kill_daemon()
+    c.run(6)
+    assert set(c.operations) == {"node2 stop db"}
+
+
+def test_agent_that_is_broken_on_most_nodes_causes_no_fencing(config: ClusterConfig) -> None:
     c = Cluster(config)
-    for machine in c.world.machines:
+    for machine in (c.first, c.second):
         machine.agents[DB] = AgentBehavior(failing=STATUS | STOP)
     c.boot(20)
     assert (c.fenced, c.problems(c.first)["group-blocked"]) == (0, "critical")
@@ -233,13 +264,22 @@ def test_service_that_detaches_slowly_is_starting_until_its_status_says_running(
     c.second.agents[DB] = AgentBehavior(fixed_status=OperationOutcome.STOPPED)
     c.run(2, "group-move", "node2")
     assert c.hosts == ["node2"] and "health-group" in c.problems(c.first)
+    c.second.kill_daemon()
+    c.run(1.5)
+    assert c.operations == []
     c.second.agents.clear()
     c.run(5)
     assert (c.operations, c.problems(c.first)) == ([], {})
 
 
 @pytest.mark.parametrize(
-    "status", [OperationOutcome.UNSUPPORTED, OperationOutcome.STOPPED_UNVERIFIED, OperationOutcome.UNCLEAR]
+    "status",
+    [
+        OperationOutcome.UNSUPPORTED,
+        OperationOutcome.STOPPED_UNVERIFIED,
+        OperationOutcome.UNCLEAR,
+        OperationOutcome.RUNNING_UNVERIFIED,
+    ],
 )
 def test_script_with_an_unusable_status_keeps_running_with_a_warning(
     config: ClusterConfig, status: OperationOutcome
@@ -293,8 +333,20 @@ def test_order_is_restored_at_the_end_of_maintenance(config: ClusterConfig) -> N
     assert c.operations == ["node1 stop db", "node1 start disk", "node1 start db"]
 
 
-def test_copy_started_since_the_last_probe_is_stopped_before_a_takeover(config: ClusterConfig) -> None:
-    c = Cluster(config).boot()
+def test_database_is_stopped_before_a_disk_whose_status_always_succeeds(config: ClusterConfig) -> None:
+    c = Cluster(config)
+    c.first.agents[DISK] = AgentBehavior(fixed_status=OperationOutcome.RUNNING_UNVERIFIED)
+    c.first.kernel.services.add(DB)
+    c.boot()
+    assert c.operations == ["node1 stop db", "node1 start disk", "node1 start db"]
+
+
+@pytest.mark.parametrize("status", [OperationOutcome.RUNNING, OperationOutcome.FAILED])
+def test_copy_started_since_the_last_probe_is_stopped_before_a_takeover(
+    config: ClusterConfig, status: OperationOutcome
+) -> None:
+    c = Cluster(with_policy(config, monitor_ns=0)).boot()
+    c.second.agents[DB] = AgentBehavior(fixed_status=status)
     c.second.kernel.services.add(DB)
     c.run(3, "group-move", "node2")
     assert c.operations[2:] == ["node2 stop db", "node2 start disk", "node2 start db"]
@@ -337,6 +389,15 @@ def test_copy_on_the_preferred_node_does_not_outrank_the_owner(config: ClusterCo
     assert (c.operations, c.hosts) == (["node1 stop db", "node1 stop disk"], ["node2"])
 
 
+def test_stray_copy_is_stopped_although_another_script_is_missing(config: ClusterConfig) -> None:
+    c = Cluster(config).boot()
+    c.second.agents[DISK] = AgentBehavior(fixed_status=OperationOutcome.NOT_READY)
+    c.second.kernel.services.add(DB)
+    restart_hbcored(c.second)
+    c.run(6)
+    assert c.operations == ["node2 stop db"] and "alarm-stray-copy" in c.problems(c.second)
+
+
 def test_stray_copy_is_stopped_within_a_minute_and_raises_an_alarm(config: ClusterConfig) -> None:
     c = Cluster(config).boot()
     c.second.kernel.services |= {DISK, DB}
@@ -368,3 +429,7 @@ def test_service_of_the_node_or_of_another_group_is_no_stray_copy(config: Cluste
     c.second.kill_daemon()
     c.run(65)
     assert (c.operations, c.problems(c.second)) == ([], {})
+    c.second.kernel.services.add(DB)
+    c.second.kill_daemon()
+    c.run(3)
+    assert c.operations == ["node2 stop db"]

@@ -15,16 +15,16 @@ RECORD = GroupRecord(GROUP, (ResourceRecord("db", RecordStage.STOPPING, has_said
 
 def test_record_is_private_and_lasts_until_it_is_erased(tmp_path: Path) -> None:
     directory = tmp_path / "records"
-    RecordStore(directory).write(RECORD)
+    RecordStore(tmp_path).write(RECORD)
     assert [stat.S_IMODE(path.stat().st_mode) for path in (directory, *directory.iterdir())] == [0o700, 0o600]
-    assert RecordStore(directory).load() == [RECORD]
-    RecordStore(directory).write(GroupRecord(GROUP, ()))
+    assert RecordStore(tmp_path).load() == [RECORD]
+    RecordStore(tmp_path).write(GroupRecord(GROUP, ()))
     assert list(directory.iterdir()) == []
 
 
 def test_damaged_record_and_that_of_an_earlier_boot_are_ignored(tmp_path: Path) -> None:
     RecordStore(tmp_path).write(RECORD)
-    (path,) = tmp_path.iterdir()
+    path = RecordStore(tmp_path).build_path(RECORD)
     text = path.read_text()
     for changed in (text[:-5], text.replace(BOOT_ID.read_text().strip(), "earlier")):
         path.write_text(changed)
@@ -32,9 +32,17 @@ def test_damaged_record_and_that_of_an_earlier_boot_are_ignored(tmp_path: Path) 
 
 
 def test_failed_write_is_reported_until_a_retry_succeeds(tmp_path: Path) -> None:
-    store = RecordStore(tmp_path / "runtime" / "records")
+    store = RecordStore(tmp_path / "runtime")
     store.write(RECORD)
     assert store.error and not store.is_written(GROUP.name)
     (tmp_path / "runtime").mkdir()
     store.retry_writes()
     assert (store.error, store.is_written(GROUP.name), store.load()) == ("", True, [RECORD])
+
+
+def test_record_of_a_removed_group_matters_unless_a_probe_would_find_its_service(tmp_path: Path) -> None:
+    store = RecordStore(tmp_path)
+    store.write(RECORD)
+    assert (store.find_orphan([GROUP.name]), store.find_orphan(["renamed"])) == (None, RECORD)
+    store.write(GroupRecord(GROUP, (ResourceRecord("db", RecordStage.STARTED, has_said_running=True),)))
+    assert store.find_orphan(["renamed"]) is None
