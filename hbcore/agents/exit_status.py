@@ -27,17 +27,17 @@ class AgentClass(StrEnum):
 # LSB 5.0, "Init Script Actions": 0 running, 1 and 2 dead with a pid or lock file left, 3 not running, 4 unknown.
 _LSB_DEAD = (1, 2)
 _LSB_NOT_RUNNING = 3
-# OCF resource agent API 1.1, "Exit status codes", for `monitor`: 0 running, 7 not running, 8 and 9 for promoted
-# resources, 190 and 191 degraded. A service that is not installed (5) cannot be running here. Any code that is not in
-# this table means that the resource has failed and may be partly running.
+# OCF resource agent API 1.1, "Exit status codes", for `monitor`: 0 running, 190 degraded, 7 not running. A service that
+# is not installed (5) cannot be running here. Any other code means that the resource has failed and may be partly
+# running. As in Pacemaker, that includes "promoted" (8 and 191), because the cluster has not promoted it.
 _OCF_MONITOR = {
     0: OperationOutcome.RUNNING,
-    8: OperationOutcome.RUNNING,
     190: OperationOutcome.RUNNING,
-    191: OperationOutcome.RUNNING,
     5: OperationOutcome.STOPPED,
     7: OperationOutcome.STOPPED,
 }
+# Invalid arguments, no permission, not installed, not configured ("Pacemaker Administration", "OCF Return Codes").
+_OCF_HARD_ERRORS = (2, 4, 5, 6)
 # org.freedesktop.systemd1.Unit, ActiveState. "activating" does not count as running: the unit may be in a restart loop.
 _UNIT_STATES = {
     "active": OperationOutcome.RUNNING,
@@ -85,6 +85,11 @@ def classify_status(kind: AgentClass, code: int, stdout: str, stderr: str = "") 
     if outcome is OperationOutcome.STOPPED_UNVERIFIED and _CLEARLY_STOPPED.search(stderr):
         return OperationOutcome.STOPPED
     return outcome
+
+
+def is_hard_error(kind: AgentClass, code: int) -> bool:
+    """True if the exit code says that a restart on the same node would not help."""
+    return kind is AgentClass.OCF and code in _OCF_HARD_ERRORS
 
 
 def classify_unit_state(active_state: str) -> OperationOutcome:

@@ -270,7 +270,8 @@ class ResourceRunner:
                     encode_tail(output_text),
                 )
             )
-        return OperationFinished(run.op, outcome, detail, duration_ns)
+        is_hard_error = script_result is not None and script_result.is_hard_error
+        return OperationFinished(run.op, outcome, detail, duration_ns, is_hard_error)
 
     def kill_orphans(self) -> int:
         """Kill the scripts left by the previous daemon and return their number. Call this before any operation.

@@ -55,6 +55,7 @@ class ScriptResult(Struct, frozen=True):
             start. Otherwise "".
         stdout: Only the standard output, if the operation is in STDOUT_OPERATIONS. Not masked: never show it.
         hung: The processes that survived SIGKILL, if any.
+        is_hard_error: See `exit_status.is_hard_error`.
     """
 
     outcome: OperationOutcome
@@ -64,6 +65,7 @@ class ScriptResult(Struct, frozen=True):
     reason: str = ""
     stdout: str = ""
     hung: HungOperation | None = None
+    is_hard_error: bool = False
 
 
 def build_environment(node: str, config_dir: Path, logs: Mapping[str, str | None]) -> dict[str, str]:
@@ -236,7 +238,12 @@ class ScriptRun:
         else:
             outcome = exit_status.classify_exit(exit_code)
         return ScriptResult(
-            outcome, exit_code, _measure_elapsed_ns(started_s), _combine_output(out, err), stdout=stdout
+            outcome,
+            exit_code,
+            _measure_elapsed_ns(started_s),
+            _combine_output(out, err),
+            stdout=stdout,
+            is_hard_error=exit_status.is_hard_error(self._kind, exit_code),
         )
 
     def _build_spawn_failure(self, error: OSError, started_s: float) -> ScriptResult:

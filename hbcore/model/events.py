@@ -155,12 +155,14 @@ class OperationFinished(Struct, frozen=True, tag="operation-finished"):
 
     Attributes:
         detail: The end of the agent's output, already truncated and sanitized.
+        is_hard_error: The agent says that a restart on this node would not help.
     """
 
     op: int
     outcome: OperationOutcome
     detail: str = ""
     duration_ns: int = 0
+    is_hard_error: bool = False
 
 
 class StatePersisted(Struct, frozen=True, tag="state-persisted"):

@@ -243,11 +243,12 @@ class GroupLifecycle:
         """The state of a frozen group according to its probes. STARTING means that only some resources run.
 
         A failed probe, or a script that may report "running" in any case, is evidence of an instance only where the
-        resource has run. Elsewhere, the probe after the maintenance deals with it.
+        resource has run. Elsewhere, the probe after the maintenance deals with it, and with a leftover notifier.
         """
         if not self.fully_probed:
             return GroupRunState.UNKNOWN
-        if self._has_only_shared_services or not any(entry.has_run for entry in self.resources):
+        evidence = [entry for entry in self.resources if not (self.is_stray and entry.resource.is_notifier)]
+        if self._has_only_shared_services or not any(entry.has_run for entry in evidence):
             return GroupRunState.STOPPED
         return GroupRunState.STARTED if len(self.running) == len(self.resources) else GroupRunState.STARTING
 
@@ -702,6 +703,8 @@ class GroupLifecycle:
         outcome = entry.interpret(now_ns, event.outcome)
         if self.phase is GroupPhase.RUNNING and entry.state is ResourcePhase.STARTED:
             self._apply_finding(now_ns, entry, entry.evaluate_monitor(now_ns, outcome))
+            if event.is_hard_error and self.needs_recovery:
+                self.failed = True
         elif self.phase is GroupPhase.IDLE:
             self._apply_finding(now_ns, entry, entry.evaluate_standby_probe(now_ns, outcome))
         elif self.phase is GroupPhase.STARTING and entry.state is ResourcePhase.STOPPED:

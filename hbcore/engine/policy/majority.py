@@ -217,10 +217,14 @@ def _live_active_nodes(state: EngineState, group: Group, now_ns: int) -> list[st
         return []
     reports = _live_reports(state, group, now_ns)
     active = [node for node in state.active_nodes(group, now_ns) if node in reports]
-    return sorted(
-        active,
-        key=lambda node: (reports[node].vote != state.encode_vote(node), reports[node].stray, -reports[node].epoch),
-    )
+
+    def rank_claim(node: str) -> tuple[bool, bool, bool, int]:
+        report = reports[node]
+        # An incomplete stray copy yields to a complete one. If it were elected too, both would stop.
+        is_incomplete_stray = report.stray and report.state is not GroupRunState.STARTED
+        return is_incomplete_stray, report.vote != state.encode_vote(node), report.stray, -report.epoch
+
+    return sorted(active, key=rank_claim)
 
 
 def _is_candidate(state: EngineState, group: Group, node: str, now_ns: int) -> bool:

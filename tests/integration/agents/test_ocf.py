@@ -98,18 +98,20 @@ async def test_agent_gets_parameters_in_environment_and_action_as_only_argument(
         (5, OperationOutcome.STOPPED),
         (6, OperationOutcome.FAILED),
         (7, OperationOutcome.STOPPED),
-        (8, OperationOutcome.RUNNING),
+        (8, OperationOutcome.FAILED),
         (9, OperationOutcome.FAILED),
         (126, OperationOutcome.UNKNOWN),
         (190, OperationOutcome.RUNNING),
-        (191, OperationOutcome.RUNNING),
+        (191, OperationOutcome.FAILED),
     ],
 )
 async def test_monitor_outcome_depends_only_on_exit_code(
     site: AgentSandbox, code: int, outcome: OperationOutcome
 ) -> None:
     site.agent("tells", ECHO_AGENT + "echo running OK\n")
-    assert (await site.runner().run(1, echo_resource(f"exit={code}"), "status", TIMEOUT_NS)).outcome is outcome
+    result = await site.runner().run(1, echo_resource(f"exit={code}"), "status", TIMEOUT_NS)
+    assert result.outcome is outcome
+    assert result.is_hard_error == (code in (2, 4, 5, 6))
 
 
 @pytest.mark.parametrize(
