@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
 .PHONY: help venv lint quick test test-system test-all test-newest unit integration sim tui cluster repo stories soak chaos bench kernel61 \
-	debian13 golden snapshots translations docs pictures demo lock deb rpm installed clean
+	debian13 differential golden snapshots translations docs pictures demo lock deb rpm installed clean
 
 unexport PYTHONDONTWRITEBYTECODE # otherwise every daemon that a test starts compiles its modules again
 
@@ -83,6 +83,10 @@ soak: ## run the soak tests and the simulator's long run (hours; resumes; ARGS="
 chaos: ## inject random faults into two real clusters and check a shared write ledger (root; 2 h; resumes; ARGS="--minutes 10")
 	@scripts/setup test
 	@$(BIN)/python -m tests.tools.chaos $(ARGS)
+
+differential: ## compare the engine with Pacemaker's scheduler in 2,000 generated cases (10 min; ARGS="SEED --shrink")
+	@scripts/setup test-system
+	@$(BIN)/python -m tests.tools.differential $(ARGS)
 
 bench: ## compare with keepalived and Pacemaker, and regenerate docs/internals/measurements.md (root, on an idle machine; 12 min; resumes)
 	@scripts/setup bench

@@ -317,7 +317,7 @@ class SimMachine:
         self._daemon_starting = False
         self.pulse.daemon_seen_ns = self.now
         self.pulse.core.on_daemon_changed(self.now)
-        self.daemon = SimDaemon(self, self.pulse, resumed=resumed)
+        self.daemon = self.world.create_daemon(self, self.pulse, resumed=resumed)
         self.world.checker.on_daemon_started(self)
         self._take_over_from_predecessor()
         self.deliver_messages()
@@ -406,7 +406,7 @@ class SimMachine:
         self._restart_throttle, self._daemon_died_ns, self._generation = RestartThrottle(), 0, core.incarnation_key[1]
         self.pulse = SimPulse(self, nonce=core.nonce, generation=self._generation)
         self.pulse.core = core
-        self.daemon = SimDaemon(self, self.pulse, resumed=True)
+        self.daemon = self.world.create_daemon(self, self.pulse, resumed=True)
         self.daemon.engine = engine
         self.pause()
         self.resume()

@@ -101,6 +101,7 @@ class SimWorld:
             for index, (node_config, drift, offset) in enumerate(per_node)
         ]
         self.fence_devices_fail = False
+        self.create_daemon: Callable[..., SimDaemon] = SimDaemon  # a subclass can supply other resource agents
         self.log: list[SimLogEntry] = []
         # By resource name, the key in `SimKernel.services` of a service that is the same in any group that has it.
         self.shared_services: dict[str, tuple[str, str]] = {}

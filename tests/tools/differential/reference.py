@@ -1,0 +1,300 @@
+"""Pacemaker's scheduler with the differences that docs/reference/pacemaker-differences.md permits.
+
+No rule excuses a case, or knows what hbcored did. Each one changes the scheduler's input, or removes certain actions
+from a transition, so the result is still one exact list of actions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from enum import StrEnum
+
+from msgspec.structs import replace
+
+from hbcore.model.config import OnFail
+from tests.tools.differential.cases import (
+    ADDRESS,
+    NOTIFIER,
+    SAYS_STOPPED,
+    SERVICES,
+    UNOBSERVABLE,
+    Case,
+    Operation,
+    Result,
+)
+from tests.tools.differential.scheduler import STOPPED, Call, Cib, History, SimulatedPacemaker
+from tests.tools.differential.subject import Action
+
+# The codes after which Pacemaker does not retry on the same node ("Pacemaker Administration", "OCF Return Codes").
+HARD_ERRORS = (Result.ERR_ARGS, Result.ERR_UNIMPLEMENTED, Result.ERR_PERM, Result.ERR_INSTALLED, Result.ERR_CONFIGURED)
+PROMOTED = (Result.RUNNING_PROMOTED, Result.FAILED_PROMOTED, Result.DEGRADED_PROMOTED)
+
+
+class Rule(StrEnum):
+    """A permitted difference. Each value is the first cell of its row in the documentation."""
+
+    OWNER_SURVIVES = "The owner survives a stray copy"
+    STANDBYS_PROBED = "Standbys are probed"
+    ADDRESSES_STAY = "Addresses stay up during recovery"
+    MISSING_ADDRESS = "A missing address or notifier restarts nothing"
+    NOTIFIERS = "Notifiers never block"
+    UNOBSERVABLE = "A hung share or missing script causes no recovery"
+    TIMEOUT_REPEATED = "A monitor that times out is repeated once"
+    MAINTENANCE = "Maintenance outlasts a hanging probe"
+    START_VERIFIED = "A start must result in a running service"
+    FAILED_PROBE = "A failed probe bans no node"
+    IGNORED = "`on_fail: ignore` has no exceptions"
+    NOTHING_FATAL = "No error is fatal on all nodes"
+    FAILURES_EXPIRE = "Failures expire"
+    STOPS_RETRIED = "Stops are retried"
+    BLOCKED = "A blocked group starts nowhere"
+    DEAD_SERVICE = "A dead service restarts despite a failed stop"
+    NON_EXCLUSIVE = "Non-exclusive groups are tolerant"
+    INDISPENSABLE = "An indispensable node is not fenced"
+    UNFENCED = "A majority needs proof that a lost owner is off"
+    HARMLESS_NODE = "A harmless node is not fenced"
+
+
+class Reference(SimulatedPacemaker):
+    """The behavior that is expected of hbcored.
+
+    Attributes:
+        applied: The rules whose conditions were met.
+    """
+
+    def __init__(self, case: Case, rules: Collection[Rule] = tuple(Rule)) -> None:
+        super().__init__(case)
+        self.applied: set[Rule] = set()
+        self._rules = rules
+        self._owner: str | None = None
+        self._failed_nodes: list[str] = []  # in the order of their latest failures
+        self._seen_running: set[tuple[str, str]] = set()
+        self._unverified: set[tuple[str, str]] = set()  # started, and not monitored yet
+        self._in_maintenance = False
+        if not case.exclusive and self._apply_rule(Rule.NON_EXCLUSIVE):
+            self.cib.fencing = False
+
+    def _apply_rule(self, rule: Rule) -> bool:
+        """Count a use of the rule, and return whether it is enabled."""
+        if rule in self._rules:
+            self.applied.add(rule)
+        return rule in self._rules
+
+    # -- Results of operations -----------------------------------------------------------------------------------------
+
+    def execute(self, action: Action) -> bool:
+        return super().execute(action) and not self.cib.history.get((action.node, action.resource), _NEW).banned
+
+    def run_action(self, action: Action) -> Result:
+        key = (action.node, action.resource)
+        result = super().run_action(action)
+        if action.operation is Operation.START:
+            self._owner = action.node
+            self._unverified.add(key)
+        if action.resource == NOTIFIER and result and self._apply_rule(Rule.NOTIFIERS):
+            return Result.SUCCESS
+        if action.operation is Operation.START:
+            return result
+        if result and self._tolerates_failed_stop(action, result):
+            return Result.SUCCESS
+        if result and self._apply_rule(Rule.STOPS_RETRIED):
+            return super().run_action(action)  # a generated fault ends after one call, or never
+        return result
+
+    def _tolerates_failed_stop(self, stop: Action, result: Result) -> bool:
+        key = (stop.node, stop.resource)
+        says_stopped = self.machines.status[key] in SAYS_STOPPED
+        if not self.case.exclusive:
+            if not (says_stopped or key not in self._seen_running) or not self._apply_rule(Rule.NON_EXCLUSIVE):
+                return False
+            if not says_stopped:
+                self.record_call(*key, Call(Operation.START, Result.ERR_GENERIC))  # bans the node
+            return True
+        was_dead = says_stopped and self.cib.history[key].calls[-1].result in SAYS_STOPPED
+        restarts_here = replace(stop, operation=Operation.START) in self.plan()
+        return was_dead and restarts_here and result is not Result.TIMEOUT and self._apply_rule(Rule.DEAD_SERVICE)
+
+    def monitor(self, node: str, resource: str) -> None:
+        super().monitor(node, resource)
+        self._unverified.discard((node, resource))
+
+    def record_call(self, node: str, resource: str, call: Call) -> None:
+        is_back = call.interval_ms and self.machines.status[node, resource].is_running
+        if call.result is Result.TIMEOUT and is_back and self._apply_rule(Rule.TIMEOUT_REPEATED):
+            return
+        if call.result in UNOBSERVABLE and self._apply_rule(Rule.UNOBSERVABLE):
+            return
+        if call.interval_ms and resource == NOTIFIER and self._apply_rule(Rule.NOTIFIERS):
+            return
+        if call.interval_ms and resource == ADDRESS and self._apply_rule(Rule.MISSING_ADDRESS):
+            call = STOPPED
+        is_ignored = call.interval_ms and self.case.on_fail is OnFail.IGNORE
+        if is_ignored and call.result in PROMOTED and self._apply_rule(Rule.IGNORED):
+            return
+        never_ran = call.interval_ms and (node, resource) in self._unverified and not is_ignored
+        if never_ran and self._apply_rule(Rule.START_VERIFIED):
+            call = Call(Operation.START, Result.ERR_GENERIC)
+        if call.is_probe and call.result in HARD_ERRORS and self._apply_rule(Rule.FAILED_PROBE):
+            is_absent = call.result is Result.ERR_INSTALLED
+            call = replace(call, result=Result.NOT_RUNNING if is_absent else Result.ERR_GENERIC)
+        if call.result is Result.ERR_CONFIGURED and self._apply_rule(Rule.NOTHING_FATAL):
+            call = replace(call, result=Result.ERR_PERM)  # a hard error, which bans only this node
+        if call.result and not call.is_probe:
+            self._failed_nodes = [other for other in self._failed_nodes if other != node] + [node]
+        super().record_call(node, resource, call)
+        history = self.cib.history[node, resource]
+        if history.is_started or call.operation is Operation.START:
+            self._seen_running.add((node, resource))
+        elif history.is_stopped:
+            self._seen_running.discard((node, resource))
+
+    def power_off(self, node: str) -> None:
+        super().power_off(node)
+        if node not in self._find_active_nodes() and self._apply_rule(Rule.HARMLESS_NODE):
+            self.forget_node(node)
+
+    # -- The passage of time -------------------------------------------------------------------------------------------
+
+    def end_maintenance(self) -> None:
+        super().end_maintenance()
+        self._in_maintenance = Result.TIMEOUT in self.machines.status.values() and self._apply_rule(Rule.MAINTENANCE)
+
+    def settle(self) -> None:
+        if self._in_maintenance:
+            return
+        super().settle()
+        while self._expire_oldest_failure():
+            super().settle()
+        if self._probe_standbys():
+            super().settle()
+
+    def _probe_standbys(self) -> bool:
+        """Report the copies that have appeared on standbys, and return whether there are any."""
+        strays = [
+            (node, resource)
+            for (node, resource), history in self.cib.history.items()
+            if history.is_stopped and resource in SERVICES and self.machines.status[node, resource].is_running
+        ]
+        if not (strays and self.case.exclusive and self._apply_rule(Rule.STANDBYS_PROBED)):
+            return False
+        for node, resource in strays:
+            self.probe(node, resource)
+        return True
+
+    def _expire_oldest_failure(self) -> bool:
+        """Lift the oldest ban of a node on which nothing runs, and return whether there was one."""
+        idle = [node for node in self._failed_nodes if node not in self._find_active_nodes()]
+        if not (idle and self._apply_rule(Rule.FAILURES_EXPIRE)):
+            return False
+        self._failed_nodes.remove(idle[0])
+        for key, history in self.cib.history.items():
+            if key[0] == idle[0]:
+                self.cib.history[key] = _lift_ban(replace(history, calls=(STOPPED,)), self.cib)
+        return True
+
+    # -- Transitions ---------------------------------------------------------------------------------------------------
+
+    def plan(self) -> list[Action]:
+        cib = self.cib
+        case = self.case
+        if cib.lost and case.exclusive and not case.fencing and case.node_count > 2 and self._apply_rule(Rule.UNFENCED):
+            return []
+        for node in () if cib.fencing else cib.lost:
+            self.forget_node(node)
+        owner = self._choose_owner()
+        has_strays = bool(self._find_active_nodes() - {owner}) and self._apply_rule(Rule.OWNER_SURVIVES)
+        if has_strays:
+            cib = replace(cib, preferred=owner)
+        if any(self._spares(action.node, cib) for action in cib.schedule() if action.operation is Operation.FENCE):
+            cib = replace(cib, fencing=False)
+        cib = self._prepare_retry(cib, owner)
+        actions = cib.schedule()
+        if has_strays:
+            stopped = {key: one.add(STOPPED) for key, one in cib.history.items() if key[0] != owner}
+            cib = replace(cib, history=cib.history | stopped)
+            actions = _keep_running(actions, [stop for stop in _find_extra_stops(actions, cib) if stop.node == owner])
+            stray_addresses = [Action(Operation.STOP, node, ADDRESS) for node in cib.online - {owner}]
+            actions.sort(key=lambda action: action not in stray_addresses)
+        missing = [name for name in (ADDRESS, NOTIFIER) if cib.history.get((owner, name), _NEW).is_stopped]
+        if set(missing) & set(cib.resources) and _find_restarts(actions) and self._apply_rule(Rule.MISSING_ADDRESS):
+            cib = replace(cib, resources=tuple(name for name in cib.resources if name not in missing))
+            actions = _keep_running(actions, set(_find_restarts(actions)) & set(_find_extra_stops(actions, cib)))
+        blocked = {node for (node, _), history in self.cib.history.items() if history.has_failed_stop}
+        stops = _find_restarts(actions) + [action for action in actions if action.node in blocked]
+        addresses = [stop for stop in stops if stop.resource == ADDRESS]
+        if addresses and self._apply_rule(Rule.ADDRESSES_STAY):
+            actions = _keep_running(actions, addresses)
+        starts = [action for action in actions if action.operation is Operation.START]
+        if blocked and starts and not cib.fencing and self._apply_rule(Rule.BLOCKED):
+            actions = [action for action in actions if action not in starts]
+        return actions
+
+    def _find_active_nodes(self) -> set[str]:
+        return {node for (node, _), history in self.cib.history.items() if not history.is_stopped}
+
+    def _choose_owner(self) -> str:
+        """Return the node that last ran the group; at boot, the first with a complete copy, or else with any."""
+        if self._owner is None:
+            found = [node for (node, _), history in self.cib.history.items() if history.is_started]
+            complete = [node for node in found if found.count(node) == len(self.resources)]
+            self._owner = min(complete or found or self.case.nodes)
+        return self._owner
+
+    def _prepare_retry(self, cib: Cib, owner: str) -> Cib:
+        """If every node is banned, restart a failed service in place, or stop a group that did not start."""
+        is_blocked = any(history.has_failed_stop for history in cib.history.values())
+        if is_blocked or cib.stopped or not self._failed_nodes or _ends_running(cib):
+            return cib
+        if not self._apply_rule(Rule.FAILURES_EXPIRE):
+            return cib
+        local = {key: history for key, history in cib.history.items() if key[0] == owner}
+        has_failed_start = any(history.banned for history in local.values())
+        if has_failed_start or owner not in self._find_active_nodes() or owner not in cib.online - cib.standby:
+            return replace(cib, stopped=True)
+        cib.history |= {key: _lift_ban(history, cib) for key, history in local.items()}
+        return cib
+
+    def _spares(self, node: str, cib: Cib) -> bool:
+        """True if the node must not be fenced, although the scheduler asks for that."""
+        others = cib.online - {node}
+        is_needed = not others - cib.standby or len(others) < self.case.node_count - 1
+        if is_needed:
+            return self._apply_rule(Rule.INDISPENSABLE)
+        failed = {key for key, history in cib.history.items() if key[0] == node and history.has_failed_stop}
+        is_harmless = cib.stopped or bool(failed and not failed & self._seen_running and self.find_owner())
+        return is_harmless and self._apply_rule(Rule.HARMLESS_NODE)
+
+
+_NEW = History((STOPPED,))
+
+
+def _lift_ban(history: History, cib: Cib) -> History:
+    """Return the history with only soft errors, and a fail count just below the threshold at most."""
+    calls = [replace(call, result=Result.ERR_GENERIC) if call.result in HARD_ERRORS else call for call in history.calls]
+    return History(tuple(calls), min(history.monitor_failures, cib.migration_threshold - 1))
+
+
+def _ends_running(cib: Cib) -> bool:
+    """True if the group's last resource runs after the next transition."""
+    last = cib.resources[-1]
+    operations = [action.operation for action in cib.schedule() if action.resource == last]
+    if operations:
+        return Operation.START in operations
+    return any(not history.is_stopped for (_, resource), history in cib.history.items() if resource == last)
+
+
+def _find_restarts(actions: list[Action]) -> list[Action]:
+    """Return the stops that a start on the same node follows."""
+    stops = [action for action in actions if action.operation is Operation.STOP]
+    return [stop for stop in stops if replace(stop, operation=Operation.START) in actions]
+
+
+def _find_extra_stops(actions: list[Action], cib: Cib) -> list[Action]:
+    """Return the stops that would not be scheduled for `cib`."""
+    needed = cib.schedule()
+    return [action for action in actions if action.operation is Operation.STOP and action not in needed]
+
+
+def _keep_running(actions: list[Action], stops: Collection[Action]) -> list[Action]:
+    """Remove these stops, and the starts that undo them."""
+    return [action for action in actions if replace(action, operation=Operation.STOP) not in stops]
