@@ -83,6 +83,8 @@ class Reference(SimulatedPacemaker):
     # -- Results of operations -----------------------------------------------------------------------------------------
 
     def execute(self, action: Action) -> bool:
+        if action.operation is Operation.START and self._probe_before_takeover(action.node):
+            return False
         return super().execute(action) and not self.cib.history.get((action.node, action.resource), _NEW).banned
 
     def run_action(self, action: Action) -> Result:
@@ -178,6 +180,19 @@ class Reference(SimulatedPacemaker):
         if not (strays and self.case.exclusive and self._apply_rule(Rule.STANDBYS_PROBED)):
             return False
         for node, resource in strays:
+            self.probe(node, resource)
+        return True
+
+    def _probe_before_takeover(self, node: str) -> bool:
+        """Report the services that have a predecessor and are not stopped on an idle node. True if there are any."""
+        if not self.case.exclusive or node in self._find_active_nodes():
+            return False
+        services = [resource for resource in self.resources if resource in SERVICES]
+        found = [resource for resource in services[1:] if self.machines.status[node, resource] not in SAYS_STOPPED]
+        if not (found and self._apply_rule(Rule.STANDBYS_PROBED)):
+            return False
+        self._owner = node
+        for resource in found:
             self.probe(node, resource)
         return True
 
