@@ -71,7 +71,7 @@ GROUPS = (  # every value of every enumeration, and every flag
     GroupReport(1, OwnershipState.NONE, 11, 21, False, GroupRunState.STOPPED, False, Connectivity.NONE),
     GroupReport(2, OwnershipState.CLAIMS, 12, 22, False, GroupRunState.STARTING, True, Connectivity.OK, 1),
     GroupReport(
-        3, OwnershipState.HOLDS, 2**40, 23, False, GroupRunState.STARTED, True, Connectivity.FAILED, 2, True, True
+        3, OwnershipState.HOLDS, 2**38, 23, False, GroupRunState.STARTED, True, Connectivity.FAILED, 2, True, True
     ),
     GroupReport(4, OwnershipState.RELEASED, 14, 24, False, GroupRunState.STOPPING, False, Connectivity.SUSPENDED),
     GroupReport(5, OwnershipState.NONE, 15, 25, True, GroupRunState.FAILED),
