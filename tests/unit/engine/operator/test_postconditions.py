@@ -12,6 +12,7 @@ from hbcore.model.commands import PREVIEW_ONLY, Command, CommandVerb
 from hbcore.model.config import SECOND, FenceDevice
 from hbcore.model.events import Actor, CommandReceived, FenceFinished, Tick
 from hbcore.model.heartbeat import GroupRunState
+from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.majority_scenario import with_fence_devices
 from tests.support.engine.majority import MajoritySim, database_config
@@ -63,13 +64,12 @@ def test_command_is_pending_until_the_peer_has_received_it() -> None:
 
 
 @pytest.mark.parametrize("asked", [0, 1], ids=["on the node", "on its peer"])
-def test_standby_right_after_a_reload_waits_until_the_node_has_stopped_its_groups(
-    asked: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_standby_right_after_a_reload_waits_until_the_node_has_stopped_its_groups(asked: int) -> None:
     """The new daemon is still probing, so the plan may not know that the groups run there."""
-    monkeypatch.setattr("hbcore.sim.cluster.daemon.STATUS_CHECK_NS", SECOND)
     sim = two_groups(preferred=A)
     owner = sim.world.machines[0]
+    for definition in owner.config.groups:
+        owner.agents |= {(definition.name, item.name): AgentBehavior(status_ns=SECOND) for item in definition.resources}
     assert owner.engine is not None and owner.hot_restart(owner.engine.state.config) == ""
     sim.run(0.6)
     assert {group.phase for group in owner.engine.state.groups.values()} == {GroupPhase.PROBING}

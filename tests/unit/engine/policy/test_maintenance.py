@@ -269,10 +269,9 @@ def test_exit_waits_for_a_failing_check_to_rise_but_no_longer(nodes: int, witnes
 
 @every_topology
 def test_stopped_service_is_started_although_its_status_always_succeeds(nodes: int, witnesses: int) -> None:
-    sim = database_in_maintenance(nodes, witnesses)
-    sim.node(1).agents[DB] = AgentBehavior(fixed_status=OperationOutcome.RUNNING_UNVERIFIED)
-    sim.node(1).kill_daemon()  # it has seen the earlier script report "stopped"
-    sim.run(1)
+    agents = {DB: AgentBehavior(fixed_status=OperationOutcome.RUNNING_UNVERIFIED)}
+    sim = MajoritySim(database_config(nodes, witnesses=witnesses), lambda sim: sim.node(1).agents.update(agents))
+    complete(sim, "maintenance-on")
     sim.node(1).kernel.services.discard(DB)
     complete(sim, "maintenance-off")
     assert nodes_running(sim) == ["node1"]
