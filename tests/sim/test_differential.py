@@ -59,6 +59,7 @@ REGRESSIONS = {
     "hard-error": Case(events=(change("db", Result.ERR_INSTALLED),)),
     "promoted": Case(events=(change("db", Result.RUNNING_PROMOTED),)),
     "complete-copy-is-elected": Case(node_count=3, initial=(State(0, "fs"), State(1, "fs"), State(1, "db"))),
+    "failed-probe-on-standby": Case(events=(Event(EventKind.CHANGE, (State(1, "fs", Result.ERR_GENERIC),)), STANDBY)),
     "leftover-notifier": Case(
         ("db", "mail"),
         faults=(fail_stop("mail", times=1),),

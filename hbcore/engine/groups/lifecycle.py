@@ -318,12 +318,14 @@ class GroupLifecycle:
         """Probe each stopped service of an exclusive group once more, if a predecessor must start first.
 
         The last probe may be a minute old. If a database has been started since, its disk must not be mounted over it.
+        A service whose last probe did not say "stopped" is probed too, because a failed probe requires a stop.
         """
         missing = [entry for entry in self.resources if entry.resource.is_service and not entry.is_started]
         for position, entry in enumerate(missing):
             entry.next_monitor_ns = 0
             can_be_probed = entry.resource.policy.has_status and not entry.is_used_by_other_group
-            if self.exclusive and position > 0 and can_be_probed and entry.state is ResourcePhase.STOPPED:
+            needs_probe = position > 0 or entry.finding is MonitorFinding.NOT_STOPPED
+            if self.exclusive and needs_probe and can_be_probed and entry.state is ResourcePhase.STOPPED:
                 entry.next_monitor_ns = now_ns
 
     @property

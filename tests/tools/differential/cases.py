@@ -151,11 +151,14 @@ def draw_case(seed: int) -> Case:
 def _remove_second_copies(case: Case) -> Case:
     """Adapt a case to a non-exclusive group.
 
-    Its copies may overlap, for which Pacemaker has no equivalent. Its address is leased, so none is left at boot.
+    Its copies may overlap, for which Pacemaker has no equivalent. What runs at boot has no lease, so the address is
+    removed, and with three nodes the services are stopped before there is a quorum.
     """
+    leased = case.resources if case.node_count > 2 else (ADDRESS,)
+    local = [state for state in case.initial if state.node == 0]
     return replace(
         case,
-        initial=tuple(state for state in case.initial if state.node == 0 and state.resource != ADDRESS),
+        initial=tuple(state for state in local if not (state.status.is_running and state.resource in leased)),
         events=tuple(event for event in case.events if not any(state.node for state in event.states)),
     )
 

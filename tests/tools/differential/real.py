@@ -159,7 +159,7 @@ class RealHbcored(RealSubject):
         names = [f"test:{resource}" for resource in self.resources]
         policy = {"monitor": 1, "settle": 1, "restarts": case.restarts, "on_fail": case.on_fail}
         policy |= dict.fromkeys(("start", "stop", "status"), TIMEOUT_S)
-        group = {"exclusive": case.exclusive, "failback": "manual", "resources": dict.fromkeys(names, policy)}
+        group = {"exclusive": case.exclusive, "failback": "manual", "resources": dict.fromkeys(self.resources, policy)}
         settings = {
             "schema": 1,
             "profile": "vm",

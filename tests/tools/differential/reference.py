@@ -184,11 +184,11 @@ class Reference(SimulatedPacemaker):
         return True
 
     def _probe_before_takeover(self, node: str) -> bool:
-        """Report the services that have a predecessor and are not stopped on an idle node. True if there are any."""
+        """Report the services that are not stopped on an idle node. True if there are any."""
         if not self.case.exclusive or node in self._find_active_nodes():
             return False
         services = [resource for resource in self.resources if resource in SERVICES]
-        found = [resource for resource in services[1:] if self.machines.status[node, resource] not in SAYS_STOPPED]
+        found = [resource for resource in services if self.machines.status[node, resource] not in SAYS_STOPPED]
         if not (found and self._apply_rule(Rule.STANDBYS_PROBED)):
             return False
         self._owner = node
