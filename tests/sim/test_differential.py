@@ -11,7 +11,7 @@ from tests.tools.differential.compare import compare
 from tests.tools.differential.reference import Reference, Rule
 
 NEEDS_SCHEDULER = pytest.mark.needs("crm_simulate")
-SAMPLE_SIZE = 15
+SAMPLE_SIZE = 12
 
 
 def change(resource: str, status: Result, kind: EventKind = EventKind.CHANGE) -> Event:

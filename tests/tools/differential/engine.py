@@ -184,7 +184,7 @@ class _Daemon(SimDaemon):
             self._schedule(duration_ns, partial(self._machines.record, action))
         finished = OperationFinished(run.op, outcome, "", duration_ns, is_hard_error(AgentClass.OCF, action.result))
         self._schedule(duration_ns, partial(self.send_events, finished))
-        if outcome is OperationOutcome.NOT_READY:  # as the real daemon does
+        if outcome is OperationOutcome.NOT_READY:  # the engine awaits a new inspection, for which hbcored polls
             self._schedule(duration_ns, self.inspect_host)
 
     def _run_agent(self, run: RunOperation) -> Action:

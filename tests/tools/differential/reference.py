@@ -71,6 +71,7 @@ class Reference(SimulatedPacemaker):
         self._seen_running: set[tuple[str, str]] = set()
         self._unverified: set[tuple[str, str]] = set()  # started, and not monitored yet
         self._in_maintenance = False
+        self._has_served = False  # the group has run completely since it was last probed
         if not case.exclusive and self._apply_rule(Rule.NON_EXCLUSIVE):
             self.cib.fencing = False
 
@@ -83,9 +84,12 @@ class Reference(SimulatedPacemaker):
     # -- Results of operations -----------------------------------------------------------------------------------------
 
     def execute(self, action: Action) -> bool:
+        """Execute an action. Fencing or a ban ends the transition too, because other rules may then apply."""
         if action.operation is Operation.START and self._probe_before_takeover(action.node):
             return False
-        return super().execute(action) and not self.cib.history.get((action.node, action.resource), _NEW).banned
+        if not super().execute(action) or action.operation is Operation.FENCE:
+            return False
+        return not self.cib.history[action.node, action.resource].banned
 
     def run_action(self, action: Action) -> Result:
         key = (action.node, action.resource)
@@ -169,6 +173,11 @@ class Reference(SimulatedPacemaker):
             super().settle()
         if self._probe_standbys():
             super().settle()
+        self._has_served = self.find_owner() is not None
+
+    def reconfigure(self) -> None:
+        super().reconfigure()
+        self._has_served = False
 
     def _probe_standbys(self) -> bool:
         """Report the copies that have appeared on standbys, and return whether there are any."""
@@ -217,31 +226,47 @@ class Reference(SimulatedPacemaker):
         for node in () if cib.fencing else cib.lost:
             self.forget_node(node)
         owner = self._choose_owner()
-        has_strays = bool(self._find_active_nodes() - {owner}) and self._apply_rule(Rule.OWNER_SURVIVES)
-        if has_strays:
-            cib = replace(cib, preferred=owner)
-        if any(self._spares(action.node, cib) for action in cib.schedule() if action.operation is Operation.FENCE):
+        active = self._find_active_nodes()
+        blocked = {node for (node, _), history in cib.history.items() if history.has_failed_stop}
+        has_strays = bool(active - {owner}) and self._apply_rule(Rule.OWNER_SURVIVES)
+        if has_strays and (stops := self._plan_stray_stops((active & cib.online) - blocked, owner)):
+            return stops
+        fences = [action for action in cib.schedule() if action.operation is Operation.FENCE]
+        if due := [fence for fence in fences if not self._spares(fence.node, cib)]:
+            return due
+        if fences:
             cib = replace(cib, fencing=False)
+        if not (blocked and self._apply_rule(Rule.BLOCKED)):
+            return self._plan_recovery(cib, owner)
+        if owner in blocked or not (cib.stopped or all(map(self._has_only_failed_probes, blocked))):
+            return []
+        if not (self._has_served and owner in active):
+            return []
+        cib = replace(_isolate(cib, owner), standby=cib.standby | blocked)
+        return [action for action in self._plan_recovery(cib, owner) if action.node == owner]
+
+    def _plan_stray_stops(self, nodes: set[str], owner: str) -> list[Action]:
+        """Stop the group on each of these nodes as if it were alone, except on an owner where something has run."""
+        stops = []
+        for node in sorted(nodes):
+            if node != owner or self._has_only_failed_probes(node):
+                stops += replace(_isolate(self.cib, node), stopped=True, fencing=False).schedule()
+        return sorted(stops, key=lambda stop: stop.resource != ADDRESS)
+
+    def _has_only_failed_probes(self, node: str) -> bool:
+        return all(other != node for other, _ in self._seen_running)
+
+    def _plan_recovery(self, cib: Cib, owner: str) -> list[Action]:
+        """Return the scheduler's transition, without the restarts that concern only addresses and notifiers."""
         cib = self._prepare_retry(cib, owner)
         actions = cib.schedule()
-        if has_strays:
-            stopped = {key: one.add(STOPPED) for key, one in cib.history.items() if key[0] != owner}
-            cib = replace(cib, history=cib.history | stopped)
-            actions = _keep_running(actions, [stop for stop in _find_extra_stops(actions, cib) if stop.node == owner])
-            stray_addresses = [Action(Operation.STOP, node, ADDRESS) for node in cib.online - {owner}]
-            actions.sort(key=lambda action: action not in stray_addresses)
         missing = [name for name in (ADDRESS, NOTIFIER) if cib.history.get((owner, name), _NEW).is_stopped]
         if set(missing) & set(cib.resources) and _find_restarts(actions) and self._apply_rule(Rule.MISSING_ADDRESS):
             cib = replace(cib, resources=tuple(name for name in cib.resources if name not in missing))
             actions = _keep_running(actions, set(_find_restarts(actions)) & set(_find_extra_stops(actions, cib)))
-        blocked = {node for (node, _), history in self.cib.history.items() if history.has_failed_stop}
-        stops = _find_restarts(actions) + [action for action in actions if action.node in blocked]
-        addresses = [stop for stop in stops if stop.resource == ADDRESS]
+        addresses = [stop for stop in _find_restarts(actions) if stop.resource == ADDRESS]
         if addresses and self._apply_rule(Rule.ADDRESSES_STAY):
             actions = _keep_running(actions, addresses)
-        starts = [action for action in actions if action.operation is Operation.START]
-        if blocked and starts and not cib.fencing and self._apply_rule(Rule.BLOCKED):
-            actions = [action for action in actions if action not in starts]
         return actions
 
     def _find_active_nodes(self) -> set[str]:
@@ -275,12 +300,17 @@ class Reference(SimulatedPacemaker):
         is_needed = not others - cib.standby or len(others) < self.case.node_count - 1
         if is_needed:
             return self._apply_rule(Rule.INDISPENSABLE)
-        failed = {key for key, history in cib.history.items() if key[0] == node and history.has_failed_stop}
-        is_harmless = cib.stopped or bool(failed and not failed & self._seen_running and self.find_owner())
+        is_running = self.find_owner() or (self._has_served and self._owner in self._find_active_nodes() & cib.online)
+        is_harmless = cib.stopped or bool(is_running and self._has_only_failed_probes(node))
         return is_harmless and self._apply_rule(Rule.HARMLESS_NODE)
 
 
 _NEW = History((STOPPED,))
+
+
+def _isolate(cib: Cib, node: str) -> Cib:
+    """Return the CIB with everything stopped on the other nodes."""
+    return replace(cib, history={key: history if key[0] == node else _NEW for key, history in cib.history.items()})
 
 
 def _lift_ban(history: History, cib: Cib) -> History:

@@ -93,7 +93,6 @@ class Cib(Struct):
 
     Attributes:
         lost: The nodes that have disappeared and are not fenced.
-        preferred: A node whose location score outweighs stickiness.
         history: By (node, resource).
     """
 
@@ -104,7 +103,6 @@ class Cib(Struct):
     lost: frozenset[str] = frozenset()
     standby: frozenset[str] = frozenset()
     stopped: bool = False
-    preferred: str | None = None
     history: dict[tuple[str, str], History] = field(default_factory=dict)
 
     @property
@@ -131,7 +129,7 @@ class Cib(Struct):
         for number, node in enumerate(case.nodes, 1):
             element = SubElement(nodes, "node", id=str(number), uname=node)
             _add_pairs(element, "instance_attributes", node, {"standby": node in self.standby})
-            score = 100_000 if node == self.preferred else 10 - number
+            score = 10 - number
             SubElement(constraints, "rsc_location", id=f"on-{node}", rsc="group", node=node, score=str(score))
         SubElement(resources, "primitive", {"id": "power", "class": "stonith", "type": "fence_lab"})
         group = SubElement(resources, "group", id="group")
