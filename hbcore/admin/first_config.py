@@ -23,7 +23,7 @@ class InitOptions(Struct, frozen=True):
     """The settings for a new configuration.
 
     Attributes:
-        node: The first node, which the group prefers.
+        node: The first node.
         peers: The names of all other nodes, including witnesses.
         witnesses: The peers that only vote.
         links: Pairs of an interface and its unicast addresses. No addresses means multicast.
@@ -32,6 +32,7 @@ class InitOptions(Struct, frozen=True):
         services: The group's other resources in haresources syntax.
         name: The group's display name, or "".
         profile: The timing profile, or "" for the default.
+        prefer: The node that the group prefers, or "" for the first.
     """
 
     node: str
@@ -43,6 +44,7 @@ class InitOptions(Struct, frozen=True):
     services: tuple[str, ...]
     name: str = ""
     profile: str = ""
+    prefer: str = ""
 
 
 def parse_option(option: str, text: str, parse: Callable[[str], str | ParseFailure]) -> str:
@@ -100,7 +102,7 @@ def render_files(options: InitOptions) -> dict[str, str]:
         *format_comment("file-ha-failback"), "auto_failback on", "",
         *format_comment("file-ha-node"), *(f"node {name}" for name in nodes),
     ]  # fmt: skip
-    group = [options.node, *([options.address] if options.address else []), *options.services]
+    group = [options.prefer or options.node, *([options.address] if options.address else []), *options.services]
     resources = [*format_comment("file-res-header"), *format_comment("file-res-script")]
     if len(group) == 1:
         resources += [

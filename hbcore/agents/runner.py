@@ -35,6 +35,7 @@ OperationResult = tuple[OperationOutcome, str, Mapping[str, str]]  # outcome, me
 MessageFormatter = Callable[..., str]
 
 PID_DIR_NAME = "scripts"
+SCRATCH_DIR_NAME = "rsctmp"
 _NOT_STARTED_CODES = ("resource-start-expired", "resource-hangs", "address-start-expired")
 _CODE_BY_OUTCOME = {
     OperationOutcome.OK: "script-done",
@@ -134,7 +135,7 @@ class ResourceRunner:
         self._output_dir = output_dir
         self.pid_dir = output_dir.with_name(PID_DIR_NAME)
         self.pid_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
-        self.scratch_dir = output_dir.with_name("rsctmp")
+        self.scratch_dir = output_dir.with_name(SCRATCH_DIR_NAME)
         self.scratch_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._environment = build_environment(node, paths.config_dir, logs or {})
         self.outputs = OutputStore()
@@ -330,7 +331,7 @@ class ResourceRunner:
                 args = {"path": str(error.filename), "reason": error.strerror or ""}
                 return (outcome, "secret-file-unusable", args), None
             agent = replace(agent, args=arguments)
-        run = self._prepare_run(agent, resource, operation, timeout_ns)
+        run = prepare_run(agent, resource, operation, timeout_ns, self._environment, self.scratch_dir, self._paths)
         if operation == "status":
             self._status_runs[_get_service_key(resource)] = run
         try:
@@ -372,13 +373,21 @@ class ResourceRunner:
             self._systemd = SystemdDriver(run_query=self._run_query)
         return self._systemd
 
-    def _prepare_run(self, agent: ResolvedAgent, resource: Resource, operation: str, timeout_ns: int) -> ScriptRun:
-        if agent.kind is not AgentClass.OCF:
-            return ScriptRun(agent.path, agent.kind, agent.args, operation, self._environment)
-        ocf_env = ocf.build_environment(
-            agent.name, resource.name, agent.args, timeout_ns, self.scratch_dir, self._paths.ocf_root
-        )
-        return ScriptRun(agent.path, agent.kind, (), operation, {**self._environment, **ocf_env})
+
+def prepare_run(
+    agent: ResolvedAgent,
+    resource: Resource,
+    operation: str,
+    timeout_ns: int,
+    env: Mapping[str, str],
+    scratch_dir: Path,
+    paths: AgentPaths,
+) -> ScriptRun:
+    """Return the call of a script or OCF agent whose secrets are resolved. `scratch_dir` is its HA_RSCTMP."""
+    if agent.kind is not AgentClass.OCF:
+        return ScriptRun(agent.path, agent.kind, agent.args, operation, env)
+    ocf_env = ocf.build_environment(agent.name, resource.name, agent.args, timeout_ns, scratch_dir, paths.ocf_root)
+    return ScriptRun(agent.path, agent.kind, (), operation, {**env, **ocf_env})
 
 
 def _get_service_key(resource: Resource) -> tuple[str, ...]:

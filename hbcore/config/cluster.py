@@ -13,7 +13,13 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.config import exclusivity, members, timing
-from hbcore.config.mounts import CLUSTER_FILE_SYSTEMS, mounts_block_device, to_device_path
+from hbcore.config.mounts import (
+    CLUSTER_FILE_SYSTEMS,
+    is_opaque_storage,
+    is_writable_local_mount,
+    mounts_block_device,
+    to_device_path,
+)
 from hbcore.config.parsers.constraints import apply_constraints
 from hbcore.config.parsers.ha_cf import HaCf
 from hbcore.config.parsers.haresources import GroupLine, format_resource
@@ -264,7 +270,19 @@ def _apply_policies(group: GroupLine, options: GroupOptions, report: ProblemRepo
             check = entry.check and replace(entry.check, name=entry.check.name or resource.name)
             resources[resource.name] = replace(resource, policy=entry.policy, check=check)
             _check_declarations(resources[resource.name], entry.line, report)
+            if entry.policy.per_node and (disk := _find_disk_before(group, resource.name)):
+                report.warning(entry.line, "per-node-after-disk", resource=resource.name, disk=disk.name)
     return tuple(resources.values())
+
+
+def _find_disk_before(group: GroupLine, name: str) -> Resource | None:
+    """Return the first resource before the named one that is storage for one node at a time."""
+    for resource in group.resources:
+        if resource.name == name:
+            break
+        if is_writable_local_mount(resource) or is_opaque_storage(resource):
+            return resource
+    return None
 
 
 def _check_declarations(resource: Resource, line: int, report: ProblemReport) -> None:
@@ -412,7 +430,7 @@ def _check_shared_services(lines: Sequence[GroupLine], groups: Sequence[GroupDef
         for resource in (*group.resources, *group.disabled):
             if resource.address is not None or resource.drbd_resource:
                 continue
-            earlier = uses.setdefault(exclusivity.identify_service(resource), [])
+            earlier = uses.setdefault(resource.service_id, [])
             others = [(other, copy) for other, copy in earlier if other is not group]
             earlier.append((group, resource))
             conflicts = [other for other, copy in others if other.exclusive and not _may_both_run(resource, copy)]
@@ -426,8 +444,9 @@ def _check_shared_services(lines: Sequence[GroupLine], groups: Sequence[GroupDef
 
 def _may_both_run(resource: Resource, copy: Resource) -> bool:
     """True if two uses of one resource may be on different nodes. `_check_block_devices` covers file systems."""
-    is_service = resource.filesystem is None and not resource.is_notifier
-    return not is_service or (resource.policy.per_node and copy.policy.per_node)
+    if resource.filesystem is not None or resource.is_notifier or resource.base_kind in exclusivity.NO_SERVICE_AGENTS:
+        return True
+    return resource.policy.per_node and copy.policy.per_node
 
 
 def _check_name_collisions(groups: Sequence[GroupLine], report: ProblemReport) -> None:

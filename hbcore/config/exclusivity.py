@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hbcore.config.mounts import is_network_share, is_writable_local_mount
-from hbcore.model.config import WRAPPER_PARAMETERS, Resource
+from hbcore.config.mounts import is_network_share, is_opaque_storage, is_writable_local_mount
+from hbcore.model.config import Resource
 
 NON_EXCLUSIVE_SCRIPTS = frozenset(
     {
@@ -18,12 +18,8 @@ NON_EXCLUSIVE_SCRIPTS = frozenset(
         "ldirectord", "ipvsadm", "LVSSyncDaemonSwap", "SendArp", "MailTo", "Delay", "Dummy",
     }
 )  # fmt: skip
-# The names of scripts, unit aliases and OCF agents that control the same daemon.
-_CANONICAL_SERVICE_NAMES = {
-    "mysql": "mariadb", "mysqld": "mariadb", "pgsql": "postgresql", "redis-server": "redis", "smb": "smbd",
-    "nfs": "nfs-server", "nfs-kernel-server": "nfs-server", "nfsserver": "nfs-server",
-    "apache": "httpd", "apache2": "httpd", "bind9": "named",
-}  # fmt: skip
+# Agents that leave nothing running, so two nodes cannot conflict over them.
+NO_SERVICE_AGENTS = frozenset({"Delay", "Dummy", "SendArp"})
 
 
 def classify_group(resources: Sequence[Resource]) -> tuple[bool, str, str]:
@@ -31,38 +27,23 @@ def classify_group(resources: Sequence[Resource]) -> tuple[bool, str, str]:
 
     Returns:
         Whether it is exclusive, the message code of the reason, and the name of the deciding resource. That is the
-        DRBD resource, a writable local file system, the first exclusive resource, or else the first resource.
+        DRBD resource, a writable local file system, other storage, the first exclusive resource, or else the first
+        resource.
     """
     if volume := next((r for r in resources if r.drbd_resource), None):
         return True, "weight-drbd", volume.drbd_resource
     if mount := next(filter(is_writable_local_mount, resources), None):
         return True, "weight-filesystem", mount.name
+    if storage := next(filter(is_opaque_storage, resources), None):
+        return True, "weight-storage", storage.name
     exclusive = next((r for r in resources if not _is_non_exclusive(r)), None)
     if exclusive is not None:
         return True, "weight-unknown-agent", exclusive.name
     return False, "weight-known-light", resources[0].name if resources else ""
 
 
-def identify_service(resource: Resource) -> tuple[str, ...]:
-    """Return a key that is equal for the spellings of one service, such as `mysql` and `systemd:mariadb`.
-
-    Other arguments make it another instance. The order of named parameters does not matter.
-    """
-    name = _get_service_name(resource)
-    args = list(resource.args)
-    is_wrapper = resource.agent == "script" and len(args) <= len(WRAPPER_PARAMETERS.get(resource.kind, ()))
-    if resource.agent == "ocf" or is_wrapper:
-        args = sorted(f"{key}={value}" for key, value in resource.parameters.items())
-    return (_CANONICAL_SERVICE_NAMES.get(name, name), *args)
-
-
 def _is_non_exclusive(resource: Resource) -> bool:
-    if resource.agent == "address" or _get_service_name(resource) in NON_EXCLUSIVE_SCRIPTS:
+    if resource.agent == "address" or resource.base_kind in NON_EXCLUSIVE_SCRIPTS:
         return True
     filesystem = resource.filesystem
     return filesystem is not None and is_network_share(filesystem[0])
-
-
-def _get_service_name(resource: Resource) -> str:
-    """Return the resource type without its OCF provider or ".service" suffix."""
-    return resource.kind.rpartition(":")[2].removesuffix(".service")

@@ -14,6 +14,8 @@ from hbcore.model.config import GroupDef, Resource
 CLUSTER_FILE_SYSTEMS = ("gfs2", "ocfs2")  # several nodes may mount these at the same time
 _DEVICELESS_FILE_SYSTEMS = ("tmpfs", "ramfs", "overlay", "none", "glusterfs", "ceph", "9p", "virtiofs")
 _READ_ONLY_FILE_SYSTEMS = ("iso9660", "squashfs", "erofs")
+_ZFS_AGENT = "ZFS"  # imports a pool, which mounts its file systems
+_STORAGE_AGENTS = (_ZFS_AGENT, "LVM", "LVM-activate", "Raid1", "mdraid")
 DISK_DIR_BY_TAG = {"UUID": "by-uuid", "LABEL": "by-label", "PARTUUID": "by-partuuid", "PARTLABEL": "by-partlabel"}
 
 
@@ -47,8 +49,16 @@ def iter_mounts(groups: Iterable[GroupDef]) -> Iterator[Mount]:
                 yield Mount(group, *parts)
 
 
+def is_opaque_storage(resource: Resource) -> bool:
+    """True for a volume or mount that, unlike a Filesystem resource, does not show what it contains."""
+    is_mount_unit = resource.agent == "systemd" and resource.kind.endswith(".mount")
+    return is_mount_unit or bool(resource.drbd_resource) or resource.base_kind in _STORAGE_AGENTS
+
+
 def mounts_block_device(resource: Resource) -> bool:
-    """True for a Filesystem resource on a disk or a disk image, as opposed to a share, a bind mount or memory."""
+    """True for a ZFS pool, or a Filesystem on a disk or an image as opposed to a share, a bind mount or memory."""
+    if resource.base_kind == _ZFS_AGENT:
+        return True
     if resource.filesystem is None:
         return False
     device, _, fstype = resource.filesystem
@@ -60,7 +70,7 @@ def mounts_block_device(resource: Resource) -> bool:
 
 
 def is_writable_local_mount(resource: Resource) -> bool:
-    """True for a Filesystem resource that two nodes would corrupt by mounting it at the same time."""
+    """True for a file system that two nodes would corrupt by mounting it at the same time."""
     _, _, fstype = resource.filesystem or ("", "", "")
     if not mounts_block_device(resource) or fstype in (*CLUSTER_FILE_SYSTEMS, *_READ_ONLY_FILE_SYSTEMS):
         return False

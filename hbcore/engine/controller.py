@@ -230,10 +230,10 @@ def _mark_shared_services(state: EngineState, group: Group) -> None:
     in_use: set[tuple[str, ...]] = set()
     for name in group.sharing_groups:
         other = state.groups[name]
-        recorded = {entry.resource.identity for entry in other.lifecycle.resources if entry.record}
+        recorded = {entry.resource.service_id for entry in other.lifecycle.resources if entry.record}
         in_use |= recorded & other.configured.services & group.configured.services
     for entry in group.lifecycle.resources:
-        entry.is_used_by_other_group = entry.resource.identity in in_use
+        entry.is_used_by_other_group = entry.resource.service_id in in_use
 
 
 def _is_stray_duplicate(state: EngineState, group: Group, now_ns: int) -> bool:

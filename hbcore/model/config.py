@@ -277,6 +277,12 @@ WRAPPER_PARAMETERS: dict[str, tuple[str, ...]] = {
     "ids": ("informixdir", "informixserver", "onconfig"),
     "portblock": ("protocol", "portno", "action"),
 }
+# The names of scripts, unit aliases and OCF agents that control the same daemon.
+_CANONICAL_SERVICE_NAMES = {
+    "mysql": "mariadb", "mysqld": "mariadb", "pgsql": "postgresql", "redis-server": "redis", "smb": "smbd",
+    "nfs": "nfs-server", "nfs-kernel-server": "nfs-server", "nfsserver": "nfs-server",
+    "apache": "httpd", "apache2": "httpd", "bind9": "named",
+}  # fmt: skip
 SECRETS_DIR = "secrets"  # in the configuration directory
 _SHARED_SECRET = re.compile(rf"{SECRETS_DIR}/[A-Za-z0-9_][A-Za-z0-9_.-]{{0,99}}")
 
@@ -309,6 +315,11 @@ class Resource(Struct, frozen=True):
     secrets: tuple[tuple[str, str], ...] = ()
 
     @property
+    def base_kind(self) -> str:
+        """The resource type without its OCF provider or ".service" suffix."""
+        return self.kind.rpartition(":")[2].removesuffix(".service")
+
+    @property
     def is_notifier(self) -> bool:
         """True if the agent only sends a notification. Its failure does not prevent the group from running."""
         return self.kind.rpartition(":")[2] in NOTIFIER_AGENTS
@@ -329,6 +340,23 @@ class Resource(Struct, frozen=True):
         if self.address is not None:
             return ("address", self.address.ip)
         return (self.agent, self.kind, *self.args)
+
+    @property
+    def service_id(self) -> tuple[str, ...]:
+        """What the resource controls on a host. It is equal for spellings such as `mysql` and `systemd:mariadb`.
+
+        Other arguments make it another instance, but the order of named parameters does not. A file system is
+        identified by its mount point, which is what its agent probes and unmounts.
+        """
+        name = self.base_kind
+        if self.filesystem is not None:
+            _, directory, _ = self.filesystem
+            return (name, directory.rstrip("/"))
+        args = list(self.args)
+        is_wrapper = self.agent == "script" and len(args) <= len(WRAPPER_PARAMETERS.get(self.kind, ()))
+        if self.agent == "ocf" or is_wrapper:
+            args = sorted(f"{key}={value}" for key, value in self.parameters.items())
+        return (_CANONICAL_SERVICE_NAMES.get(name, name), *args)
 
     @property
     def filesystem(self) -> tuple[str, str, str] | None:
@@ -378,7 +406,7 @@ class GroupDef(Struct, frozen=True):
         exclusive: True if the group must never run on two nodes at once; False if a short overlap is harmless
             (safety.md 1).
         exclusive_reason: Message code that explains `exclusive`: "weight-known-light", "weight-unknown-agent",
-            "weight-drbd", "weight-filesystem" or "weight-tagged".
+            "weight-drbd", "weight-filesystem", "weight-storage" or "weight-tagged".
         exclusive_source: The resource or file that determined `exclusive`.
         title: The display name, or "" if the group is only named after its first resource.
         takeover_delay_ns: How long the owner must be lost before another node takes over, or MANUAL_TAKEOVER.
@@ -423,8 +451,8 @@ class GroupDef(Struct, frozen=True):
 
     @property
     def services(self) -> frozenset[tuple[str, ...]]:
-        """The `Resource.identity` of every resource except addresses and notifiers."""
-        return frozenset(resource.identity for resource in self.resources if resource.is_service)
+        """The `Resource.service_id` of every resource except addresses and notifiers."""
+        return frozenset(resource.service_id for resource in self.resources if resource.is_service)
 
     @property
     def drbd_resources(self) -> tuple[str, ...]:

@@ -66,6 +66,7 @@ DYNAMIC_CODES: dict[str, set[str]] = {
     "weight-unknown-agent": {"source"},
     "weight-drbd": {"source"},
     "weight-filesystem": {"source"},
+    "weight-storage": {"source"},
     "weight-tagged": {"source"},
     "subject-check": {"name"},
     "subject-hook": {"event", "group"},

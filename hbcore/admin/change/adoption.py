@@ -2,7 +2,8 @@
 
 Setup, `node add` and every configuration change use these rules (docs/decisions/0046-adopting-services.md). The caller
 sends `build_inspection` to each node, passes the replies to `plan_adoption`, and applies the resulting requests before
-any daemon loads the resources. A daemon then finds at most one copy, on the node that the preview has named.
+any daemon loads the resources. A daemon then finds at most one copy, on the node that the preview has named, unless
+the preview has warned about the others.
 """
 
 from __future__ import annotations
@@ -15,9 +16,10 @@ from msgspec.structs import replace
 
 from hbcore.api.errors import make_message
 from hbcore.api.requests.adoption import InspectServices, ReleaseServices, ResourceRef, ServiceCopy
-from hbcore.api.schema import ConfigFinding, Message
+from hbcore.api.schema import ClusterStatus, ConfigFinding, Message
 from hbcore.config.cluster import FILE_NAMES
 from hbcore.config.load import parse_draft
+from hbcore.config.mounts import is_opaque_storage
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import GroupDef, Resource
@@ -27,7 +29,7 @@ class ClusterPlacement(Struct, frozen=True, kw_only=True):
     """Where groups run before and after a change.
 
     Attributes:
-        owners: The node on which each group will run, by group ID. A group without one keeps no copy.
+        owners: The node on which each group will run, by group ID. Nothing of a group without one is stopped.
         running: The groups that the cluster runs now, with their old definitions, by node.
         deferred: The groups that keep their old definition until they next start.
         frozen_nodes: The nodes on which nothing may be stopped.
@@ -38,12 +40,20 @@ class ClusterPlacement(Struct, frozen=True, kw_only=True):
     deferred: Collection[str] = ()
     frozen_nodes: Collection[str] = ()
 
+    @classmethod
+    def from_status(cls, status: ClusterStatus, groups: Sequence[GroupDef]) -> ClusterPlacement:
+        """Return the current placement of a running cluster, whose definitions are `groups`."""
+        owners = {group.name: group.node for group in status.groups if group.node}
+        running = {node: [group for group in groups if owners.get(group.name) == node] for node in set(owners.values())}
+        frozen = [override.subject for override in status.state_overrides if override.kind == "maintenance"]
+        return cls(owners=owners, running=running, frozen_nodes=frozen)
+
     def is_managed(self, group: str, resource: Resource, node: str) -> bool:
         """True if the cluster already runs this service on the node: in any group, or here with other parameters."""
         running = self.running.get(node, ())
         previous = {(r.name, r.kind, r.filesystem) for old in running if old.name == group for r in old.resources}
         is_edited = (resource.name, resource.kind, resource.filesystem) in previous
-        return is_edited or any(_contains_service(old, resource) for old in running)
+        return is_edited or any(resource.service_id in old.services for old in running)
 
 
 class AdoptionPlan(Struct, frozen=True):
@@ -93,6 +103,14 @@ def describe_release(request: ReleaseServices) -> list[Message]:
     ]
 
 
+def describe_undo(request: ReleaseServices, node: str) -> Iterator[Message]:
+    """Yield the instructions for reverting a request by hand."""
+    if request.disable:
+        yield make_message("adopt-undo-disable", node=node, units=" ".join(request.disable))
+    if stopped := [*request.stop_triggers, *(ref.name for ref in reversed(request.stop))]:
+        yield make_message("adopt-undo-stop", node=node, names=", ".join(stopped))
+
+
 class _AdoptionPlanner:
     def __init__(
         self, inspection: InspectServices, copies: Mapping[str, Sequence[ServiceCopy]], placement: ClusterPlacement
@@ -107,11 +125,16 @@ class _AdoptionPlanner:
         }
         # The nodes on which each new resource runs outside the cluster's control.
         self._found_on: dict[ResourceRef, list[str]] = {ref: [] for ref in inspection.resources}
+        self._unknown: set[tuple[ResourceRef, str]] = set()  # likewise, the resources and nodes where it may run
         for node, found in self._copies.items():
             for copy in found:
                 ref = copy.resource
-                if copy.state == "running" and not placement.is_managed(ref.group, self._resources[ref], node):
+                if copy.state == "stopped" or placement.is_managed(ref.group, self._resources[ref], node):
+                    continue
+                if copy.state == "running":
                     self._found_on[ref].append(node)
+                else:
+                    self._unknown.add((ref, node))
         active = {group.name for groups in placement.running.values() for group in groups}
         primaries = {
             ref.group: nodes[0]
@@ -136,13 +159,23 @@ class _AdoptionPlanner:
         )
 
     def _must_stop(self, ref: ResourceRef, node: str) -> bool:
+        has_owner = ref.group in self._placement.owners
+        return has_owner and self._is_surplus(ref, node) and not self._list_unknown_successors(ref, node)
+
+    def _list_unknown_successors(self, ref: ResourceRef, node: str) -> list[str]:
+        """Return the later resources of the group that may be running on the node, and using this one."""
+        names = [resource.name for resource in self._groups[ref.group].resources]
+        later = names[names.index(ref.name) + 1 :]
+        return [name for name in later if (ResourceRef(group=ref.group, name=name), node) in self._unknown]
+
+    def _is_surplus(self, ref: ResourceRef, node: str) -> bool:
         resource = self._resources[ref]
         if node not in self._found_on[ref] or node in self._placement.frozen_nodes:
             return False
         if resource.policy.per_node or resource.drbd_resource:  # only the daemon can demote DRBD safely
             return False
         local_groups = (group for name, group in self._groups.items() if self._placement.owners.get(name) == node)
-        return not any(_contains_service(group, resource) for group in local_groups)
+        return not any(resource.service_id in group.services for group in local_groups)
 
     def _list_kept(self, ref: ResourceRef) -> list[str]:
         return [node for node in self._found_on[ref] if not self._must_stop(ref, node)]
@@ -169,8 +202,8 @@ class _AdoptionPlanner:
     def _plan_release(self, node: str) -> ReleaseServices:
         copies = [copy for copy in self._copies[node] if not self._resources[copy.resource].policy.per_node]
         stop = [copy.resource for copy in reversed(copies) if self._must_stop(copy.resource, node)]
-        kept = [copy for copy in copies if copy.state == "running" and copy.resource not in stop]
-        triggers = _merge(copy.active_triggers for copy in copies)
+        kept = [copy for copy in copies if copy.state != "stopped" and copy.resource not in stop]
+        triggers = _merge(copy.active_triggers for copy in copies if copy.resource.group in self._placement.owners)
         needed = triggers if node in self._placement.frozen_nodes else _merge(copy.required_triggers for copy in kept)
         return ReleaseServices(
             files=self._inspection.files,
@@ -191,35 +224,38 @@ class _AdoptionPlanner:
             location = f"haresources:{group.location.line}"
             return ConfigFinding(severity="warning", code=code, text=text, location=location, values=[ref.name])
 
-        if copy.hides_data and resource.filesystem and not self._placement.is_managed(group.name, resource, node):
+        if resource.filesystem and not self._placement.is_managed(group.name, resource, node):
             device, directory, _ = resource.filesystem
-            yield make_warning("adopt-hides-data", device=device, directory=directory)
+            if copy.hides_data:
+                yield make_warning("adopt-hides-data", device=device, directory=directory)
+            if copy.mount_point_unreadable:
+                yield make_warning("adopt-may-hide-data", device=device, directory=directory)
         if resource.policy.per_node:
             return
-        if copy.state == "unknown":
+        if (ref, node) in self._unknown:
             yield make_warning("adopt-state-unknown")
         if copy.dependents:
             yield make_warning("adopt-dependents", units=", ".join(copy.dependents))
         if copy.similar_units:
             yield make_warning("adopt-similar-units", units=" ".join(copy.similar_units))
-        if owner and group.exclusive and self._must_stop(ref, node) and not self._list_kept(ref):
+        if not self._is_surplus(ref, node):
+            return
+        if owner is None:
+            yield make_warning("adopt-owner-unknown", node=node)
+        elif successors := self._list_unknown_successors(ref, node):
+            yield make_warning("adopt-maybe-in-use", node=node, successors=", ".join(successors))
+        elif owner not in self._found_on[ref] and not self._placement.is_managed(group.name, resource, owner):
             yield make_warning("adopt-starts-elsewhere", node=node, owner=owner)
+        elif group.exclusive and not _has_shared_storage(group):
+            yield make_warning("adopt-separate-data", node=node, owner=owner)
 
 
 def _list_services(group: GroupDef) -> list[Resource]:
     return [resource for resource in group.resources if resource.is_service]
 
 
-def _contains_service(group: GroupDef, resource: Resource) -> bool:
-    return _identify_service(resource) in map(_identify_service, group.resources)
-
-
-def _identify_service(resource: Resource) -> tuple[str, ...]:
-    """Return a key that is the same for `nginx`, `lsb:nginx` and `systemd:nginx`, and for mounts of one directory."""
-    if resource.filesystem is not None:
-        _, directory, _ = resource.filesystem
-        return (directory,)
-    return (resource.kind.removesuffix(".service"), *resource.args)
+def _has_shared_storage(group: GroupDef) -> bool:
+    return any(resource.filesystem or is_opaque_storage(resource) for resource in group.resources)
 
 
 def _merge(lists: Iterable[list[str]]) -> list[str]:

@@ -7,7 +7,7 @@ depend on how the configuration is distributed.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
 import msgspec
 from msgspec.structs import replace
@@ -15,52 +15,65 @@ from msgspec.structs import replace
 from hbcore.admin import dispatch
 from hbcore.admin.change import adoption
 from hbcore.admin.change.adoption import AdoptionPlan, ClusterPlacement
+from hbcore.admin.change.changeset import Changeset
 from hbcore.admin.change.rollout import Rollout, query_peers
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.adoption import InspectServices, ReleaseServices, ServiceCopy
 from hbcore.api.schema import ApplyResult, ClusterStatus, ConfigFinding, DraftResult, Message
 from hbcore.config.load import parse_draft
-from hbcore.host.storage.config_versions import FileContents
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import GroupDef
 
 
-def add_adoption(
-    plan: ChangePlan, context: AdminContext, rollout: Rollout, before: FileContents, after: FileContents
-) -> ChangePlan:
-    """Return `plan`, preceded by the release of the resources that it adds.
+def add_adoption(plan: ChangePlan, context: AdminContext, draft: Changeset) -> ChangePlan:
+    """Return `plan`, preceded by the release of the resources that it adds, or with a warning if that is impossible.
 
     Raises:
         ControlError: A node that is up could not inspect them.
     """
+    rollout = draft.rollout
     # A group that was added by hand is still new until the daemon has loaded it.
-    old_groups = [group for group in parse_draft(before).groups if group.name in rollout.groups]
-    inspection = adoption.build_inspection(after, old_groups)
+    old_groups = [
+        group for group in parse_draft(draft.before).groups if rollout is None or group.name in rollout.groups
+    ]
+    inspection = adoption.build_inspection(draft.after, old_groups)
     if plan.preview.has_errors or not inspection.resources:
         return plan
-    nodes = parse_draft(after).resource_nodes
+    if rollout is None:
+        names = dict.fromkeys(ref.name for ref in inspection.resources)
+        return _add_warning(plan, make_message("adopt-skipped", resources=", ".join(names)))
+    nodes = parse_draft(draft.after).resource_nodes
     copies = _inspect_nodes(inspection, nodes, context, rollout)
     planned = adoption.plan_adoption(inspection, copies, _predict_placement(rollout.status, plan.preview, old_groups))
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
+        if not planned.releases:
+            return plan.apply(on_progress)
+        draft.require_current()  # the probes took time, and a release is not rolled back
+        released = []
         try:
-            _release_services(planned.releases, context, rollout, on_progress)
+            for node, request in planned.releases.items():
+                released.append(node)  # even a release that fails may have stopped something
+                _release_services(node, request, context, rollout, on_progress)
             return plan.apply(on_progress)
         except ControlError as error:
-            if not planned.releases:
-                raise
-            incomplete = make_message("adopt-incomplete", nodes=", ".join(planned.releases))
-            return ApplyResult(changed=True, refusal=error.message, messages=[incomplete])
+            messages = [make_message("adopt-incomplete", nodes=", ".join(released))]
+            for node in released:
+                messages += adoption.describe_undo(planned.releases[node], node)
+            return ApplyResult(changed=True, refusal=error.message, messages=messages)
 
     extended = ChangePlan(_extend_preview(plan.preview, planned), apply, running_on=planned.running_on)
     if extended.preview.base != plan.preview.base:
         extended = replace(extended, base_changed_code="adopt-changed")
     if absent := [node for node in nodes if node not in copies]:
-        text = coded("adopt-nodes-down", nodes=", ".join(absent))
-        warning = ConfigFinding(severity="warning", code="adopt-nodes-down", text=text, location="haresources")
-        return extended.add_findings([warning])
+        return _add_warning(extended, make_message("adopt-nodes-down", nodes=", ".join(absent)))
     return extended
+
+
+def _add_warning(plan: ChangePlan, message: Message) -> ChangePlan:
+    warning = ConfigFinding(severity="warning", code=message.code, text=message.coded, location="haresources")
+    return plan.add_findings([warning])
 
 
 def _inspect_nodes(
@@ -78,13 +91,12 @@ def _inspect_nodes(
 
 
 def _predict_placement(status: ClusterStatus, preview: DraftResult, old_groups: Sequence[GroupDef]) -> ClusterPlacement:
-    owners = {group.name: group.node for group in status.groups if group.node}
-    running = {node: [group for group in old_groups if owners.get(group.name) == node] for node in set(owners.values())}
+    current = ClusterPlacement.from_status(status, old_groups)
+    owners = dict(current.owners)
     for effect in preview.effects:
         if effect.kind == "start" and effect.node:
             owners.setdefault(effect.subject, effect.node)
-    frozen = [override.subject for override in status.state_overrides if override.kind == "maintenance"]
-    return ClusterPlacement(owners=owners, running=running, deferred=preview.deferred, frozen_nodes=frozen)
+    return replace(current, owners=owners, deferred=preview.deferred)
 
 
 def _extend_preview(preview: DraftResult, planned: AdoptionPlan) -> DraftResult:
@@ -105,12 +117,11 @@ def _extend_preview(preview: DraftResult, planned: AdoptionPlan) -> DraftResult:
 
 
 def _release_services(
-    releases: Mapping[str, ReleaseServices], context: AdminContext, rollout: Rollout, on_progress: ProgressCallback
+    node: str, request: ReleaseServices, context: AdminContext, rollout: Rollout, on_progress: ProgressCallback
 ) -> None:
-    for node, request in releases.items():
-        if node == rollout.local_node:
-            result = dispatch.apply_change(request, context, "", on_progress)
-        else:
-            result = rollout.apply_on_peer(node, request, "", on_progress, wait=True)
-        if result.refusal is not None:
-            raise ControlError("adopt-failed", node=node, reason=result.refusal.coded)
+    if node == rollout.local_node:
+        result = dispatch.apply_change(request, context, "", on_progress)
+    else:
+        result = rollout.apply_on_peer(node, request, "", on_progress, wait=True)
+    if result.refusal is not None:
+        raise ControlError("adopt-failed", node=node, reason=result.refusal.coded)

@@ -259,6 +259,20 @@ class Changeset(Struct, frozen=True):
         if self.rollout is not None and self.needs_quorum:
             self.rollout.require_quorum()
 
+    def require_current(self) -> None:
+        """Raise ControlError if `write` would now be refused for lack of quorum or because of a concurrent change."""
+        current = self.store.read_files()
+        for name in VERSIONED_FILES:
+            if current[name] != (self.edited or self.before).get(name):
+                raise ControlError("review-changed", name=name)
+        if self.rollout is not None:
+            files = {node: _select_files(self.store.config_dir, self.after, node) for node in self.rollout.peers}
+            for node, result in self.rollout.validate_on_peers(files, self.node_change, self.ha_cf).items():
+                earlier = self.validations[node]
+                if (result.base, result.ha_cf_base) != (earlier.base, earlier.ha_cf_base):
+                    raise ControlError("review-changed", name=f"{node}:{self.store.config_dir}")
+        self.require_quorum()
+
     def _write_on_peer(self, rollout: Rollout, node: str, version: ConfigVersionInfo) -> None:
         """Write the version on a peer.
 

@@ -47,9 +47,7 @@ def plan_file_change(
         )
 
     def complete(plan: ChangePlan) -> ChangePlan:
-        if draft.rollout is not None:
-            plan = add_adoption(plan, context, draft.rollout, before, after)
-        return plan.add_findings(_check_new_addresses(draft))
+        return add_adoption(plan, context, draft).add_findings(_check_new_addresses(draft))
 
     draft = prepare(after, ha_cf).add_forecast()
     preview = build_preview(draft, context)

@@ -26,6 +26,9 @@ _ARGUMENT_ACCESS = re.compile(
     """,
     re.VERBOSE,
 )
+_QUOTE_OR_COMMENT = re.compile(r"""\\. | \$\{[^{}]*\} | "(\\.|[^"\\])*" | '[^']*' | (?<!\S)\#[^\n]*""", re.X | re.S)
+# With these, quoted text may be run later, or a quotation mark may not be what it seems.
+_COMPLEX_QUOTING = re.compile(r"""\b(trap|alias)\b | << | \$' | \$\([^()"]*" | `[^`"\n]*"[^`\n]*`""", re.X)
 _LOG_COMMAND = re.compile(r"logger\s[^;&|<>`(]*|echo\s[^;&|<>`(]*>>\s*(?P<file>/[\w./-]+)")
 
 
@@ -51,7 +54,16 @@ def ignores_arguments(path: Path) -> bool:
     if text.startswith("#!") and not _SHELL_SHEBANG.fullmatch(lines[0]):  # without that line, /bin/sh runs the file
         return False
     code = "\n".join(line for line in lines if not line.startswith("#") and not _only_logs(line, text))
+    if not _COMPLEX_QUOTING.search(code):
+        code = _QUOTE_OR_COMMENT.sub(_blank_literal, code)
     return _ARGUMENT_ACCESS.search(code) is None
+
+
+def _blank_literal(match: re.Match[str]) -> str:
+    """Replace a comment, or a string in which the shell expands nothing, with an empty string."""
+    text = match[0]
+    is_plain_string = text.startswith('"') and "$" not in text and "`" not in text
+    return "''" if is_plain_string or text.startswith(("#", "'")) else text
 
 
 def _only_logs(line: str, script: str) -> bool:

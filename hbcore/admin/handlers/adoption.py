@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import subprocess
 import tempfile
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -14,23 +15,24 @@ from msgspec.structs import replace
 from hbcore.admin import local_daemon, service
 from hbcore.admin.change.adoption import describe_release
 from hbcore.admin.check.preflight import get_local_node_name
+from hbcore.admin.check.scripts import ignores_arguments
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback, answer_query, plan_change
-from hbcore.admin.doctor.collect import capture_output
-from hbcore.agents import ocf
 from hbcore.agents.exit_status import AgentClass
-from hbcore.agents.lookup import AgentPaths, MissingAgent, find_agent, list_similar_units, map_units
+from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent, list_similar_units, map_units
 from hbcore.agents.output import summarize_output
-from hbcore.agents.script import ScriptResult, ScriptRun, build_environment
+from hbcore.agents.runner import SCRATCH_DIR_NAME, prepare_run
+from hbcore.agents.script import ScriptResult, build_environment
+from hbcore.agents.search_path import SEARCH_PATH
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.adoption import InspectServices, ReleaseServices, ResourceRef, ServiceCopy, ServiceState
 from hbcore.api.schema import ApplyResult, DraftResult
 from hbcore.config.load import parse_draft
 from hbcore.drbd import tools as drbd_tools
-from hbcore.engine.groups.resource_state import NOT_RUNNING_OUTCOMES
 from hbcore.host.services import UnitActivation, query_activations, query_units
 from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.model.config import SECOND, ClusterConfig, Resource
 from hbcore.model.events import OperationOutcome
+from hbcore.paths import get_runtime_dir
 from hbcore.redact import redact_secrets
 
 PROBE_TIMEOUT_NS = 10 * SECOND  # an operator is waiting for the preview
@@ -52,8 +54,13 @@ def inspect_services(request: InspectServices, context: AdminContext) -> list[Se
             in_use = {unit.name for unit in similar if unit.is_enabled or unit.is_active}
             copy = ServiceCopy(resource=ref, similar_units=sorted(in_use - managed))
         if resource.agent != "systemd":
-            copy = replace(copy, state=_probe(resource, context.config_dir))
-        return replace(copy, hides_data=copy.state != "running" and _has_files_in_mount_point(resource))
+            copy = replace(copy, state=_probe(resource, copy.state, context.config_dir))
+        if copy.state == "running":
+            return copy
+        try:
+            return replace(copy, hides_data=_has_files_in_mount_point(resource))
+        except (OSError, subprocess.SubprocessError):
+            return replace(copy, mount_point_unreadable=True)
 
     with ThreadPoolExecutor(MAX_CONCURRENT_PROBES) as pool:
         return list(pool.map(inspect, request.resources, _find_resources(config, request.resources)))
@@ -78,7 +85,7 @@ def plan_release(request: ReleaseServices, context: AdminContext) -> ChangePlan:
 
 
 def _find_resources(config: ClusterConfig, refs: Sequence[ResourceRef]) -> list[Resource]:
-    defined = {ResourceRef(group=g.name, name=r.name): r for g in config.groups for r in g.resources if not r.address}
+    defined = {ResourceRef(group=g.name, name=r.name): r for g in config.groups for r in g.resources if r.is_service}
     try:
         return [defined[ref] for ref in refs]
     except KeyError as error:
@@ -111,26 +118,41 @@ def _describe_unit(ref: ResourceRef, activation: UnitActivation, managed: set[st
 
 
 def _has_files_in_mount_point(resource: Resource) -> bool:
+    """True if mounting the resource would hide files. Raises OSError or SubprocessError if that is unknown."""
     _, directory, _ = resource.filesystem or ("", "", "")
     if not directory.startswith("/"):
         return False
     # In a subprocess, because the directory may be on a network share that hangs.
     first_entry = ["-mindepth", "1", "-maxdepth", "1", "!", "-name", "lost+found", "-print", "-quit"]
-    return bool(capture_output(["find", "-H", directory, *first_entry]))
+    result = subprocess.run(
+        ["find", "-H", directory, *first_entry],
+        env={"PATH": SEARCH_PATH, "LC_ALL": "C"},
+        capture_output=True,
+        timeout=PROBE_TIMEOUT_NS / SECOND,
+        check=False,
+    )
+    if b"No such file or directory" not in result.stderr:  # the agent creates a missing mount point
+        result.check_returncode()
+    return bool(result.stdout)
 
 
-def _probe(resource: Resource, config_dir: Path) -> ServiceState:
+def _probe(resource: Resource, unit_state: ServiceState, config_dir: Path) -> ServiceState:
+    """Return the state of a resource. `unit_state` is that of the unit behind it, or "stopped" if it has none."""
     if resource.drbd_resource:
         return "running" if _is_drbd_primary(resource.drbd_resource) else "stopped"
-    if not resource.policy.has_status:
-        return "stopped"
-    try:
-        result = _run_script(resource, "status", PROBE_TIMEOUT_NS, config_dir)
-    except OSError:  # its secret arrives with the change
+    agent = _find_script(resource, config_dir)
+    if agent is None:
+        return unit_state
+    if ignores_arguments(agent.path):  # any call, even a stop, may start the service
         return "unknown"
-    if result is None or result.outcome in NOT_RUNNING_OUTCOMES:
+    outcome = OperationOutcome.UNKNOWN
+    if resource.policy.has_status:
+        with contextlib.suppress(OSError):  # its secret arrives with the change
+            outcome = _run_script(agent, resource, "status", PROBE_TIMEOUT_NS, config_dir).outcome
+    if outcome is OperationOutcome.STOPPED:
         return "stopped"
-    return "running" if result.outcome is OperationOutcome.RUNNING else "unknown"
+    # An inactive unit proves nothing, because the script may have been run directly.
+    return "running" if outcome is OperationOutcome.RUNNING or unit_state == "running" else "unknown"
 
 
 def _is_drbd_primary(name: str) -> bool:
@@ -144,21 +166,32 @@ def _stop(resource: Resource, config_dir: Path) -> None:
     if resource.agent == "systemd":
         service.run_command("systemctl", "stop", "--", resource.kind, timeout_s=resource.policy.stop_ns / SECOND)
         return
-    result = _run_script(resource, "stop", resource.policy.stop_ns, config_dir)
-    if result is not None and result.outcome is not OperationOutcome.OK:
+    agent = _find_script(resource, config_dir)
+    if agent is None:
+        return
+    result = _run_script(agent, resource, "stop", resource.policy.stop_ns, config_dir)
+    if result.outcome is not OperationOutcome.OK:
         error = result.reason or redact_secrets(summarize_output(result.output)) or result.exit_code
         raise ControlError("service-command-failed", command=f"{resource.name} stop", error=error)
 
 
-def _run_script(resource: Resource, operation: str, timeout_ns: int, config_dir: Path) -> ScriptResult | None:
-    """Run a resource's script or OCF agent; None if it has neither. Raise OSError if a secret file is unusable."""
+def _find_script(resource: Resource, config_dir: Path) -> ResolvedAgent | None:
+    """Return a resource's script or OCF agent, or None if it has neither."""
     agent = find_agent(resource, AgentPaths(config_dir))
     if isinstance(agent, MissingAgent) or agent.kind not in (AgentClass.HEARTBEAT, AgentClass.LSB, AgentClass.OCF):
         return None
-    args = SecretResolver(config_dir).resolve(agent.args, resource.secrets)
+    return agent
+
+
+def _run_script(
+    agent: ResolvedAgent, resource: Resource, operation: str, timeout_ns: int, config_dir: Path
+) -> ScriptResult:
+    """Run an agent as hbcored would, with the same state files. Raise OSError if a secret file is unusable."""
+    agent = replace(agent, args=SecretResolver(config_dir).resolve(agent.args, resource.secrets))
     env = build_environment(get_local_node_name(), config_dir, {})
-    with tempfile.TemporaryDirectory() as scratch_dir:
-        if agent.kind is AgentClass.OCF:
-            env |= ocf.build_environment(agent.name, resource.name, args, timeout_ns, Path(scratch_dir))
-            args = ()
-        return asyncio.run(ScriptRun(agent.path, agent.kind, args, operation, env).execute(timeout_ns))
+    with contextlib.ExitStack() as cleanup:
+        scratch_dir = get_runtime_dir() / SCRATCH_DIR_NAME
+        if not scratch_dir.is_dir():  # hbcored has not run since the boot, and a preview must leave nothing behind
+            scratch_dir = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
+        run = prepare_run(agent, resource, operation, timeout_ns, env, scratch_dir, AgentPaths(config_dir))
+        return asyncio.run(run.execute(timeout_ns))

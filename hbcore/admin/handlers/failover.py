@@ -141,7 +141,11 @@ class FailoverTest:
             self.untested.append(make_message("group-test-no-address", group=self.title))
             return []
         endpoints = [TcpEndpoint(ip=ip, port=port) for ip in ips for port in sorted(set(self.request.port))]
-        endpoints = endpoints or self._list_endpoints(self.origin)
+        try:
+            endpoints = endpoints or self._list_endpoints(self.origin)
+        except ControlError:
+            self.untested.append(make_message("group-test-ports-unknown", group=self.title, node=self.origin))
+            return []
         if not endpoints:
             self.untested.append(make_message("group-test-no-port", group=self.title))
             return []
@@ -228,13 +232,18 @@ class FailoverTest:
 
     def _drop_unrelated(self, node: str, silent: list[TcpEndpoint]) -> list[TcpEndpoint]:
         """Stop testing the silent ports whose service has stayed on `origin` and is not on `node`. Return the rest."""
-        stayed = set(self._list_endpoints(self.origin)) - set(self._list_endpoints(node))
-        if unrelated := [endpoint for endpoint in silent if endpoint in stayed]:
+        try:
+            unrelated = find_unrelated(
+                self.endpoints, silent, self._list_endpoints(self.origin), self._list_endpoints(node)
+            )
+        except ControlError:  # a node that cannot be asked may well listen, behind a firewall
+            return silent
+        if unrelated:
             self.endpoints = [endpoint for endpoint in self.endpoints if endpoint not in unrelated]
             self.untested.append(
                 make_message("group-test-unrelated", endpoints=_join(unrelated), origin=self.origin, node=node)
             )
-        return [endpoint for endpoint in silent if endpoint not in stayed]
+        return [endpoint for endpoint in silent if endpoint not in unrelated]
 
     def _build_move(self, group: str, node: str | None) -> Action:
         reason = f"{PIN_REASON}: {self.context.reason}" if self.context.reason else PIN_REASON
@@ -272,11 +281,8 @@ class FailoverTest:
             raise ControlError("group-test-left", group=group.display_name, node=group.node)
 
     def _list_endpoints(self, node: str) -> list[TcpEndpoint]:
-        """Return the endpoints on which a node is known to listen: none if it cannot be asked."""
-        try:
-            return self._query(node, ListEndpoints(group=self.group.name))
-        except ControlError:
-            return []
+        """Return the endpoints on which a node listens. Raises ControlError if it cannot be asked."""
+        return self._query(node, ListEndpoints(group=self.group.name))
 
     def _probe(self, owner: str, endpoints: list[TcpEndpoint]) -> tuple[str | None, list[TcpEndpoint]]:
         """Connect from a node other than `owner`. Return that node, or None if none can, and what did not answer."""
@@ -295,6 +301,17 @@ class FailoverTest:
             return run_query(request, self.context)
         path = node_socket_path(get_runtime_dir(), node)
         return asyncio.run(query_node(lambda client: client.query(request), str(path), tool="hbctl"))
+
+
+def find_unrelated(
+    tested: list[TcpEndpoint], silent: list[TcpEndpoint], on_origin: list[TcpEndpoint], on_target: list[TcpEndpoint]
+) -> list[TcpEndpoint]:
+    """Return the silent endpoints that did not move with the group, or none if that would leave nothing to test.
+
+    In that case clients get no answer at all, probably because their service is missing from the group.
+    """
+    unrelated = [endpoint for endpoint in silent if endpoint in on_origin and endpoint not in on_target]
+    return unrelated if len(unrelated) < len(tested) else []
 
 
 def _join(items: Iterable[object]) -> str:

@@ -23,6 +23,7 @@ from hbcore.admin.install import components, files
 from hbcore.admin.migration import cib, preflight, sequence, storage
 from hbcore.admin.migration.preflight import PACEMAKER_UNITS
 from hbcore.agents.lookup import DROP_IN_DIR, DROP_IN_NAME, list_drop_ins
+from hbcore.agents.runner import SCRATCH_DIR_NAME
 from hbcore.api.analysis.health import evaluate_health, find_group_problems
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.migration import (
@@ -308,7 +309,7 @@ def _forget(context: StepContext) -> None:
 
 
 def _get_agent_state_dir() -> Path:
-    return get_runtime_dir() / "rsctmp"
+    return get_runtime_dir() / SCRATCH_DIR_NAME
 
 
 def _stop_pacemaker(node: str) -> None:

@@ -58,8 +58,9 @@ def plan_new_node(
     """
     member, host = inspect_host(cluster), inspect_host(newcomer)
     check_compatible([member, host])
-    if member.survey.daemon_running and not host.survey.daemon_running:
-        check_names_unused([host], plan.read_status(member))
+    status = plan.read_status(member) if member.survey.daemon_running else None
+    if status is not None and not host.survey.daemon_running:
+        check_names_unused([host], status)
     request = replace(request, node=host.node) if isinstance(request, AddNode) else replace(request, new=host.node)
     request = replace(request, ucast=request.ucast or list(_detect_unicast_links(member, host)))
     change = plan.preview(member.node, cluster, request)
@@ -76,7 +77,7 @@ def plan_new_node(
     summary: list[Message] = []
     steps: list[ProvisionStep] = []
     if not plan.has_errors(findings):
-        services = plan.plan_services([host], host_files, is_cluster_running=True)
+        services = plan.plan_services([host], host_files, status)
         findings += plan.list_service_warnings(services)
         summary = services.summary
         steps += () if is_configured else plan.plan_files(host, host_files)

@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hbcore.admin.change import adoption
 from hbcore.admin.change.adoption import AdoptionPlan, ClusterPlacement
@@ -147,19 +148,22 @@ def plan_unit(host: Host) -> Iterator[ProvisionStep]:
         yield ProvisionStep(host.node, host.channel, InstallService(), draft.base, [make_message("setup-step-unit")])
 
 
-def plan_services(hosts: Sequence[Host], files: FileContents, *, is_cluster_running: bool) -> AdoptionPlan:
+def plan_services(hosts: Sequence[Host], files: FileContents, status: ClusterStatus | None) -> AdoptionPlan:
     """Plan how the hosts' services come under the control of the configuration in `files`.
 
-    If the cluster is not running yet, each group starts on its preferred node, which keeps its copies.
+    `status` is None if the cluster is not running yet. Each group then starts on its preferred node.
     """
     config = parse_draft(files)
     inspection = adoption.build_inspection(files)
     servers = [host for host in hosts if host.node not in config.witnesses]
     replies = run_on_each(servers, lambda host: host.channel.query(inspection)) if servers else []
-    placement = ClusterPlacement(
-        owners={} if is_cluster_running else {group.name: group.prefer[0] for group in config.groups},
-        running={host.node: config.groups for host in servers if host.survey.daemon_running},
-    )
+    if status is None:
+        owners = {group.name: group.prefer[0] for group in config.groups if not group.follows_leader}
+        placement = ClusterPlacement(owners=owners)
+    else:
+        placement = ClusterPlacement.from_status(status, config.groups)
+    supervised = {host.node: config.groups for host in servers if host.survey.daemon_running}
+    placement = replace(placement, running={**placement.running, **supervised})
     copies = {host.node: reply for host, reply in zip(servers, replies, strict=True)}
     return adoption.plan_adoption(inspection, copies, placement)
 

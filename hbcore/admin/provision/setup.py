@@ -50,7 +50,7 @@ class SetupOptions(Struct, frozen=True, kw_only=True):
     """The requested cluster. A setting that is empty is chosen automatically, and matches any existing value.
 
     Attributes:
-        servers: The SSH targets of the nodes that run groups. The group prefers the first.
+        servers: The SSH targets of the nodes that run groups. The group prefers the first that runs its services.
         witnesses: The SSH targets of the nodes that only vote.
         address: The virtual IP, in haresources syntax.
         services: The group's other resources. A bare name may also be that of a systemd service.
@@ -94,17 +94,18 @@ def plan_setup(
     for host in newcomers:
         drafts[host.node] = plan.complete_files(host, adapt_files(files, source, host))
         _check_replaceable(host, drafts[host.node], options)
+    status = None
     for host in hosts:
         if host.survey.daemon_running:
-            _check_running_cluster(hosts, plan.read_status(host))
+            status = plan.read_status(host)
+            _check_running_cluster(hosts, status)
     on_progress(make_message("setup-checking"))
     findings = check_hosts(hosts, drafts)
     findings += _warn_of_former_peers(hosts, newcomers)
     summary: list[Message] = []
     steps: list[ProvisionStep] = []
     if not plan.has_errors(findings):
-        is_running = any(host.survey.daemon_running for host in hosts)
-        services = plan.plan_services(hosts, files, is_cluster_running=is_running)
+        services = plan.plan_services(hosts, files, status)
         findings += plan.list_service_warnings(services)
         summary = services.summary
         # In name order, so that the first host accepts only one of two concurrent setups.
@@ -150,6 +151,8 @@ def _choose_configuration(options: SetupOptions, hosts: Sequence[Host]) -> tuple
     for host in sorted(hosts, key=lambda host: not host.survey.daemon_running):
         if "ha.cf" in host.files and _is_as_requested(host.files, files, options):
             return host, host.files
+    if requested.services and (running_on := plan.plan_services(hosts, files, None).running_on):
+        files["haresources"] = render_files(replace(requested, prefer=running_on[0]))["haresources"].encode()
     for host in hosts:  # it may have lost power while its files were being written
         if "ha.cf" not in host.files and "authkeys" in host.files and _has_only(host, files, except_for="authkeys"):
             return hosts[0], {**files, "authkeys": host.files["authkeys"]}

@@ -29,7 +29,7 @@ class ServiceCopy(ApiStruct, frozen=True, kw_only=True):
 
     Attributes:
         resource: The resource.
-        state: Whether it runs. "stopped" includes a resource that has no usable status.
+        state: Whether it runs. It is "unknown" if neither its status action nor systemd tells.
         enabled_units: The enabled units that exist to start it: its own unit, wrappers and triggers.
         siblings: The services outside the cluster that start at boot only through those wrappers.
         active_triggers: The active sockets, timers and path units that can start it.
@@ -37,6 +37,7 @@ class ServiceCopy(ApiStruct, frozen=True, kw_only=True):
         dependents: The other enabled services that start it at boot.
         similar_units: For a script or OCF agent, the enabled or active units whose name suggests the same service.
         hides_data: It is a file system that is not mounted, and its mount point contains files.
+        mount_point_unreadable: It is such a file system, and its mount point could not be listed.
     """
 
     resource: ResourceRef
@@ -48,6 +49,7 @@ class ServiceCopy(ApiStruct, frozen=True, kw_only=True):
     dependents: list[str] = []
     similar_units: list[str] = []
     hides_data: bool = False
+    mount_point_unreadable: bool = False
 
 
 class InspectServices(QueryRequest[list[ServiceCopy]], frozen=True, kw_only=True):

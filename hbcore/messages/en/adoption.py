@@ -21,6 +21,8 @@ MESSAGES = {
     "adopt-stop": "stop {name}",
     "adopt-hides-data": "{directory} contains files, which mounting {device} will hide. If they are needed, first stop"
     " their service and copy them to {device}",
+    "adopt-may-hide-data": "cannot list {directory}: make sure that it contains no needed files, because mounting "
+    "{device} will hide them",
     "adopt-state-unknown": "cannot tell whether {resource} is running: make sure that it runs on no node other than "
     "its group's",
     "adopt-dependents": "{resource} is also started at boot by {units}: disable that, or add it to the group",
@@ -28,6 +30,14 @@ MESSAGES = {
     "{units}`",
     "adopt-starts-elsewhere": "{resource} will be stopped on {node} and started on {owner}, without any data on the "
     "local disks of {node}. To keep it running, place its group on {node}",
+    "adopt-separate-data": "{resource} runs on {owner} and {node} without a shared disk. The data of {owner} will be "
+    "served, and that of {node} after a failover. If {node} has the right data, place the group there",
+    "adopt-owner-unknown": "{resource} is left running on {node}, because the node of its group is not known yet. "
+    "hbcored stops it unless the group runs there, even if it is the last copy",
+    "adopt-maybe-in-use": "{resource} is left running on {node}, because {successors} may be using it. Stop them there "
+    "first; otherwise hbcored may stop {resource} while it is in use, or keep the group on {node}",
+    "adopt-skipped": "only this node's files change, so no copy of {resources} is stopped or disabled. Before hbcored "
+    "loads them, disable each service on all nodes, and stop it on all but its group's",
     "adopt-nodes-down": "the new resources cannot be stopped or disabled on {nodes}: run `hbctl doctor` there when it "
     "is back",
     "adopt-stopping": "Stopping {resource} on {node}",
@@ -35,6 +45,8 @@ MESSAGES = {
     "adopt-changed": "The configuration or the state of its services has changed since the preview. Repeat the "
     "command.",
     "adopt-failed": "{node} cannot put the new resources under cluster control: {reason}",
+    "adopt-undo-disable": "If you abandon the change, run `systemctl enable {units}` on {node}.",
+    "adopt-undo-stop": "If you abandon the change, start these on {node}, in this order: {names}.",
     "adopt-incomplete": "Services on {nodes} may already be stopped or disabled, as previewed. Repeat the command to "
     "finish.",
 }

@@ -335,6 +335,7 @@ HARESOURCES = {
     "weight-unknown-agent": "{source} may be unsafe to run on two nodes, even briefly",
     "weight-drbd": "DRBD resource {source} must be primary on one node only",
     "weight-filesystem": "{source} is a local file system, which only one node may mount",
+    "weight-storage": "{source} is storage, which two nodes could corrupt by using it at once",
     "weight-tagged": "set in {source}",
     "too-many-resources": "more than {limit} resources across all groups",
     "resource-duplicate": "{value} appears twice in this group: remove one",
@@ -473,6 +474,8 @@ YAML = {
     "{resource}:has_status=false`)",
     "filesystem-not-exclusive": "group {group} must be exclusive, because mounting {resource} on two nodes would "
     "corrupt it: remove `exclusive: false` (`--auto-exclusive` in `hbctl group add|edit`)",
+    "per-node-after-disk": "{resource} starts after {disk}, but `per_node: true` lets it run on nodes without that "
+    "disk: remove the setting if it keeps data there",
     "per-node-storage": "{resource} is a disk, and using it on two nodes could corrupt it: remove `per_node: true`",
     "policy-monitor-interval": "{resource} cannot be monitored more than once per second: use `monitor: 1` or more, or "
     "`never`",

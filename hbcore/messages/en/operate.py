@@ -184,8 +184,8 @@ MESSAGES: dict[str, str] = {
     "group-test-restored": "{group} is back on {node}.",
     "group-test-move-failed": "{group} did not move to {node}: {reason}",
     "group-test-no-effect": "The command did not take effect.",
-    "group-test-no-answer": "{client} cannot connect to {endpoints} on {node}. Check the firewall of {node}, and the "
-    "address on which the service listens.",
+    "group-test-no-answer": "{client} cannot connect to {endpoints} on {node}. Check the firewall of {node}, the "
+    "address on which the service listens, and that it is in the group. To test other ports, use `--port`.",
     "group-test-left": "{group} did not keep running on {node}. See `hbctl events`.",
     "group-test-not-restored": "The placement of {group} on {node} was not restored: {reason}",
     "group-test-skipped-node": "Not tested: {node}. {reason}",
@@ -193,6 +193,8 @@ MESSAGES: dict[str, str] = {
     "group-test-no-address": "Not tested: client access, because {group} has no virtual IP.",
     "group-test-no-port": "Not tested: client access, because no TCP port of {group} is known. Name one with `hbctl "
     "group test {group} --port PORT`.",
+    "group-test-ports-unknown": "Not tested: client access, because {node} could not be asked for its ports. Run the "
+    "test there, or name a port with `hbctl group test {group} --port PORT`.",
     "group-test-too-many": "Not tested: the addresses and ports after the first {max}.",
     "group-test-closed": "Not tested: {endpoints}, to which {client} could not connect even before the test.",
     "group-test-unrelated": "Not tested: {endpoints}. The service stayed on {origin}, so it is not part of the group, "

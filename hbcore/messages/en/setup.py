@@ -9,7 +9,8 @@ MESSAGES: dict[str, str] = {
     "an interruption. It changes nothing on a finished cluster, and replaces another cluster only with --overwrite.",
     "example-cluster-setup": "hbctl cluster setup root@node1 root@node2 --address 192.168.100.100 --service nginx\n"
     "hbctl cluster setup --sudo node1 node2 --witness node3 --address 192.168.100.100 --test-failover",
-    "help-setup-nodes": "The SSH targets of two or more nodes. The group prefers the first.",
+    "help-setup-nodes": "The SSH targets of two or more nodes. The group prefers the one that already runs its "
+    "services, or else the first.",
     "help-setup-address": "The virtual IP: an unused address that moves with the service.",
     "help-setup-service": "A service to run with the virtual IP: a systemd unit, a script or an OCF agent. It must be "
     "installed on all nodes. May be repeated, in start order.",

@@ -102,7 +102,8 @@ def test_postgresql_is_managed_through_its_instance(admin: Workstation) -> None:
 def test_units_sockets_and_scripts_are_left_running_only_on_the_owner(admin: Workstation) -> None:
     node1, node2 = servers = [admin.add_server(), admin.add_server()]
     pid = read_pid(node1, "apache2")
-    admin.run("cluster", "setup", "node1", "node2", "--address", f"{NET}.100", "--service", "lsb:apache2", "--yes")
+    node2.run("systemctl stop apache2")  # so the group prefers node1, although it is named last
+    admin.run("cluster", "setup", "node2", "node1", "--address", f"{NET}.100", "--service", "lsb:apache2", "--yes")
     assert [read_pid(server, "apache2") for server in servers] == [pid, 0]
     assert "resource-agents-deps.target" in node1.run("systemctl show -p After hbcored")
     for server in servers:

@@ -52,6 +52,7 @@ def test_group_with_another_kind_of_mount_may_be_non_exclusive(mount: str) -> No
         ("db::one", "db::two", False),
         ("systemd:db@a", "systemd:db@b", False),
         ("a MailTo::root", "b MailTo::root", False),
+        ("a Delay::5 ocf:heartbeat:Dummy", "b Delay::5 ocf:heartbeat:Dummy", False),
         ("db nginx", "nginx", False),
     ],
 )
@@ -72,3 +73,21 @@ def test_one_service_in_two_exclusive_groups_is_refused(first: str, second: str,
 )
 def test_declaration_that_cannot_be_true_is_refused(resource: str, policy: str, code: str) -> None:
     assert list_errors(f"node1 10.0.0.1 {resource}\n", f"resources: {{{policy}}}") == [code]
+
+
+def test_other_storage_is_recognized() -> None:
+    assert list_errors("node1 10.0.0.1 ocf:heartbeat:ZFS::pool=a\n", "exclusive: false") == ["filesystem-not-exclusive"]
+    assert parse_valid("", "", "node1 10.0.0.1 db systemd:srv.mount\n").groups[0].exclusive_reason == "weight-storage"
+
+
+@pytest.mark.parametrize(
+    ("resources", "codes"),
+    [
+        ("Filesystem::/dev/sda1::/srv::ext4 db", ["per-node-after-disk"]),
+        ("db Filesystem::/dev/sda1::/srv::ext4", []),
+    ],
+)
+def test_per_node_service_after_a_disk_gives_a_warning(resources: str, codes: list[str]) -> None:
+    settings = "groups: {10.0.0.1: {resources: {db: {per_node: true}}}}\n"
+    _, problems = parse_config("", settings, f"node1 10.0.0.1 {resources}\n")
+    assert [problem.code for problem in problems] == codes

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hbcore.admin.change.adoption import AdoptionPlan, ClusterPlacement, build_inspection, plan_adoption
-from hbcore.api.requests.adoption import ServiceCopy
+from hbcore.api.requests.adoption import ServiceCopy, ServiceState
 from hbcore.config.load import parse_draft
 
 VIP = "10.0.0.9"
@@ -36,11 +36,13 @@ def test_owner_keeps_its_copies_and_others_stop_in_reverse_order() -> None:
     planned = plan("mysql app", {"a": "mysql app", "b": "mysql app"})
     assert list_stops(planned) == {"b": ["app", "mysql"]}
     assert [message.code for message in planned.summary] == ["adopt-keeps", "adopt-keeps"]
+    assert {warning.code for warning in planned.warnings["b"]} == {"adopt-separate-data"}
 
 
 def test_stopping_the_only_copy_gives_a_warning() -> None:
-    planned = plan("mysql", {"a": "", "b": "mysql"})
-    assert [warning.code for warning in planned.warnings["b"]] == ["adopt-starts-elsewhere"]
+    for name in ("mysql", "nginx"):
+        planned = plan(name, {"a": "", "b": name})
+        assert [warning.code for warning in planned.warnings["b"]] == ["adopt-starts-elsewhere"]
 
 
 def test_restart_is_announced_for_a_new_or_managed_service_behind_a_new_disk() -> None:
@@ -57,3 +59,25 @@ def test_group_stays_with_its_drbd_primary() -> None:
     planned = plan("drbddisk::r0 mysql", {"a": "mysql", "b": "drbddisk mysql"})
     assert planned.owners == {VIP: "b"}
     assert list_stops(planned) == {"a": ["mysql"]}
+
+
+def test_service_that_another_group_runs_under_an_alias_is_not_stopped() -> None:
+    assert not plan("systemd:apache2", {"a": "", "b": "apache2"}, old="b 10.0.0.8 httpd\n").releases
+
+
+def plan_node_b(states: dict[str, ServiceState], owners: dict[str, str]) -> AdoptionPlan:
+    inspection = build_inspection(build_files(f"a {VIP} {DISK} mysql app\n"))
+    copies = [ServiceCopy(resource=ref, state=states.get(ref.name, "stopped")) for ref in inspection.resources]
+    return plan_adoption(inspection, {"b": copies}, ClusterPlacement(owners=owners))
+
+
+def test_nothing_is_stopped_while_the_owner_is_unknown() -> None:
+    planned = plan_node_b({"mysql": "running"}, {})
+    assert not planned.releases
+    assert [warning.code for warning in planned.warnings["b"]] == ["adopt-owner-unknown"]
+
+
+def test_disk_is_not_unmounted_beneath_a_service_that_may_be_running() -> None:
+    planned = plan_node_b({"Filesystem": "running", "mysql": "unknown", "app": "running"}, {VIP: "a"})
+    assert list_stops(planned) == {"b": ["app"]}
+    assert [warning.code for warning in planned.warnings["b"]][:2] == ["adopt-maybe-in-use", "adopt-state-unknown"]
