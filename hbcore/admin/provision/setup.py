@@ -113,7 +113,9 @@ def plan_setup(
             steps += plan.plan_files(host, drafts[host.node])
         steps += (step for host in hosts for step in plan.plan_unit(host))
         steps += (step for host in hosts for step in plan.plan_release(host, services))
-        steps += (step for host in hosts for step in plan.plan_start(host))
+        # The owners first, because a daemon that is alone for too long starts the groups itself.
+        for host in sorted(hosts, key=lambda host: host.node not in services.owners.values()):
+            steps += plan.plan_start(host)
     return ProvisionPlan(
         nodes=[host.node for host in hosts],
         findings=findings,
