@@ -104,7 +104,7 @@ deb rpm: ## build the Debian/Ubuntu or Red Hat package in dist/
 	@scripts/setup venv
 	@$(BIN)/python scripts/package.py $@
 
-installed: ## install, run, upgrade and remove the packages on clean systems (ARGS=deb or rpm; root)
+installed: ## test the packages, and Debian's own services under faults, on clean systems (root; ARGS=deb, rpm, services or --help)
 	@scripts/setup clean-systems
 	@$(BIN)/python -m tests.tools.installed $(ARGS)
 

@@ -1,11 +1,15 @@
-"""Install, upgrade and remove the packages on clean systems, as in docs/guide/install.md: `make installed`.
+"""Test the packages on clean systems: `make installed`. Requires root.
 
-Two containers, each with its own systemd, share a private network with an HTTP client. The results go to
-build/measurements/package-*.txt. Requires root.
+    deb, rpm   install, upgrade and remove the package, as in docs/guide/install.md
+    services   put Debian's own web servers and databases under cluster control, and inject faults
+
+Two containers, each with its own systemd, share a private network with their clients. The results go to
+build/measurements/package-*.txt and services-*.txt. The Debian trees are kept in build/clean; delete it to renew them.
 """
 
 from __future__ import annotations
 
+import argparse
 import json
 import shutil
 import subprocess
@@ -19,12 +23,20 @@ from typing import NamedTuple
 
 from hbcore import __version__
 from tests.support.cluster.containers import VIP, Container, Network, create_network
+from tests.support.cluster.stock.cluster import run_stock_cluster
+from tests.support.cluster.stock.scenarios import FAULTS, add_groups
+from tests.support.cluster.stock.services import SERVICE_NAMES, describe_services
 from tests.support.paths import ROOT
 
 SYSTEMS_DIR = ROOT / "build/clean"
 RESULTS_DIR = ROOT / "build/measurements"
 MIRROR = "http://deb.debian.org/debian"
 BASE_PACKAGES = "systemd-sysv,dbus,iproute2,procps,ca-certificates,apache2,openssh-server,openssh-client"
+SERVICE_PACKAGES = (
+    "systemd-sysv,dbus,iproute2,procps,openssh-server,openssh-client,python3,nftables,resource-agents,e2fsprogs,kmod,"
+    "apache2,nginx,haproxy,mariadb-server,postgresql,redis-server"
+)
+SUITES = {"12": "bookworm", "13": "trixie"}
 MAIN_PID = "systemctl show -P MainPID hbcored"
 Reporter = Callable[[str], None]
 UPGRADE_VERSION = f"{__version__}.999999"  # rpm compares the last part with the build number in VERSION+BUILD
@@ -136,32 +148,64 @@ def http_client(network: Network, stats: dict[str, int]) -> Iterator[None]:
             stats |= json.loads(process.communicate()[0])
 
 
-def main(kind: str) -> None:
-    manager = PACKAGE_MANAGERS[kind]
-    for suite in {*manager.suites}:
-        if not (SYSTEMS_DIR / suite).exists():
-            SYSTEMS_DIR.mkdir(parents=True, exist_ok=True)
-            staging = SYSTEMS_DIR / f"{suite}.new"
-            argv = ["mmdebstrap", "--variant=minbase", f"--include={BASE_PACKAGES}", suite, str(staging)]
-            subprocess.run([*argv, f"deb {MIRROR} {suite} main"], check=True)
-            staging.rename(SYSTEMS_DIR / suite)
-    package, upgrade = build_package(kind), build_package(kind, UPGRADE_VERSION)
+def bootstrap(name: str, suite: str, packages: str) -> Path:
+    """Return the Debian tree of this name, and create it first if it does not exist."""
+    tree = SYSTEMS_DIR / name
+    if not tree.exists():
+        SYSTEMS_DIR.mkdir(parents=True, exist_ok=True)
+        staging = tree.with_suffix(".new")
+        subprocess.run(["rm", "-rf", "--one-file-system", staging], check=True)
+        argv = ["mmdebstrap", "--variant=minbase", "--dpkgopt=force-unsafe-io", f"--include={packages}"]
+        subprocess.run([*argv, suite, staging, f"deb {MIRROR} {suite} main"], check=True)
+        staging.rename(tree)
+    return tree
+
+
+@contextmanager
+def open_report(name: str) -> Iterator[Reporter]:
+    """Yield a function that prints a line. The result file has these lines, and exists only after a successful run."""
+    result_file = RESULTS_DIR / f"{name}.txt"
+    result_file.unlink(missing_ok=True)
     lines: list[str] = []
 
     def report(line: str) -> None:
         print(line, flush=True)
         lines.append(line)
 
-    with create_network(SYSTEMS_DIR) as network:
-        pair = [network.add(SYSTEMS_DIR / suite) for suite in manager.suites]
+    yield report
+    RESULTS_DIR.mkdir(parents=True, exist_ok=True)
+    result_file.write_text("\n".join(lines) + "\n")
+
+
+def check_services(suite: str, package: Path, names: Sequence[str], faults: Sequence[str]) -> None:
+    """Add the services to one cluster, and inject each fault into all of them at once."""
+    tree = bootstrap(f"{suite}-services", suite, SERVICE_PACKAGES)
+    services = [service for service in describe_services(tree) if service.name in names]
+    directory = SYSTEMS_DIR / f"{suite}-cluster"
+    shutil.rmtree(directory, ignore_errors=True)
+    directory.mkdir()
+    print(f"{suite}: creating a cluster; its commands and journals go to {directory}/*.log", flush=True)
+    with open_report(f"services-{suite}") as report, run_stock_cluster(directory, services, tree, package) as cluster:
+        for name, scenario in {"add": add_groups, **{fault: FAULTS[fault] for fault in faults}}.items():
+            started = time.monotonic()
+            results = cluster.run_scenario(scenario)
+            report(f"{suite}: {name}: passed in {time.monotonic() - started:.0f} s")
+            for result in results:
+                report(f"    {result}")
+
+
+def check_package(kind: str) -> None:
+    manager = PACKAGE_MANAGERS[kind]
+    trees = [bootstrap(suite, suite, BASE_PACKAGES) for suite in manager.suites]
+    package = build_package(kind)
+    upgrade = build_package(kind, UPGRADE_VERSION)
+    with open_report(f"package-{kind}") as report, create_network(SYSTEMS_DIR) as network:
+        pair = [network.add(tree) for tree in trees]
         for system in pair:
             system.run(f"cd /root && {manager.prepare.strip()}", internet=True)
         check_install(pair, network, manager, package, report)
         check_upgrade(pair, network, manager, upgrade, report)
         check_removal(pair, network, manager, report)
-    RESULTS_DIR.mkdir(parents=True, exist_ok=True)
-    result_file = RESULTS_DIR / f"package-{kind}.txt"
-    result_file.write_text("\n".join(lines) + "\n")
 
 
 def build_package(kind: str, *version: str) -> Path:
@@ -261,6 +305,25 @@ def check_removal(pair: Sequence[Container], network: Network, manager: PackageM
     assert " ".join(leftovers) == manager.leftovers and "haresources" in config_files
 
 
+def main() -> None:
+    parts = [*PACKAGE_MANAGERS, "services"]
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("parts", nargs="*", default=parts, metavar="PART", help=f"{', '.join(parts)} (default: all)")
+    selection = parser.add_argument_group("selection for `services` (default: all)")
+    selection.add_argument("--release", nargs="+", choices=SUITES, default=list(SUITES))
+    selection.add_argument("--service", nargs="+", choices=SERVICE_NAMES, default=SERVICE_NAMES)
+    selection.add_argument("--fault", nargs="+", choices=FAULTS, default=list(FAULTS))
+    options = parser.parse_args()
+    if unknown := set(options.parts) - set(parts):
+        parser.error(f"unknown part {min(unknown)}; choose from {', '.join(parts)}")
+    for kind in PACKAGE_MANAGERS:
+        if kind in options.parts:
+            check_package(kind)
+    if "services" in options.parts:
+        package = build_package("deb")
+        for release in options.release:
+            check_services(SUITES[release], package, options.service, options.fault)
+
+
 if __name__ == "__main__":
-    for kind in sys.argv[1:] or PACKAGE_MANAGERS:
-        main(kind)
+    main()

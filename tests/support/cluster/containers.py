@@ -62,6 +62,7 @@ shift 2
 for shared; do mkdir -p ".$shared"; mount --bind -o ro "$shared" ".$shared"; done
 pivot_root . old
 umount -l /old
+mount --make-rshared /  # as on a real server; otherwise a sandboxed service keeps a copy of every mount
 if [ -e /first-boot ]; then sh -e /first-boot; rm /first-boot; fi
 exec env -i container=hbtui PATH=/usr/sbin:/usr/bin:/sbin:/bin /lib/systemd/systemd --log-target=console
 """
@@ -142,6 +143,17 @@ class Network:
         finally:
             os.close(pidfd)
 
+    def open_connection(self, address: str, port: int, timeout_s: float) -> socket.socket:
+        """Return a TCP connection from the bridge's namespace."""
+        connection = self.create_socket()
+        connection.settimeout(timeout_s)
+        try:
+            connection.connect((address, port))
+        except OSError:
+            connection.close()
+            raise
+        return connection
+
     def fetch_page(self) -> str:
         """Return the page at the virtual IP, or "" if there is none."""
         script = f"import http.client as h; c = h.HTTPConnection('{VIP}', timeout=1); c.request('GET', '/')"
@@ -187,6 +199,11 @@ class Container:
             shutil.copy("/etc/resolv.conf", own / "etc/resolv.conf")
 
     def boot(self) -> None:
+        self.power_on()
+        self.wait_booted()
+
+    def power_on(self) -> None:
+        """Start systemd, without waiting for its services."""
         self._cgroup.mkdir()
         # The checkout may be on another file system. /usr must stay writable, so it comes from the overlay.
         shared = [str(d) for d in list_python_dirs() if self.base == HOST_ROOT and not d.is_relative_to("/usr")]
@@ -202,7 +219,10 @@ class Container:
                 stderr=subprocess.STDOUT,
             )
             self.pid = until(self._find_init_pid, TIMEOUT_S)
-        until(lambda: self.run("systemctl is-system-running", check=False) in ("running\n", "degraded\n"), TIMEOUT_S)
+
+    def wait_booted(self) -> None:
+        query = "systemctl is-system-running"
+        until(lambda: self.run(query, check=False) in ("running\n", "degraded\n"), TIMEOUT_S, 0.2)
 
     def _find_init_pid(self) -> int:
         assert self._process is not None and self._process.poll() is None, (self._directory / "console").read_text()

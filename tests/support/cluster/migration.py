@@ -154,14 +154,7 @@ class MigrationCluster:
 
     def connect(self, port: int, timeout_s: float) -> socket.socket:
         """Connect to the address of the tutorial's group."""
-        connection = self.network.create_socket()
-        connection.settimeout(timeout_s)
-        try:
-            connection.connect((VIP, port))
-        except OSError:
-            connection.close()
-            raise
-        return connection
+        return self.network.open_connection(VIP, port, timeout_s)
 
     # -- The ledger ----------------------------------------------------------------------------------------------------
 

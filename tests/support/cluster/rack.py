@@ -18,6 +18,7 @@ from pathlib import Path
 from socket import socket
 from typing import Any, NamedTuple
 
+from hbcore.lab.fence_agent import PDU_PORT
 from tests.support.cluster.containers import NET, Container, Network
 from tests.support.cluster.uml_uplink import Server
 
@@ -55,10 +56,10 @@ class PowerSwitch:
 
 
 class Rack:
-    """Redfish controllers for fence_redfish(8) (DMTF DSP0266), and a webhook.
+    """Redfish controllers for fence_redfish(8) (DMTF DSP0266), a power switch for fence_lab, and a webhook.
 
     Attributes:
-        resets: The node and the `ResetType` of each power command that a controller has carried out.
+        resets: The node and the `ResetType` of each power command that has been carried out.
         alerts: The body of each delivery to `WEBHOOK_URL`, with `title`, `message` and `type`.
     """
 
@@ -87,16 +88,36 @@ class Rack:
         if request.authorization != "Basic " + base64.b64encode(f"{BMC_USER}:{BMC_PASSWORD}".encode()).decode():
             return HTTPStatus.UNAUTHORIZED, {}
         name = request.path.removeprefix(f"{SYSTEMS_URI}/").partition("/")[0]
-        node = next(node for node in self._network.containers if node.name == name)
         if request.body is not None:
-            self.resets.append((name, request.body["ResetType"]))
-            on = {"On": True, "ForceOff": False}[request.body["ResetType"]]
-            if name in self._held:
-                self._held[name] = on
-            else:
-                (self.switch.power_on if on else self.switch.power_off)(node)
+            self._reset(name, request.body["ResetType"])
         actions = {"#ComputerSystem.Reset": {"target": f"{SYSTEMS_URI}/{name}/Actions/ComputerSystem.Reset"}}
-        return HTTPStatus.OK, {"PowerState": "On" if node.pid or self._held.get(name) else "Off", "Actions": actions}
+        return HTTPStatus.OK, {"PowerState": "On" if self._is_on(name) else "Off", "Actions": actions}
+
+    def handle_pdu(self, connection: socket) -> None:
+        """Answer one request of fence_lab; see `hbcore.lab.machines.pdu` for the protocol."""
+        with connection.makefile() as stream:
+            action, _, name = stream.readline().strip().partition(" ")
+        if action in ("on", "off"):
+            self._reset(name, "On" if action == "on" else "ForceOff")
+        if action in ("on", "off", "status"):
+            reply = "on" if self._is_on(name) else "off"
+        else:
+            reply = " ".join(node.name for node in self._network.containers)
+        connection.sendall(f"{reply}\n".encode())
+
+    def _find_node(self, name: str) -> Container:
+        return next(node for node in self._network.containers if node.name == name)
+
+    def _is_on(self, name: str) -> bool:
+        return bool(self._find_node(name).pid or self._held.get(name))
+
+    def _reset(self, name: str, reset_type: str) -> None:
+        self.resets.append((name, reset_type))
+        on = {"On": True, "ForceOff": False}[reset_type]
+        if name in self._held:
+            self._held[name] = on
+        else:
+            (self.switch.power_on if on else self.switch.power_off)(self._find_node(name))
 
     def handle_alert(self, request: HttpRequest) -> tuple[HTTPStatus, object]:
         self.alerts.append(request.body)
@@ -112,6 +133,7 @@ def run_rack(network: Network) -> Iterator[Rack]:
     servers = [
         _serve_json(network, 443, rack.handle_redfish, _create_tls_context(network.directory)),
         _serve_json(network, WEBHOOK_PORT, rack.handle_alert),
+        Server(network.create_socket(), (GATEWAY, PDU_PORT), rack.handle_pdu),
     ]
     try:
         yield rack

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.cluster.containers import NET, NUMBERS, Container, Network, create_network
+from tests.support.cluster.containers import HOST_ROOT, NET, NUMBERS, Container, Network, create_network
 
 NEEDS_SERVERS = [
     pytest.mark.needs("/lib/systemd/systemd", "dbus-daemon", "sshd", "ssh-keygen", "apache2", "nft"),
@@ -41,10 +41,12 @@ class Workstation:
         directory = str(network.directory)
         self.environment = {"HBCORE_SSH_CONFIG": str(self._config), "XDG_STATE_HOME": directory, "SSH_AUTH_SOCK": ""}
 
-    def add_server(self, device: str = "eth0", *, is_known: bool = True) -> Container:
+    def add_server(self, device: str = "eth0", *, is_known: bool = True, base: Path = HOST_ROOT) -> Container:
         """Boot the next server. Unless it `is_known`, its host key is not in known_hosts."""
-        server = self.network.add(device=device)
-        server.path("/etc/ssh/authorized_keys").write_text(self._key.with_suffix(".pub").read_text())
+        server = self.network.add(base, device)
+        authorized_keys = server.path("/etc/ssh" if base == HOST_ROOT else "/root/.ssh") / "authorized_keys"
+        authorized_keys.parent.mkdir(exist_ok=True)
+        authorized_keys.write_text(self._key.with_suffix(".pub").read_text())
         host_key = server.path("/etc/ssh/ssh_host_ed25519_key.pub").read_text()
         with self._known_hosts.open("a") as file:
             file.write(f"{NET}.{len(self.network.containers)} {host_key}" if is_known else "")
