@@ -197,7 +197,8 @@ class _Generator:
         return case if case.exclusive else _remove_second_copies(case)
 
     def _draw_node(self) -> int:
-        return self._rng.choice([0, *range(self._node_count)])
+        nodes: list[int] = [0, *range(self._node_count)]  # the first usually runs the group
+        return self._rng.choice(nodes)
 
     def _draw_error(self) -> Result:
         return self._rng.choice((*ERRORS, Result.ERR_GENERIC, Result.TIMEOUT))
