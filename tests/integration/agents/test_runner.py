@@ -88,8 +88,8 @@ async def test_script_that_kills_itself_is_reported_with_the_signal(place: Runne
     failing = place.add_script("httpd", "[ $1 = start ] && echo starting; kill $$")
     results = {op: await place.runner.run(1, failing, op, TIMEOUT_NS) for op in ("start", "stop", "status")}
     assert [result.outcome for result in results.values()] == [
-        OperationOutcome.FAILED,
-        OperationOutcome.FAILED,
+        OperationOutcome.UNKNOWN,
+        OperationOutcome.UNKNOWN,
         OperationOutcome.UNKNOWN,
     ]
     assert all("143, SIGTERM" in result.detail and "killall" in result.detail for result in results.values())
@@ -98,7 +98,7 @@ async def test_script_that_kills_itself_is_reported_with_the_signal(place: Runne
 
 async def test_silent_status_failure_is_explained(place: RunnerSandbox) -> None:
     result = await place.runner.run(1, place.add_script("httpd", "exit 4", "init.d"), "status", TIMEOUT_NS)
-    assert result.outcome is OperationOutcome.UNKNOWN and "status returned exit code 4 and no output" in result.detail
+    assert result.outcome is OperationOutcome.UNCLEAR and "status returned exit code 4 and no output" in result.detail
 
 
 async def test_password_in_script_output_is_redacted(place: RunnerSandbox) -> None:
