@@ -378,9 +378,12 @@ class EngineState:
             return True
         if peer.name in self.config.witnesses or peer.left:
             return False
-        # Two nodes that disagree both use their last shared definition. A majority moves on without the others.
-        if report is not None and (not self.uses_majority or report.digest == group.digest):
+        if report is not None and report.digest == group.digest:
             return False
+        # Two nodes that disagree both use their last shared definition. A majority moves on without the others.
+        if report is not None and not self.uses_majority:
+            has_added_service = not group.definition.services <= (group.last_shared or group.definition).services
+            return has_added_service and peer.state(now_ns) in REACHABLE_STATES
         return peer.state(now_ns) in REACHABLE_STATES or not group.is_located(group.definition)
 
     def can_report_located(self, group: Group, now_ns: int) -> bool:

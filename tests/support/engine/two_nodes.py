@@ -99,6 +99,7 @@ class NodeHandle:
         self.fails: set[str] = set()
         self.hangs: set[str] = set()
         self.start_ns = self.stop_ns = 20 * MS
+        self.status_ns = MS
         self._sim = sim
 
     @property
@@ -145,7 +146,7 @@ class NodeHandle:
                     for texts in (self.fails, self.hangs)
                 )
                 self.machine.agents[group.name, resource.name] = AgentBehavior(
-                    self.start_ns, self.stop_ns, fails, hangs
+                    self.start_ns, self.stop_ns, fails, hangs, status_ns=self.status_ns
                 )
 
 

@@ -143,8 +143,8 @@ class SimulatedHbcored(Subject):
         self._run_command("maintenance-off", group=GROUP)
 
     def reconfigure(self) -> None:
-        """Reload the owner last: it starts an added resource without waiting for nodes that do not know it yet."""
-        for node in sorted(self.machines.powered, key=lambda node: node == self._owner):
+        """Reload the owner first, so that it must wait for the others to probe an added resource."""
+        for node in sorted(self.machines.powered, key=lambda node: node != self._owner):
             self._nodes[node].hot_restart(self._build_config())
             self.world.run(1)
 

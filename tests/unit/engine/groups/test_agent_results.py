@@ -325,6 +325,19 @@ def test_database_started_at_boot_is_stopped_before_its_disk_is_mounted(config: 
     assert c.operations == ["node2 stop db", "node1 stop db", "node1 start disk", "node1 start db"]
 
 
+def test_added_resource_starts_in_order_once_the_standbys_have_probed_it(config: ClusterConfig) -> None:
+    address, _, database = config.groups[0].resources
+    c = Cluster(with_resources(config, address, database)).boot()
+    c.second.kernel.services.add(DISK)
+    assert c.first.hot_restart(config) == ""
+    c.run(2)
+    assert c.operations == []
+    for machine in c.first.peers:
+        assert machine.hot_restart(config) == ""
+    c.run(3)
+    assert c.operations == ["node2 stop disk", "node1 stop db", "node1 start disk", "node1 start db"]
+
+
 def test_order_is_restored_at_the_end_of_maintenance(config: ClusterConfig) -> None:
     c = Cluster(config).boot()
     c.run(2, "maintenance-on")

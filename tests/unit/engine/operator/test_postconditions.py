@@ -12,7 +12,6 @@ from hbcore.model.commands import PREVIEW_ONLY, Command, CommandVerb
 from hbcore.model.config import SECOND, FenceDevice
 from hbcore.model.events import Actor, CommandReceived, FenceFinished, Tick
 from hbcore.model.heartbeat import GroupRunState
-from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.majority_scenario import with_fence_devices
 from tests.support.engine.majority import MajoritySim, database_config
@@ -68,8 +67,7 @@ def test_standby_right_after_a_reload_waits_until_the_node_has_stopped_its_group
     """The new daemon is still probing, so the plan may not know that the groups run there."""
     sim = two_groups(preferred=A)
     owner = sim.world.machines[0]
-    for definition in owner.config.groups:
-        owner.agents |= {(definition.name, item.name): AgentBehavior(status_ns=SECOND) for item in definition.resources}
+    sim.nodes[0].status_ns = SECOND
     assert owner.engine is not None and owner.hot_restart(owner.engine.state.config) == ""
     sim.run(0.6)
     assert {group.phase for group in owner.engine.state.groups.values()} == {GroupPhase.PROBING}
