@@ -118,6 +118,8 @@ def reboot_both(c: StockCluster) -> None:
     """Shut down the owner and then the other node, and boot both."""
     c.node1.shut_down()
     run_parallel(lambda service: c.assert_served(service, c.node2), c.services)
+    # PostgreSQL answers before its start job has finished. A shutdown would cancel that job, which is a failed start.
+    wait_for(lambda: all(group["state"] == "started" for group in c.node2.status()["groups"]), "all starts to finish")
     c.node2.shut_down()
     _boot_both(c)
 
