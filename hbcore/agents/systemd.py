@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import time
 from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
 from typing import Any
@@ -195,6 +196,7 @@ class SystemdDriver:
     async def _run_job(self, method: str, unit: str, operation: str) -> UnitResult:
         """Queue a job, replacing any conflicting one, and wait for it to finish."""
         mode = "ignore-dependencies" if operation == "stop" and await self._is_hbcored_stopping() else "replace"
+        queued_at = time.time()
         (job,) = await self._call(MANAGER_PATH, MANAGER_INTERFACE, method, "ss", [unit, mode])
         try:
             result = await self._get_job_future(job)
@@ -203,14 +205,17 @@ class SystemdDriver:
         args = {"unit": unit, "operation": operation, "result": result}
         if result == "done":
             return OperationOutcome.OK, "unit-job", args
-        summary = await self._summarize_journal(unit)
+        summary = await self._summarize_journal(unit, queued_at)
         return OperationOutcome.FAILED, "unit-failed" if summary else "unit-job", {**args, "output": summary}
 
-    async def _summarize_journal(self, unit: str) -> str:
-        """Return a summary of the unit's last journal lines, or "" if they cannot be read."""
+    async def _summarize_journal(self, unit: str, since: float) -> str:
+        """Return a summary of the unit's last journal lines, or "" if they cannot be read.
+
+        Lines before `since`, in Unix seconds, are left out, because they may name the cause of an earlier failure.
+        """
         if self._run_query is None:
             return ""
-        options = ("--quiet", "--output=cat", "--no-pager", "--lines=10")
+        options = ("--quiet", "--output=cat", "--no-pager", "--lines=10", f"--since=@{since:.6f}")
         text = await self._run_query("journalctl", *options, f"--unit={unit}")
         return summarize_output((text or b"").decode("utf-8", "replace"))
 
