@@ -72,8 +72,8 @@ def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
     if group.stray_address:
         _probe_stray_resources(state, group, now_ns)
     if group.phase is GroupPhase.PROBING:
-        if _is_stray_duplicate(state, group, now_ns):
-            group.lifecycle.abandon_inconclusive_probes(now_ns)
+        if state.membership.leaving or _is_stray_duplicate(state, group, now_ns):
+            group.lifecycle.abandon_inconclusive_probes(now_ns, leaving=state.membership.leaving)
         if group.lifecycle.busy or not group.lifecycle.fully_probed:
             return
         _finish_probe(state, group, now_ns)

@@ -18,7 +18,6 @@ from hbcore.engine.groups.resource_state import (
     NOT_RUNNING_OUTCOMES,
     STANDBY_PROBE_NS,
     STATUS_RETRY_NS,
-    UNRECOVERABLE_OUTCOMES,
     MonitorFinding,
     Operation,
     ResourcePhase,
@@ -243,12 +242,12 @@ class GroupLifecycle:
         """The state of a frozen group according to its probes. STARTING means that only some resources run.
 
         A failed probe, or a script that may report "running" in any case, is evidence of an instance only where the
-        resource has run. Elsewhere, the probe after the maintenance deals with it, and with a leftover notifier.
+        resource has run. The probe after the maintenance deals with the rest, such as notifiers and shared services.
         """
         if not self.fully_probed:
             return GroupRunState.UNKNOWN
-        evidence = [entry for entry in self.resources if not (self.is_stray and entry.resource.is_notifier)]
-        if self._has_only_shared_services or not any(entry.has_run for entry in evidence):
+        evidence = [entry for entry in self.resources if not entry.is_shared and not entry.resource.is_notifier]
+        if self._has_only_shared_services or not any(entry.has_run for entry in evidence or self.resources):
             return GroupRunState.STOPPED
         return GroupRunState.STARTED if len(self.running) == len(self.resources) else GroupRunState.STARTING
 
@@ -279,15 +278,16 @@ class GroupLifecycle:
             if entry.is_shared and entry.record is RecordStage.FOUND:
                 entry.mark_stopped(now_ns)
 
-    def abandon_inconclusive_probes(self, now_ns: int) -> None:
-        """End the probes that wait to be repeated, so that they do not delay the stop of a stray copy.
+    def abandon_inconclusive_probes(self, now_ns: int, *, leaving: bool) -> None:
+        """End the probes that wait to be repeated, so that they do not delay a stop.
 
-        A resource whose status hung is stopped too. One that lacks its script or share could not be.
+        A resource whose status hung is stopped too. One that lacks its script or share is skipped, unless it has a
+        record or hbcored is `leaving`, which tells the peers that nothing runs here.
         """
         for entry in self.resources:
             if entry.state is ResourcePhase.UNKNOWN and entry.retry_ns and not entry.op:
                 entry.retry_ns = 0
-                if entry.has_timed_out or entry.record:
+                if entry.has_timed_out or entry.record or leaving:
                     entry.mark_failed(now_ns)
                 else:
                     entry.mark_stopped(now_ns)
@@ -504,7 +504,7 @@ class GroupLifecycle:
         if self.phase is GroupPhase.PROBING and may_probe:
             unknown = (entry for entry in self.resources if entry.state is ResourcePhase.UNKNOWN)
             due = [entry for entry in unknown if not entry.op and now_ns >= entry.retry_ns]
-            return self._probe(due, Operation.PROBE, now_ns, next_op)
+            return self._probe([*due, *self._take_outdated_probes(now_ns)], Operation.PROBE, now_ns, next_op)
         if self.phase is GroupPhase.MAINTENANCE:
             due = [entry for entry in self.resources if not entry.op and now_ns >= entry.next_monitor_ns]
             return self._probe(due, Operation.MONITOR, now_ns, next_op)
@@ -516,6 +516,8 @@ class GroupLifecycle:
             return self._next_standby_probes(now_ns, next_op)
         if self.phase is GroupPhase.RECOVERING:
             return self._next_recovery_stop(now_ns, next_op)
+        if self.is_precautionary_stop and (due := self._take_outdated_probes(now_ns)):
+            return self._probe(due, Operation.PROBE, now_ns, next_op)
         if self.phase in (GroupPhase.STOPPING, GroupPhase.SUSPENDED, GroupPhase.BLOCKED):
             return self._next_address_removals(now_ns, next_op) or self._next_stop(now_ns, next_op)
         return []
@@ -526,6 +528,19 @@ class GroupLifecycle:
             if not entry.resource.policy.has_status:
                 self._probe_done(now_ns, entry, OperationFinished(0, OperationOutcome.UNSUPPORTED))
         return self._query_statuses([entry for entry in due if entry.resource.policy.has_status], purpose, next_op)
+
+    def _take_outdated_probes(self, now_ns: int) -> list[ResourceState]:
+        """Return the stopped services to probe again, so that one broken agent does not hide a stray copy of them."""
+        if not self.exclusive:
+            return []
+        due = []
+        for entry in self._stopped_resources:
+            if entry.next_monitor_ns > now_ns or entry.op or entry.is_shared or entry.is_stop_unverified:
+                continue
+            if entry.next_monitor_ns:
+                due.append(entry)
+            entry.schedule_monitor(now_ns, STANDBY_PROBE_NS)
+        return due
 
     def _next_monitors(self, entries: list[ResourceState], now_ns: int, next_op: int) -> list[RunOperation]:
         due = [entry for entry in entries if 0 < entry.next_monitor_ns <= now_ns and not entry.op]
@@ -555,7 +570,8 @@ class GroupLifecycle:
         # Clients must not reach a database that runs on the wrong disk, so this also precedes an address.
         if rechecks := self._next_monitors(self._stopped_resources, now_ns, next_op):
             return rechecks
-        if any(entry.op for entry in self._stopped_resources):
+        # The pending monitor of a predecessor may show that it has failed too.
+        if any(entry.op for entry in (self.resources if due[0].resource.is_service else self._stopped_resources)):
             return []
         if names := [entry.resource.name for entry in self._list_recovery_stops()]:
             self.log.add("restarting-in-order", "warning", "stop", resources=abbreviate_names(names))
@@ -595,7 +611,7 @@ class GroupLifecycle:
         scripts = (entry for entry in self.resources if entry.resource.agent != "address")
         affected = list(dropwhile(is_unaffected, scripts))
         if affected and affected[0].state is ResourcePhase.STARTED and affected[0].presumed_running:
-            del affected[0]  # its start is harmless if it runs, but may be what mounts the disk
+            del affected[0]  # it needs only a start, but the later resources must not run meanwhile
         return [entry for entry in affected if entry.state is not ResourcePhase.STOPPED]
 
     def _next_recovery_stop(self, now_ns: int, next_op: int) -> list[RunOperation]:
@@ -703,9 +719,9 @@ class GroupLifecycle:
             self._probe_done(now_ns, entry, event)
             return
         outcome = entry.interpret(now_ns, event.outcome)
-        if self.phase is GroupPhase.RUNNING and entry.state is ResourcePhase.STARTED:
+        if self.phase in ACTIVE_PHASES and entry.state is ResourcePhase.STARTED:
             self._apply_finding(now_ns, entry, entry.evaluate_monitor(now_ns, outcome))
-            if event.is_hard_error and self.needs_recovery:
+            if event.is_hard_error and entry not in self.running:
                 self.failed = True
         elif self.phase is GroupPhase.IDLE:
             self._apply_finding(now_ns, entry, entry.evaluate_standby_probe(now_ns, outcome))
@@ -720,7 +736,7 @@ class GroupLifecycle:
         if outcome is OperationOutcome.RUNNING:
             entry.set_state(ResourcePhase.FAILED, now_ns)
             entry.record = RecordStage.FOUND
-        elif outcome not in (*NOT_RUNNING_OUTCOMES, *UNRECOVERABLE_OUTCOMES) and not entry.is_stop_unverified:
+        elif outcome in (OperationOutcome.FAILED, OperationOutcome.UNKNOWN):
             entry.mark_failed(now_ns)
 
     def _apply_finding(self, now_ns: int, entry: ResourceState, finding: MonitorFinding | None) -> None:

@@ -172,8 +172,8 @@ class ResourceState(Struct):
             return OperationOutcome.FAILED
         return outcome
 
-    def _count_timeout(self, outcome: OperationOutcome) -> bool:
-        """Count a status action that hung or was killed, and return True if the result must not cause a recovery."""
+    def _excuse_result(self, outcome: OperationOutcome) -> bool:
+        """Return True if a status result causes no recovery: a first timeout, which is noted, or an outside fault."""
         self.has_timed_out = outcome is OperationOutcome.UNKNOWN and not self.has_timed_out
         return self.has_timed_out or outcome in UNRECOVERABLE_OUTCOMES
 
@@ -184,7 +184,7 @@ class ResourceState(Struct):
         A probe that hangs then remains UNKNOWN, because no stop may settle the question.
         """
         resource = self.resource
-        is_inconclusive = self._count_timeout(outcome) or (frozen and outcome is OperationOutcome.UNKNOWN)
+        is_inconclusive = self._excuse_result(outcome) or (frozen and outcome is OperationOutcome.UNKNOWN)
         if is_inconclusive and not resource.is_notifier:
             self.state = ResourcePhase.UNKNOWN
             return
@@ -219,7 +219,7 @@ class ResourceState(Struct):
         if self.is_settling and resource.is_monitored:
             self.set_state(ResourcePhase.STARTED, now_ns)
             self.is_settling = True
-        elif outcome in UNUSABLE_OUTCOMES or resource.is_notifier:
+        elif outcome in UNUSABLE_OUTCOMES or not resource.is_monitored:
             self.set_state(ResourcePhase.STARTED, now_ns)
             self.finding = MonitorFinding.UNUSABLE if resource.is_monitored else None
         elif resource.policy.on_fail is OnFail.IGNORE:
@@ -232,7 +232,7 @@ class ResourceState(Struct):
         """Return what a monitor of a started resource shows, or None if all is well, and schedule the next one."""
         policy = self.resource.policy
         was_settling = self.is_settling
-        is_inconclusive = self._count_timeout(outcome)
+        is_inconclusive = self._excuse_result(outcome)
         self.is_settling = False
         self.is_dead = outcome is OperationOutcome.STOPPED
         self.schedule_monitor(now_ns, policy.monitor_ns)

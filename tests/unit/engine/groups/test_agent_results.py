@@ -155,6 +155,23 @@ def test_services_that_die_together_restart_in_place(config: ClusterConfig) -> N
     assert c.operations == ["node1 stop db", "node1 stop disk", "node1 start disk", "node1 start db"]
 
 
+def test_database_does_not_restart_before_the_monitor_of_its_disk_has_ended(config: ClusterConfig) -> None:
+    c = Cluster(config).boot()
+    c.first.agents[DISK] = AgentBehavior(status_ns=300 * MS)
+    c.first.kill_services()
+    c.run(3)
+    assert c.operations == ["node1 stop db", "node1 stop disk", "node1 start disk", "node1 start db"]
+
+
+def test_shutdown_does_not_wait_for_an_inconclusive_probe(config: ClusterConfig) -> None:
+    c = Cluster(config).boot()
+    c.first.agents[DISK] = AgentBehavior(fixed_status=OperationOutcome.REMOTE_UNRESPONSIVE)
+    c.first.kill_daemon()
+    c.first.request_shutdown()
+    c.run(4)
+    assert c.hosts == ["node2"]
+
+
 def test_dead_service_whose_stop_times_out_does_not_restart_in_place(config: ClusterConfig) -> None:
     c = Cluster(replace(config, fencing=())).boot()
     c.first.agents[DB] = AgentBehavior(hanging=STOP)
@@ -358,8 +375,10 @@ def test_database_is_stopped_before_a_disk_whose_status_always_succeeds(config: 
 def test_copy_started_since_the_last_probe_is_stopped_before_a_takeover(
     config: ClusterConfig, status: OperationOutcome
 ) -> None:
-    c = Cluster(with_policy(config, monitor_ns=0)).boot()
-    c.second.agents[DB] = AgentBehavior(fixed_status=status)
+    c = Cluster(with_policy(config, monitor_ns=0))
+    c.second.agents[DB] = AgentBehavior(fixed_status=OperationOutcome.FAILED)  # as long as its disk is not mounted
+    c.boot()
+    c.second.agents[DB].fixed_status = status
     c.second.kernel.services.add(DB)
     c.run(3, "group-move", "node2")
     assert c.operations[2:] == ["node2 stop db", "node2 start disk", "node2 start db"]
@@ -405,9 +424,10 @@ def test_copy_on_the_preferred_node_does_not_outrank_the_owner(config: ClusterCo
 def test_stray_copy_is_stopped_although_another_script_is_missing(config: ClusterConfig) -> None:
     c = Cluster(config).boot()
     c.second.agents[DISK] = AgentBehavior(fixed_status=OperationOutcome.NOT_READY)
+    c.second.kill_daemon()
+    c.run(1)
     c.second.kernel.services.add(DB)
-    restart_hbcored(c.second)
-    c.run(6)
+    c.run(61)
     assert c.operations == ["node2 stop db"] and "alarm-stray-copy" in c.problems(c.second)
 
 
