@@ -192,11 +192,14 @@ def test_shutdown_stops_and_releases_the_group_then_exits_once() -> None:
     assert [e for e in node.effects if isinstance(e, PublishReport)][-1].report.mode is NodeMode.BYE
 
 
-def test_shutdown_waits_while_the_resource_state_is_unknown() -> None:
-    node = SingleNode(status=OperationOutcome.UNKNOWN)
+@pytest.mark.parametrize("stop", [OperationOutcome.OK, OperationOutcome.FAILED])
+def test_shutdown_with_an_unknown_state_is_clean_only_after_a_successful_stop(stop: OperationOutcome) -> None:
+    node = SingleNode(exclusive=True, status=OperationOutcome.UNKNOWN)
+    node.stop_outcome = stop
     node.step(node.heartbeat(), ShutdownRequested())
-    node.run(500, node.heartbeat())
-    assert node.group.phase is GroupPhase.PROBING and not any(isinstance(e, Shutdown) for e in node.effects)
+    node.run(12_000, node.heartbeat())
+    assert node.resources_run("stop")
+    assert [e.clean for e in node.effects if isinstance(e, Shutdown)] == [stop is OperationOutcome.OK]
 
 
 def test_shutdown_waits_until_a_stopped_group_is_released() -> None:
