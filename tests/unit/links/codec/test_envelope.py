@@ -384,7 +384,7 @@ def test_largest_heartbeat_omits_overrides() -> None:
 
 # -- round trips -------------------------------------------------------------------------------------------------------
 
-u16, u32, u41, u63 = (st.integers(0, 2**bits - 1) for bits in (16, 32, 41, 63))
+u16, u32, u39, u63 = (st.integers(0, 2**bits - 1) for bits in (16, 32, 39, 63))
 nonces = st.integers(1, 2**64 - 1)
 printable = st.characters(codec="utf-8", exclude_categories=("Cc", "Cf", "Cs", "Zl", "Zp"))
 names = st.text(st.characters(codec="ascii", min_codepoint=33, max_codepoint=126), min_size=1, max_size=MAX_NAME)
@@ -408,7 +408,7 @@ group_reports = st.builds(
     GroupReport,
     u32,
     st.sampled_from(OwnershipState),
-    u41,
+    u39,
     u32,
     st.booleans(),
     st.sampled_from(GroupRunState),
