@@ -56,6 +56,10 @@ VERSION = 1
 MAX_FRAME_BYTES = 1600  # 64 groups, 8 service interfaces, every number at its limit, and room for an override
 _SIGNATURE_PREFIX = b"\x89hbs"  # differs from `envelope.MAGIC`, so a signature is valid in only one format
 _SIGNATURE_BYTES = 8
+# The varint of the largest ping age has spare bits. It carries some of the epoch's flags, which keeps a group within
+# `serial_timing.GROUP_BYTES`.
+_AGE_FLAG_BITS = 2
+_MAX_AGE_AND_FLAGS = ((U16 + 1) << _AGE_FLAG_BITS) - 1
 _FIXED_FIELDS = struct.Struct(">BQQII")  # node and mode, nonce, echoed nonce, config digest, overrides digest
 _GROUP = struct.Struct(">IIH")  # CRC-32 of the name, digest of the definition, `pack_group_bits`
 _NO_ECHO = Echo(0, 0, 0)
@@ -94,7 +98,8 @@ def encode(heartbeat: Heartbeat, key: AuthKey, *, extended: bool) -> bytes:
     )
     for group, age_ms in zip(report.groups, heartbeat.ping_ages_ms, strict=True):
         body += _GROUP.pack(group.group, group.digest, pack_group_bits(group))
-        body += _pack_varint(age_ms) + _pack_varint(fields.pack_epoch(group))
+        epoch, flags = divmod(fields.pack_epoch(group), 1 << _AGE_FLAG_BITS)
+        body += _pack_varint(age_ms << _AGE_FLAG_BITS | flags) + _pack_varint(epoch)
     if extended:
         body = _extend_body(body, heartbeat)
     return head + _sign(key, header.cluster, head + body) + body
@@ -197,8 +202,10 @@ def _read_heartbeat(reader: _FrameReader, cluster: bytes) -> Heartbeat:
     groups, ages_ms = [], []
     for _ in range(reader.read_varint(MAX_GROUPS)):
         group, digest, bits = _GROUP.unpack(reader.read_bytes(_GROUP.size))
-        ages_ms.append(reader.read_varint(U16))
-        groups.append(decode_group(group, digest, bits, reader.read_varint(U48)))
+        age_ms, flags = divmod(reader.read_varint(_MAX_AGE_AND_FLAGS), 1 << _AGE_FLAG_BITS)
+        packed_epoch = reader.read_varint(U48 >> _AGE_FLAG_BITS) << _AGE_FLAG_BITS | flags
+        ages_ms.append(age_ms)
+        groups.append(decode_group(group, digest, bits, packed_epoch))
     interfaces = reader.read_bytes(reader.read_varint(MAX_MACS * fields.INTERFACE_BYTES)) if reader.has_more else b""
     overrides = (decode_override(_unpack_override(reader.data[reader.offset :])),) if reader.has_more else ()
     node = node_and_mode >> 3
