@@ -18,6 +18,8 @@ import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from tests.support.processes.tree import descendant_pids
+
 CURSOR_QUERY = b"\x1b[6n"
 HBTUI = [sys.executable, "-m", "hbtui"]
 
@@ -47,6 +49,7 @@ class Terminal:
         fcntl.ioctl(slave, termios.TIOCSWINSZ, struct.pack("HHHH", size[1], size[0], 0, 0))
         environment = {k: v for k, v in os.environ.items() if k not in ("NO_COLOR", "COLORTERM")}
         environment |= {"TERM": "xterm-256color", "LANG": "C.UTF-8", "PYTHONPATH": os.getcwd(), **env}
+        environment["PYTHONFAULTHANDLER"] = "1"
         self.started = time.monotonic()
         self.process = subprocess.Popen(
             [*program, *arguments], stdin=slave, stdout=slave, stderr=slave, env=environment, start_new_session=True
@@ -73,7 +76,7 @@ class Terminal:
         start = time.monotonic()
         pattern = re.compile(re.escape(text)) if isinstance(text, bytes) else text
         while not pattern.search(self.out, after):
-            assert time.monotonic() - start < seconds, (text, self.out[after:][-2000:])
+            assert time.monotonic() - start < seconds, f"no {text!r}; {self._abort_and_describe()}"
             self.read(0.05)
         return time.monotonic() - start
 
@@ -81,7 +84,7 @@ class Terminal:
         """Wait for the program to exit, read its remaining output into `out`, and return its exit status."""
         start = time.monotonic()
         while self.process.poll() is None:
-            assert time.monotonic() - start < seconds, "it does not end"
+            assert time.monotonic() - start < seconds, f"it does not end; {self._abort_and_describe()}"
             self.read(0.02)
         while select.select([self.master], [], [], 0)[0]:
             before = len(self.out)
@@ -89,6 +92,20 @@ class Terminal:
             if len(self.out) == before:
                 break
         return self.process.returncode
+
+    def _abort_and_describe(self) -> str:
+        """Return the state of a program that seems to hang: its processes, their Python stacks and the last output."""
+        pids = [self.process.pid, *descendant_pids(self.process.pid)]
+        listing = ["ps", "-o", "pid,stat,wchan,args", "-p", ",".join(map(str, pids))]
+        processes = subprocess.run(listing, capture_output=True, text=True, check=False).stdout
+        before = self.out
+        for pid in reversed(pids):  # the shell last, because the terminal closes with it
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGABRT)
+            time.sleep(0.5)
+            self.read(0)
+        stacks = self.out[len(before) :].decode(errors="replace")
+        return f"processes:\n{processes}\n{stacks}\noutput: {before[-2000:]!r}"
 
     def type(self, text: str) -> None:
         os.write(self.master, text.encode())

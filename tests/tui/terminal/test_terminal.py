@@ -39,8 +39,9 @@ def test_ctrl_z_suspends_and_fg_resumes() -> None:
         mark = len(terminal.out)
         terminal.type("echo $((6 * 7))\n")
         terminal.until(b"42", after=mark)
-        terminal.type("set -b; bg\n")  # -b reports the next stop at once
-        terminal.until(b"Stopped", after=mark)
+        # Not `set -b`: bash then reports the stop from its signal handler, which races with the shell itself.
+        terminal.type("bg; until [[ $(jobs -s) ]]; do sleep 0.05; done; echo stopped $((6 * 8))\n")
+        terminal.until(b"stopped 48", after=mark)
         assert ALT_ON not in terminal.out[mark:]
         terminal.type("fg\n")
         terminal.until(ALT_ON, after=mark)
