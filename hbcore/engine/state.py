@@ -727,9 +727,17 @@ class EngineState:
         return blockers
 
     def sort_candidates(self, nodes: list[str], group: Group, now_ns: int) -> list[str]:
-        """Sort `nodes` stably: healthy ones first, and otherwise as `_sort_by_anti_affinity` does."""
-        ranking = self._sort_by_anti_affinity(nodes, group, now_ns)
-        return sorted(ranking, key=lambda node: not health.is_healthy(self, group, node))
+        """Sort `nodes` stably for a takeover: by health, by earlier failures, and as `_sort_by_anti_affinity` does.
+
+        If failures did not count, two nodes whose starts fail slowly would take turns while a third stayed idle. They
+        do not count against the target of an operator's move.
+        """
+        target = self.pinned_node(group.name) if self.is_move_pending(group) else ""
+
+        def list_drawbacks(node: str) -> tuple[bool, bool]:
+            return not health.is_healthy(self, group, node), node != target and self.has_failed_earlier(node, group)
+
+        return sorted(self._sort_by_anti_affinity(nodes, group, now_ns), key=list_drawbacks)
 
     def _sort_by_anti_affinity(self, nodes: list[str], group: Group, now_ns: int) -> list[str]:
         """Sort `nodes` stably so that those running a group that `group` must stay apart from come last.
@@ -740,7 +748,7 @@ class EngineState:
         return sorted(nodes, key=lambda node: node in occupied)
 
     def nodes_ahead(self, group: Group, now_ns: int) -> list[str]:
-        """Return the nodes that take precedence over this one for the group, best first.
+        """Return the nodes that take precedence over this one in a failback, best first.
 
         An unhealthy node never takes precedence over a healthy one.
         """

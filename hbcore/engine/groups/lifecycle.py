@@ -118,6 +118,7 @@ class GroupLifecycle:
     stop_reason: tuple[str, MessageArgs] = ("", ())  # message code and arguments for the current or last stop
     failed: bool = False  # a start or recovery failed on this node, which is not used until a backoff has passed
     failed_earlier: bool = False  # the node may run the group again, but the group does not fail back to it yet
+    failed_before_restart: bool = False  # `failed` was set when hbcored last ended, and no start has succeeded since
     failed_since_ns: int = 0  # since when the group has been idle with one of these two flags
     failure_streak: int = 0  # failures that were not separated by a lasting success
     restart_from: str = ""  # the service from which an operator asked the current recovery to restart
@@ -213,6 +214,11 @@ class GroupLifecycle:
             and not self.stopped
             and not any(entry.has_run for entry in self.resources)
         )
+
+    @property
+    def _watches_for_stray_copies(self) -> bool:
+        """True if the stopped services are probed periodically. The broken agent of another must not prevent that."""
+        return self.exclusive and (self.phase in (GroupPhase.IDLE, GroupPhase.PROBING) or self.is_precautionary_stop)
 
     @property
     def is_serving(self) -> bool:
@@ -417,7 +423,7 @@ class GroupLifecycle:
 
         That run no longer counts once the current one has lasted that long. The node may still take the group over.
         """
-        if self.stop_reason[0] == loss and now_ns - self.opened_ns < self._failure_timeout_ns:
+        if self.stop_reason[0] == loss and now_ns - self.opened_ns < self.failure_timeout_ns:
             self.failed_earlier = True
 
     def expire_failure(self, now_ns: int) -> None:
@@ -427,13 +433,13 @@ class GroupLifecycle:
         may also fail back to it. Both periods double with each consecutive failure. A failed stop never expires,
         because the group does not become idle.
         """
-        if self.stray_copies and now_ns - self.stray_since_ns >= self._failure_timeout_ns:
+        if self.stray_copies and now_ns - self.stray_since_ns >= self.failure_timeout_ns:
             self.stray_copies = ()
         if not (self.phase is GroupPhase.IDLE and (self.failed or self.failed_earlier)):
             if (
                 self.failure_streak
                 and self.phase is GroupPhase.RUNNING
-                and now_ns - self.since_ns >= self._failure_timeout_ns
+                and now_ns - self.since_ns >= self.failure_timeout_ns
             ):
                 self.failure_streak = 0
             # A claim is not a start attempt, so it must not count as a new failure when it is withdrawn.
@@ -443,14 +449,15 @@ class GroupLifecycle:
             self.failed_since_ns = now_ns
             self.failure_streak += self.failed
         scaled_age_ns = (now_ns - self.failed_since_ns) >> min(max(self.failure_streak - 1, 0), MAX_BACKOFF_DOUBLINGS)
-        if scaled_age_ns >= self._failure_timeout_ns:
+        if scaled_age_ns >= self.failure_timeout_ns:
             self.failed = self.failed_earlier = False
             self.log.add("failure-expired")
         elif self.failed and scaled_age_ns >= FAILURE_BACKOFF_NS:
             self.failed, self.failed_earlier = False, True
 
     @property
-    def _failure_timeout_ns(self) -> int:
+    def failure_timeout_ns(self) -> int:
+        """How long a failure of the group counts: the longest failure timeout of its services."""
         services = [entry for entry in self.resources if entry.resource.agent != "address"] or self.resources
         return max(entry.resource.policy.failure_timeout_ns for entry in services)
 
@@ -504,7 +511,7 @@ class GroupLifecycle:
         if self.phase is GroupPhase.PROBING and may_probe:
             unknown = (entry for entry in self.resources if entry.state is ResourcePhase.UNKNOWN)
             due = [entry for entry in unknown if not entry.op and now_ns >= entry.retry_ns]
-            return self._probe([*due, *self._take_outdated_probes(now_ns)], Operation.PROBE, now_ns, next_op)
+            return self._probe(due, Operation.PROBE, now_ns, next_op) or self._next_standby_probes(now_ns, next_op)
         if self.phase is GroupPhase.MAINTENANCE:
             due = [entry for entry in self.resources if not entry.op and now_ns >= entry.next_monitor_ns]
             return self._probe(due, Operation.MONITOR, now_ns, next_op)
@@ -512,14 +519,13 @@ class GroupLifecycle:
             return self._next_start(now_ns, next_op, not_after_ns) if may_start or self.fully_running else []
         if self.phase is GroupPhase.RUNNING:
             return self._next_monitors(self.resources, now_ns, next_op)
-        if self.phase is GroupPhase.IDLE and self.exclusive:
+        if self.phase is GroupPhase.IDLE:
             return self._next_standby_probes(now_ns, next_op)
         if self.phase is GroupPhase.RECOVERING:
             return self._next_recovery_stop(now_ns, next_op)
-        if self.is_precautionary_stop and (due := self._take_outdated_probes(now_ns)):
-            return self._probe(due, Operation.PROBE, now_ns, next_op)
         if self.phase in (GroupPhase.STOPPING, GroupPhase.SUSPENDED, GroupPhase.BLOCKED):
-            return self._next_address_removals(now_ns, next_op) or self._next_stop(now_ns, next_op)
+            stops = self._next_address_removals(now_ns, next_op) or self._next_stop(now_ns, next_op)
+            return stops or self._next_standby_probes(now_ns, next_op)
         return []
 
     def _probe(self, due: list[ResourceState], purpose: Operation, now_ns: int, next_op: int) -> list[RunOperation]:
@@ -529,32 +535,21 @@ class GroupLifecycle:
                 self._probe_done(now_ns, entry, OperationFinished(0, OperationOutcome.UNSUPPORTED))
         return self._query_statuses([entry for entry in due if entry.resource.policy.has_status], purpose, next_op)
 
-    def _take_outdated_probes(self, now_ns: int) -> list[ResourceState]:
-        """Return the stopped services to probe again, so that one broken agent does not hide a stray copy of them."""
-        if not self.exclusive:
-            return []
-        due = []
-        for entry in self._stopped_resources:
-            if entry.next_monitor_ns > now_ns or entry.op or entry.is_shared or entry.is_stop_unverified:
-                continue
-            if entry.next_monitor_ns:
-                due.append(entry)
-            entry.schedule_monitor(now_ns, STANDBY_PROBE_NS)
-        return due
-
     def _next_monitors(self, entries: list[ResourceState], now_ns: int, next_op: int) -> list[RunOperation]:
         due = [entry for entry in entries if 0 < entry.next_monitor_ns <= now_ns and not entry.op]
         return self._query_statuses(due, Operation.MONITOR, next_op)
 
     def _next_standby_probes(self, now_ns: int, next_op: int) -> list[RunOperation]:
         """Search for stray copies. A probe soon after a stop shows whether the status can reveal one."""
-        for entry in self.resources:
+        if not self._watches_for_stray_copies:
+            return []
+        for entry in self._stopped_resources:
             if not entry.next_monitor_ns:
                 entry.schedule_monitor(now_ns, EARLY_MONITOR_NS if entry.is_stop_unverified else STANDBY_PROBE_NS)
             elif entry.next_monitor_ns <= now_ns and (entry.is_shared or not entry.resource.is_monitored):
                 entry.finding = None
                 entry.schedule_monitor(now_ns, STANDBY_PROBE_NS)
-        return self._next_monitors(self.resources, now_ns, next_op)
+        return self._next_monitors(self._stopped_resources, now_ns, next_op)
 
     def _next_start(self, now_ns: int, next_op: int, not_after_ns: int) -> list[RunOperation]:
         """Start the next batch of resources, or enter RUNNING if all are started.
@@ -581,7 +576,7 @@ class GroupLifecycle:
 
     def _finish_start(self, now_ns: int) -> None:
         self.enter_phase(GroupPhase.RUNNING, now_ns)
-        self.failed = self.failed_earlier = False
+        self.failed = self.failed_earlier = self.failed_before_restart = False
         self.has_started = True
         self.log.add("group-started", kind="start")
         for entry in self.resources:
@@ -723,21 +718,13 @@ class GroupLifecycle:
             self._apply_finding(now_ns, entry, entry.evaluate_monitor(now_ns, outcome))
             if event.is_hard_error and entry not in self.running:
                 self.failed = True
-        elif self.phase is GroupPhase.IDLE:
+        elif self._watches_for_stray_copies and entry.state is ResourcePhase.STOPPED:
             self._apply_finding(now_ns, entry, entry.evaluate_standby_probe(now_ns, outcome))
         elif self.phase is GroupPhase.STARTING and entry.state is ResourcePhase.STOPPED:
-            self._recheck_done(now_ns, entry, outcome)
+            entry.record_recheck_result(now_ns, outcome)
 
     def _status_before_stop_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
         entry.is_dead = entry.interpret(now_ns, event.outcome) is OperationOutcome.STOPPED
-
-    def _recheck_done(self, now_ns: int, entry: ResourceState, outcome: OperationOutcome) -> None:
-        entry.next_monitor_ns = 0
-        if outcome is OperationOutcome.RUNNING:
-            entry.set_state(ResourcePhase.FAILED, now_ns)
-            entry.record = RecordStage.FOUND
-        elif outcome in (OperationOutcome.FAILED, OperationOutcome.UNKNOWN):
-            entry.mark_failed(now_ns)
 
     def _apply_finding(self, now_ns: int, entry: ResourceState, finding: MonitorFinding | None) -> None:
         is_new = finding is not entry.finding
@@ -747,7 +734,7 @@ class GroupLifecycle:
         elif finding is MonitorFinding.NEVER_RAN:
             self._fail_start(now_ns, entry)
         elif finding is MonitorFinding.STRAY:  # whoever started it may have started the other resources too
-            self.seeks_stray_copies = True
+            self.seeks_stray_copies |= self.phase is not GroupPhase.PROBING  # a first probe may still adopt them
             self.probe_again(now_ns)
         elif finding is not None and is_new:
             self._warn(finding, entry)
@@ -855,8 +842,11 @@ class GroupLifecycle:
         elif not self.exclusive and not entry.has_run:  # a broken agent must not keep the group from the other nodes
             self.failed = True
             self._record_stopped(now_ns, entry)
+            if self.phase is GroupPhase.RECOVERING:
+                self.begin_stop(now_ns, AfterStop.RELEASE, "probe-failed")
         elif self._may_restart_unstopped(entry):
-            entry.set_state(ResourcePhase.STOPPED, now_ns)  # the record remains, so a release still needs a stop
+            entry.set_state(ResourcePhase.STOPPED, now_ns)
+            entry.record = RecordStage.STARTING  # a release still needs a stop, but no stop is unfinished
         else:
             self._retry_stop(now_ns, entry)
 

@@ -219,10 +219,10 @@ class ResourceState(Struct):
         if self.is_settling and resource.is_monitored:
             self.set_state(ResourcePhase.STARTED, now_ns)
             self.is_settling = True
-        elif outcome in UNUSABLE_OUTCOMES or not resource.is_monitored:
+        elif outcome in UNUSABLE_OUTCOMES or resource.is_notifier:
             self.set_state(ResourcePhase.STARTED, now_ns)
             self.finding = MonitorFinding.UNUSABLE if resource.is_monitored else None
-        elif resource.policy.on_fail is OnFail.IGNORE:
+        elif resource.is_monitored and resource.policy.on_fail is OnFail.IGNORE:
             self.set_state(ResourcePhase.STARTED, now_ns)
             self.finding = MonitorFinding.FAILED
         else:
@@ -266,6 +266,19 @@ class ResourceState(Struct):
             return MonitorFinding.STRAY
         self.schedule_monitor(now_ns, min(STANDBY_PROBE_NS, self.resource.policy.monitor_ns))  # to end the warning soon
         return MonitorFinding.NOT_STOPPED
+
+    def record_recheck_result(self, now_ns: int, outcome: OperationOutcome) -> None:
+        """Require a stop if the probe before a takeover does not confirm that the resource is stopped.
+
+        A status that has been unclear ever since a successful stop is no reason for another one.
+        """
+        self.next_monitor_ns = 0
+        has_become_unclear = outcome is OperationOutcome.UNCLEAR and not self.is_stop_unverified
+        if outcome is OperationOutcome.RUNNING:
+            self.set_state(ResourcePhase.FAILED, now_ns)
+            self.record = RecordStage.FOUND
+        elif outcome in (OperationOutcome.FAILED, OperationOutcome.UNKNOWN) or has_become_unclear:
+            self.mark_failed(now_ns)
 
     def record_failure(self, now_ns: int) -> None:
         """Count a failed monitor or health check, and mark the resource as failed unless its policy ignores that."""

@@ -229,11 +229,23 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
 
 
 def _is_blocked_on(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
-    """True if the peer has failed to stop the group. If nothing has run there, a start must also be waiting for it."""
+    """True if the peer has failed to stop the group, and fencing it would let this node run the group."""
     report = peer.group_report(group.wire_id)
     if report is None or not report.is_blocked or not peer.is_in_contact(now_ns):
         return False
+    if report.failed and _would_fail_again(group, uptime_ns=now_ns - peer.pulse_started_ns):
+        return False
     return not report.unresolved or _is_start_waiting(state, group, now_ns)
+
+
+def _would_fail_again(group: Group, uptime_ns: int) -> bool:
+    """True for the failure timeout if this node went down while the group had failed here, probably by fencing.
+
+    If a service neither starts nor stops anywhere, the nodes would otherwise fence each other as fast as they boot.
+    A cleanup does not end this, because it would then fence the node that the operator has just repaired.
+    """
+    lifecycle = group.lifecycle
+    return lifecycle.failed_before_restart and lifecycle.stopped and uptime_ns < lifecycle.failure_timeout_ns
 
 
 def _is_start_waiting(state: EngineState, group: Group, now_ns: int) -> bool:

@@ -9,6 +9,8 @@ Rule numbers refer to docs/decisions/0021.
 
 from __future__ import annotations
 
+from itertools import takewhile
+
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, GroupPhase, OwnershipLoss
@@ -364,7 +366,8 @@ def _claim_delay_ns(state: EngineState, group: Group, now_ns: int) -> int:
 
     A new group has no clients yet, and may never fail back, so its head start is the grace period.
     """
-    ahead = state.nodes_ahead(group, now_ns)
+    ranking = state.sort_candidates(state.rank_nodes(group), group, now_ns)
+    ahead = takewhile(lambda node: node != state.node_name, ranking)
     if all(state.find_blocker(node, group, now_ns) and not _awaits_start(state, node, group, now_ns) for node in ahead):
         return 0
     if group.exclusive and choose_placement(state, group, now_ns).node != state.node_name:

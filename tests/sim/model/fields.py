@@ -271,6 +271,7 @@ FIELDS: dict[type, FieldSpec] = {
             "found_complete": bool,  # matters only for a group with health checks
             "failed": bool,
             "failed_earlier": bool,
+            "failed_before_restart": bool,
             "restart_from": str,
             "failed_since_ns": int,
             "failure_streak": int,

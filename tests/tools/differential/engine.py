@@ -143,10 +143,14 @@ class SimulatedHbcored(Subject):
         self._run_command("maintenance-off", group=GROUP)
 
     def reconfigure(self) -> None:
-        """Reload the owner first, so that it must wait for the others to probe an added resource."""
+        """Reload the owner first, so that it must wait for the others to probe an added resource.
+
+        A non-exclusive group does not wait. Its nodes reload together, as those of Pacemaker do.
+        """
         for node in sorted(self.machines.powered, key=lambda node: node != self._owner):
             self._nodes[node].hot_restart(self._build_config())
-            self.world.run(1)
+            if self.case.exclusive:
+                self.world.run(1)
 
     def set_standby(self, node: str) -> None:
         self._run_command("standby", node)

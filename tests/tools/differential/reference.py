@@ -6,6 +6,7 @@ from a transition, so the result is still one exact list of actions.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection
 from enum import StrEnum
 
@@ -68,6 +69,7 @@ class Reference(SimulatedPacemaker):
         self._rules = rules
         self._owner: str | None = None
         self._failed_nodes: list[str] = []  # in the order of their latest failures
+        self._expired_bans = Counter[str]()  # by node; each doubles the length of the next
         self._seen_running: set[tuple[str, str]] = set()
         self._unverified: set[tuple[str, str]] = set()  # started, and not monitored yet
         self._in_maintenance = False
@@ -162,18 +164,24 @@ class Reference(SimulatedPacemaker):
     # -- The passage of time -------------------------------------------------------------------------------------------
 
     def end_maintenance(self) -> None:
+        if any(history.has_failed_stop for history in self.cib.history.values()) and self._apply_rule(Rule.BLOCKED):
+            return
         super().end_maintenance()
+        self.cib.avoided = frozenset()
+        self._expired_bans.clear()
         self._in_maintenance = Result.TIMEOUT in self.machines.status.values() and self._apply_rule(Rule.MAINTENANCE)
 
     def settle(self) -> None:
         if self._in_maintenance:
             return
         super().settle()
-        while self._expire_oldest_failure():
+        while self._expire_next_failure():
             super().settle()
         if self._probe_standbys():
             super().settle()
-        self._has_served = self.find_owner() is not None
+        owner = self.find_owner()
+        self._has_served = owner is not None
+        self.cib.avoided -= {owner}
 
     def reconfigure(self) -> None:
         super().reconfigure()
@@ -205,14 +213,17 @@ class Reference(SimulatedPacemaker):
             self.probe(node, resource)
         return True
 
-    def _expire_oldest_failure(self) -> bool:
-        """Lift the oldest ban of a node on which nothing runs, and return whether there was one."""
+    def _expire_next_failure(self) -> bool:
+        """Lift the ban that ends first on a node where nothing runs, and return whether there was one."""
         idle = [node for node in self._failed_nodes if node not in self._find_active_nodes()]
         if not (idle and self._apply_rule(Rule.FAILURES_EXPIRE)):
             return False
-        self._failed_nodes.remove(idle[0])
+        node = min(idle, key=lambda node: self._expired_bans[node])
+        self._expired_bans[node] += 1
+        self._failed_nodes.remove(node)
+        self.cib.avoided |= {node}
         for key, history in self.cib.history.items():
-            if key[0] == idle[0]:
+            if key[0] == node:
                 self.cib.history[key] = _lift_ban(replace(history, calls=(STOPPED,)), self.cib)
         return True
 

@@ -93,6 +93,7 @@ class Cib(Struct):
 
     Attributes:
         lost: The nodes that have disappeared and are not fenced.
+        avoided: The nodes that are used only if no other is left.
         history: By (node, resource).
     """
 
@@ -102,6 +103,7 @@ class Cib(Struct):
     online: frozenset[str]
     lost: frozenset[str] = frozenset()
     standby: frozenset[str] = frozenset()
+    avoided: frozenset[str] = frozenset()
     stopped: bool = False
     history: dict[tuple[str, str], History] = field(default_factory=dict)
 
@@ -129,7 +131,7 @@ class Cib(Struct):
         for number, node in enumerate(case.nodes, 1):
             element = SubElement(nodes, "node", id=str(number), uname=node)
             _add_pairs(element, "instance_attributes", node, {"standby": node in self.standby})
-            score = 10 - number
+            score = (10 if node in self.avoided else 20) - number
             SubElement(constraints, "rsc_location", id=f"on-{node}", rsc="group", node=node, score=str(score))
         SubElement(resources, "primitive", {"id": "power", "class": "stonith", "type": "fence_lab"})
         group = SubElement(resources, "group", id="group")

@@ -155,6 +155,31 @@ def test_services_that_die_together_restart_in_place(config: ClusterConfig) -> N
     assert c.operations == ["node1 stop db", "node1 stop disk", "node1 start disk", "node1 start db"]
 
 
+def test_restart_in_place_survives_a_crash_after_the_failed_stop(config: ClusterConfig) -> None:
+    c = Cluster(replace(config, fencing=())).boot()
+    c.first.agents[DB] = AgentBehavior(fails_to_stop_if_dead=True)
+    c.first.agents[DISK] = AgentBehavior(start_ns=3 * SECOND)
+    c.first.kill_services()
+    c.run(2.5)
+    assert c.operations[-1] == "node1 start disk"
+    c.first.kill_daemon()
+    c.run(10)
+    assert c.hosts == ["node1"]
+
+
+def test_service_that_neither_starts_nor_stops_causes_no_fence_loop(config: ClusterConfig) -> None:
+    c = Cluster(config).boot()
+    for machine in c.world.machines:
+        machine.agents[DB] = AgentBehavior(failing=frozenset({"start"}), fails_to_stop_if_dead=True)
+    c.first.kernel.services.remove(DB)
+    c.run(60)
+    assert c.problems(c.first)["health-group-down"] == "critical"
+    for machine in c.world.machines:
+        machine.agents.clear()
+    c.run(6, CommandVerb.CLEANUP)
+    assert (c.fenced, len(c.hosts)) == (len(config.resource_nodes) - 1, 1)
+
+
 def test_database_does_not_restart_before_the_monitor_of_its_disk_has_ended(config: ClusterConfig) -> None:
     c = Cluster(config).boot()
     c.first.agents[DISK] = AgentBehavior(status_ns=300 * MS)
@@ -204,6 +229,15 @@ def test_failed_probe_leads_to_a_stop_and_then_a_start(config: ClusterConfig) ->
     c.first.agents[DB] = AgentBehavior(has_stale_pid_file=True)
     c.boot()
     assert c.operations == ["node1 stop db", "node1 start disk", "node1 start db"]
+
+
+def test_probe_of_an_unmonitored_disk_overrules_its_record(config: ClusterConfig) -> None:
+    address, disk, database = config.groups[0].resources
+    c = Cluster(with_resources(config, address, replace(disk, policy=replace(POLICY, monitor_ns=0)), database)).boot()
+    c.first.kill_services()
+    c.first.kill_daemon()
+    c.run(4)
+    assert c.first.kernel.services == {DISK, DB}
 
 
 def test_hanging_probe_is_critical_until_a_stop_has_succeeded(config: ClusterConfig) -> None:
@@ -274,6 +308,15 @@ def test_group_leaves_a_node_on_which_its_service_dies_at_once(config: ClusterCo
     c.second.agents[DB] = AgentBehavior(lifetime_ns=lifetime_ns)
     c.run(12, "group-move", "node2")
     assert "node2 start db" in c.operations and c.hosts in (["node1"], ["node3"])
+
+
+def test_third_node_is_tried_before_one_whose_start_has_failed() -> None:
+    c = Cluster(with_policy(replace(database_config(3, witnesses=0, services=("disk", "db")), timing=PROFILES["vm"])))
+    c.first.agents[DB] = AgentBehavior(lifetime_ns=1)
+    c.second.agents[DB] = AgentBehavior(lifetime_ns=1, start_ns=10 * SECOND)  # outlasts node1's backoff
+    c.boot(28)
+    starts = [operation for operation in c.operations if operation.endswith("start db")]
+    assert starts == ["node1 start db", "node2 start db", "node3 start db"]
 
 
 def test_service_that_detaches_slowly_is_starting_until_its_status_says_running(config: ClusterConfig) -> None:
@@ -384,6 +427,14 @@ def test_copy_started_since_the_last_probe_is_stopped_before_a_takeover(
     assert c.operations[2:] == ["node2 stop db", "node2 start disk", "node2 start db"]
 
 
+def test_service_whose_status_has_become_unclear_is_stopped_before_a_takeover(config: ClusterConfig) -> None:
+    c = Cluster(config).boot()
+    c.second.agents[DB] = AgentBehavior(fixed_status=OperationOutcome.UNCLEAR)
+    c.second.kernel.services.add(DB)
+    c.run(3, "group-move", "node2")
+    assert c.operations[2:] == ["node2 stop db", "node2 start disk", "node2 start db"]
+
+
 def test_missing_address_or_notifier_restarts_nothing(config: ClusterConfig) -> None:
     c = Cluster(with_resources(config, Resource("MailTo", "script", "MailTo"), *config.groups[0].resources))
     c.first.kernel.services |= {DISK, DB}
@@ -429,6 +480,17 @@ def test_stray_copy_is_stopped_although_another_script_is_missing(config: Cluste
     c.second.kernel.services.add(DB)
     c.run(61)
     assert c.operations == ["node2 stop db"] and "alarm-stray-copy" in c.problems(c.second)
+
+
+def test_stray_copy_is_stopped_although_another_agent_blocks_the_standby(config: ClusterConfig) -> None:
+    c = Cluster(config).boot()
+    c.second.agents[DISK] = AgentBehavior(failing=STATUS | STOP)
+    c.second.agents[DB] = AgentBehavior(has_stale_pid_file=True)
+    restart_hbcored(c.second)
+    c.run(15)
+    c.second.kernel.services.add(DB)
+    c.run(60)
+    assert (c.fenced, c.hosts) == (0, ["node1"])
 
 
 def test_stray_copy_is_stopped_within_a_minute_and_raises_an_alarm(config: ClusterConfig) -> None:
