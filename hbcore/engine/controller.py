@@ -377,6 +377,8 @@ def _stop_if_unwanted(state: EngineState, group: Group, now_ns: int) -> None:
         _stop_unowned(state, group, Blocker.STOPPED, now_ns)
     elif group.takeover_delayed and group.exclusive:
         _stop_unowned(state, group, Blocker.TAKEOVER_DELAYED, now_ns)
+    elif group.lifecycle.failed:  # it prevents a claim, and expires only while the group is stopped
+        _stop_unowned(state, group, Blocker.FAILED_HERE, now_ns)
     elif reason := health.find_stop_reason(group):
         _stop_unowned(state, group, reason, now_ns)
 

@@ -110,6 +110,7 @@ class StoredGroup(Struct, frozen=True):
     frozen: bool = False  # see Group.frozen
     peer_protected: bool = False  # see Replica.peer_protected; ignored after a restart of hbcored
     unverified_replicas: tuple[str, ...] = ()  # see Replica.unverified
+    failed_before_restart: bool = False  # see GroupLifecycle; ignored after another restart of hbcored
 
 
 class StoredConfirmation(Struct, frozen=True):

@@ -226,6 +226,7 @@ class Group:
             frozen=self.frozen,
             peer_protected=any(replica.peer_protected for replica in self.replicas),
             unverified_replicas=tuple(replica.name for replica in self.replicas if replica.unverified),
+            failed_before_restart=self.lifecycle.failed_before_restart,
         )
 
     def take_changed_record(self) -> GroupRecord | None:
@@ -250,8 +251,8 @@ class Group:
         self.last_shared = stored.last_shared and self.adapt_definition(stored.last_shared, self.configured)
         if self.exclusive:
             self.election.vote, self.election.incarnation = stored.vote, stored.vote_incarnation
-        self.lifecycle.failed_before_restart = stored.failed and not resumed
-        self.lifecycle.failed_earlier = stored.failed_earlier or self.lifecycle.failed_before_restart
+        self.lifecycle.failed_before_restart = stored.failed_before_restart if resumed else stored.failed
+        self.lifecycle.failed_earlier = stored.failed_earlier or (stored.failed and not resumed)
         if self.configured.hooks:
             self.hooks.restore(stored, self.configured.hooks, self.log, resumed=resumed)
         # Running resources must be monitored and stopped with the definition that started them.

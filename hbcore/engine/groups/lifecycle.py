@@ -543,13 +543,14 @@ class GroupLifecycle:
         """Search for stray copies. A probe soon after a stop shows whether the status can reveal one."""
         if not self._watches_for_stray_copies:
             return []
-        for entry in self._stopped_resources:
+        watched = [entry for entry in self.resources if entry.is_expected_stopped]
+        for entry in watched:
             if not entry.next_monitor_ns:
                 entry.schedule_monitor(now_ns, EARLY_MONITOR_NS if entry.is_stop_unverified else STANDBY_PROBE_NS)
             elif entry.next_monitor_ns <= now_ns and (entry.is_shared or not entry.resource.is_monitored):
                 entry.finding = None
                 entry.schedule_monitor(now_ns, STANDBY_PROBE_NS)
-        return self._next_monitors(self._stopped_resources, now_ns, next_op)
+        return self._next_monitors(watched, now_ns, next_op)
 
     def _next_start(self, now_ns: int, next_op: int, not_after_ns: int) -> list[RunOperation]:
         """Start the next batch of resources, or enter RUNNING if all are started.
@@ -718,7 +719,7 @@ class GroupLifecycle:
             self._apply_finding(now_ns, entry, entry.evaluate_monitor(now_ns, outcome))
             if event.is_hard_error and entry not in self.running:
                 self.failed = True
-        elif self._watches_for_stray_copies and entry.state is ResourcePhase.STOPPED:
+        elif self._watches_for_stray_copies and entry.is_expected_stopped:
             self._apply_finding(now_ns, entry, entry.evaluate_standby_probe(now_ns, outcome))
         elif self.phase is GroupPhase.STARTING and entry.state is ResourcePhase.STOPPED:
             entry.record_recheck_result(now_ns, outcome)
@@ -881,6 +882,7 @@ class GroupLifecycle:
             return
         if self.phase is GroupPhase.RECOVERING:  # applies if an attempt that is still running succeeds
             self.after_stop, self.stop_reason = AfterStop.RELEASE, ("stop-fails", ())
+            self.failed |= entry.has_run
             self._require_stops(now_ns)
         self.enter_phase(GroupPhase.BLOCKED, now_ns)
         self.log.add("stop-blocked", "error", "failure", resource=entry.resource.name)

@@ -128,6 +128,13 @@ class ResourceState(Struct):
         return self.record not in (None, RecordStage.SUSPECTED)
 
     @property
+    def is_expected_stopped(self) -> bool:
+        """True if the resource is stopped, or awaits a stop only because its probe has failed."""
+        if self.state is ResourcePhase.FAILED:
+            return self.record is RecordStage.SUSPECTED
+        return self.state is ResourcePhase.STOPPED
+
+    @property
     def is_shared(self) -> bool:
         """True if the service may run on this node although its group does not."""
         return self.resource.policy.per_node or self.is_used_by_other_group

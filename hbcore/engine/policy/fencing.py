@@ -241,11 +241,13 @@ def _is_blocked_on(state: EngineState, peer: PeerView, group: Group, now_ns: int
 def _would_fail_again(group: Group, uptime_ns: int) -> bool:
     """True for the failure timeout if this node went down while the group had failed here, probably by fencing.
 
-    If a service neither starts nor stops anywhere, the nodes would otherwise fence each other as fast as they boot.
+    If a service neither runs nor stops anywhere, the nodes would otherwise fence each other as fast as they boot.
     A cleanup does not end this, because it would then fence the node that the operator has just repaired.
     """
     lifecycle = group.lifecycle
-    return lifecycle.failed_before_restart and lifecycle.stopped and uptime_ns < lifecycle.failure_timeout_ns
+    if group.phase is GroupPhase.BLOCKED:  # of two copies that do not stop, one must go
+        return False
+    return lifecycle.failed_before_restart and uptime_ns < lifecycle.failure_timeout_ns
 
 
 def _is_start_waiting(state: EngineState, group: Group, now_ns: int) -> bool:

@@ -167,17 +167,37 @@ def test_restart_in_place_survives_a_crash_after_the_failed_stop(config: Cluster
     assert c.hosts == ["node1"]
 
 
-def test_service_that_neither_starts_nor_stops_causes_no_fence_loop(config: ClusterConfig) -> None:
+@pytest.mark.parametrize("crashes_later", [False, True])
+def test_service_that_neither_runs_nor_stops_causes_no_fence_loop(config: ClusterConfig, crashes_later: bool) -> None:
     c = Cluster(config).boot()
     for machine in c.world.machines:
-        machine.agents[DB] = AgentBehavior(failing=frozenset({"start"}), fails_to_stop_if_dead=True)
+        if crashes_later:
+            machine.agents[DB] = AgentBehavior(lifetime_ns=2 * SECOND, hanging=STOP)
+        else:
+            machine.agents[DB] = AgentBehavior(failing=frozenset({"start"}), fails_to_stop_if_dead=True)
     c.first.kernel.services.remove(DB)
-    c.run(60)
+    c.run(50)
+    c.first.kill_daemon()
+    c.run(10)
     assert c.problems(c.first)["health-group-down"] == "critical"
     for machine in c.world.machines:
         machine.agents.clear()
     c.run(6, CommandVerb.CLEANUP)
     assert (c.fenced, len(c.hosts)) == (len(config.resource_nodes) - 1, 1)
+
+
+def test_failed_group_recovers_after_a_crash_while_the_peer_is_away(config: ClusterConfig) -> None:
+    c = Cluster(config).boot()
+    c.second.request_shutdown()
+    c.run(3)
+    c.first.agents[DB] = AgentBehavior(failing=frozenset({"start"}))
+    c.first.agents[DISK] = AgentBehavior(failing=STOP)
+    c.first.kernel.services.remove(DB)
+    c.run(3)
+    c.first.agents.clear()
+    c.first.kill_daemon()
+    c.run(60)
+    assert len(c.hosts) == 1
 
 
 def test_database_does_not_restart_before_the_monitor_of_its_disk_has_ended(config: ClusterConfig) -> None:
@@ -491,6 +511,18 @@ def test_stray_copy_is_stopped_although_another_agent_blocks_the_standby(config:
     c.second.kernel.services.add(DB)
     c.run(60)
     assert (c.fenced, c.hosts) == (0, ["node1"])
+
+
+def test_stray_copy_that_a_broken_agent_keeps_from_stopping_ends_in_fencing(config: ClusterConfig) -> None:
+    c = Cluster(config).boot()
+    c.second.agents[DISK] = AgentBehavior(failing=STATUS)
+    c.second.agents[DB] = AgentBehavior(failing=STATUS | STOP)
+    restart_hbcored(c.second)
+    c.run(15)
+    del c.second.agents[DISK]
+    c.second.kernel.services.add(DISK)
+    c.run(60)
+    assert (c.fenced, c.hosts) == (1, ["node1"])
 
 
 def test_stray_copy_is_stopped_within_a_minute_and_raises_an_alarm(config: ClusterConfig) -> None:
