@@ -606,9 +606,17 @@ class GroupWizard(ModalScreen[None]):
             self._validation_timer.stop()
         self._validation_timer = self.set_timer(VALIDATION_DELAY_S, self.validate_on_nodes)
 
+    def can_validate(self, resource: WizardResource) -> bool:
+        """True if a new resource is complete.
+
+        The nodes call a script's status, so it is complete only once the user has left the page that can forbid that.
+        """
+        is_script = resource.kind == "service" and not resource.spec.startswith(("systemd:", "ocf:"))
+        return not (is_script and resource is self.page) and not self.find_errors(resource)
+
     def build_partial_draft(self) -> GroupDraft | None:
         """Return the draft without the new resources that are incomplete, or None if the rest has an evident error."""
-        resources = [item for item in self.draft.resources if item.original or not self.find_errors(item)]
+        resources = [item for item in self.draft.resources if item.original or self.can_validate(item)]
         pages: list[Page] = ["basics", *resources, "policy"]
         if not resources or any(map(self.find_errors, pages)):
             return None

@@ -56,7 +56,8 @@ _NOT_RUNNING = re.compile(
     re.I,
 )
 _LEGACY_NOT_RUNNING = re.compile(r"[Nn][Oo][Tt] [Rr]unning")
-_CLEARLY_STOPPED = re.compile(r"(?<!\d )\b(not\s+running|stopped|dead)\b", re.I)  # not "0 dead letters"
+# Counters, such as "0 dead letters" and "dead letters: 0", do not match.
+_CLEARLY_STOPPED = re.compile(r"(?<!\d )\b(not\s+running|stopped|dead)\b(?!( \w+)?[:=] ?\d)", re.I)
 # The list of actions tells the script's own usage from that of a command which it called with an empty PID.
 _USAGE = re.compile(r"\busage\b.{0,200}\bstart\b.{0,80}\bstop\b|\bstart ?\| ?stop\b", re.I)
 _USAGE_LINES = 3  # later lines may quote the log of the service, as `systemctl status` does

@@ -207,9 +207,8 @@ def _build_group(
 ) -> GroupDef:
     exclusive, reason, source = exclusivity.classify_group(group.resources)
     if options is not None and options.exclusive is not None:
-        if not options.exclusive and reason == "weight-filesystem":
-            name = options.title or group.name
-            report.error(options.exclusive_line, "filesystem-not-exclusive", group=name, resource=source)
+        if not options.exclusive:
+            _check_non_exclusive(group, options, report)
         exclusive, reason, source = options.exclusive, "weight-tagged", f"{file_names[2]}:{options.exclusive_line}"
     resources = group.resources if options is None else _apply_policies(group, options, report)
     enabled_count = len(resources) if options is None else _count_enabled(resources, options, report)
@@ -231,6 +230,17 @@ def _build_group(
         disabled=resources[enabled_count:],
         stale_data=options.stale_data if options else StaleData.CONFIRM,
     )
+
+
+def _check_non_exclusive(group: GroupLine, options: GroupOptions, report: ProblemReport) -> None:
+    """Reject `exclusive: false` for a writable local file system, and warn about storage that may contain one."""
+    name = options.title or group.name
+    if any(resource.drbd_resource for resource in group.resources):  # `_apply_drbd_rules` rejects it
+        return
+    if mount := next(filter(is_writable_local_mount, group.resources), None):
+        report.error(options.exclusive_line, "filesystem-not-exclusive", group=name, resource=mount.name)
+    elif storage := next(filter(is_opaque_storage, group.resources), None):
+        report.warning(options.exclusive_line, "storage-unprotected", resource=storage.name, setting="exclusive: false")
 
 
 def _apply_drbd_rules(group: GroupDef, options: GroupOptions | None, ha_cf: HaCf, report: ProblemReport) -> GroupDef:
@@ -291,6 +301,8 @@ def _check_declarations(resource: Resource, line: int, report: ProblemReport) ->
         report.error(line, "has-status-not-script", resource=resource.name)
     if resource.policy.per_node and (resource.drbd_resource or mounts_block_device(resource)):
         report.error(line, "per-node-storage", resource=resource.name)
+    elif resource.policy.per_node and is_opaque_storage(resource):
+        report.warning(line, "storage-unprotected", resource=resource.name, setting="per_node: true")
 
 
 def _check_local_node(parsed: ParsedFiles, local_node: str | None, report: ProblemReport) -> None:

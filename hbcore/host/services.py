@@ -43,6 +43,7 @@ class SystemdUnit(Struct, frozen=True, kw_only=True):
         name: Its primary name, which differs from the requested one for an alias.
         description: Its Description=.
         is_active: It is running, starting or stopping.
+        is_pending: It is starting or stopping. So is, most of the time, a unit that keeps crashing.
         is_enabled: It starts at boot, and `systemctl disable` prevents that.
         is_wrapper: It runs nothing itself, so its state says nothing about the services that it pulls in.
         instances: For a wrapper, those services.
@@ -54,6 +55,7 @@ class SystemdUnit(Struct, frozen=True, kw_only=True):
     name: str
     description: str
     is_active: bool
+    is_pending: bool
     is_enabled: bool
     is_wrapper: bool
     instances: tuple[str, ...]
@@ -144,6 +146,7 @@ def parse_unit(text: str) -> SystemdUnit | None:
         name=name,
         description=description,
         is_active=active_state not in ("inactive", "failed"),
+        is_pending=active_state in ("activating", "deactivating"),
         is_enabled=file_state == "enabled" or (is_init_script and "multi-user.target" in dependents),
         is_wrapper=is_wrapper,
         instances=tuple(_select_services(list_names("Wants", *_REQUIREMENTS))) if is_wrapper else (),

@@ -63,27 +63,28 @@ class AdoptionPlan(Struct, frozen=True):
         owners: `ClusterPlacement.owners`, except that a group starts where its DRBD resource is already Primary.
         summary: Where each resource runs now, which copy is kept, and what the cluster restarts.
         releases: The request for each node that has something to stop or disable.
-        warnings: The warnings about each node.
+        findings: The warnings and errors for each node.
         running_on: The nodes that have copies, those with the most first. Per-node services do not count.
     """
 
     owners: Mapping[str, str]
     summary: list[Message]
     releases: dict[str, ReleaseServices]
-    warnings: dict[str, list[ConfigFinding]]
+    findings: dict[str, list[ConfigFinding]]
     running_on: list[str]
 
 
 def build_inspection(files: FileContents, old_groups: Sequence[GroupDef] = ()) -> InspectServices:
     """Return the query for the resources that `files` add to `old_groups`, except addresses and notifiers."""
     known = {(group.name, r.identity) for group in old_groups for r in group.resources}
-    refs = [
-        ResourceRef(group=group.name, name=resource.name)
-        for group in parse_draft(files).groups
-        for resource in _list_services(group)
-        if (group.name, resource.identity) not in known
-    ]
-    return InspectServices(files={name: files.get(name) for name in FILE_NAMES}, resources=refs)
+    refs = []
+    names = list(FILE_NAMES)
+    for group in parse_draft(files).groups:
+        for resource in _list_services(group):
+            if (group.name, resource.identity) not in known:
+                refs.append(ResourceRef(group=group.name, name=resource.name))
+                names += [path for _, path in resource.secrets if path in files]
+    return InspectServices(files={name: files.get(name) for name in names}, resources=refs)
 
 
 def plan_adoption(
@@ -135,13 +136,16 @@ class _AdoptionPlanner:
                     self._found_on[ref].append(node)
                 else:
                     self._unknown.add((ref, node))
+        self._placement = replace(placement, owners={**placement.owners, **self._find_primaries(placement)})
+
+    def _find_primaries(self, placement: ClusterPlacement) -> dict[str, str]:
+        """Return the node on which a DRBD resource is already Primary, for each group that the cluster does not run."""
         active = {group.name for groups in placement.running.values() for group in groups}
-        primaries = {
+        return {
             ref.group: nodes[0]
             for ref, nodes in self._found_on.items()
             if nodes and self._resources[ref].drbd_resource and ref.group not in active
         }
-        self._placement = replace(placement, owners={**placement.owners, **primaries})
 
     def build_plan(self) -> AdoptionPlan:
         summary = [self._summarize(ref) for ref, nodes in self._found_on.items() if nodes]
@@ -154,7 +158,7 @@ class _AdoptionPlanner:
             self._placement.owners,
             summary,
             {node: request for node, request in releases.items() if describe_release(request)},
-            {node: [w for copy in found for w in self._warn(copy, node)] for node, found in self._copies.items()},
+            {node: [f for copy in found for f in self._check(copy, node)] for node, found in self._copies.items()},
             [node for node, _ in counts.most_common()],
         )
 
@@ -204,7 +208,9 @@ class _AdoptionPlanner:
         stop = [copy.resource for copy in reversed(copies) if self._must_stop(copy.resource, node)]
         kept = [copy for copy in copies if copy.state != "stopped" and copy.resource not in stop]
         triggers = _merge(copy.active_triggers for copy in copies if copy.resource.group in self._placement.owners)
-        needed = triggers if node in self._placement.frozen_nodes else _merge(copy.required_triggers for copy in kept)
+        if node in self._placement.frozen_nodes:
+            triggers = []
+        needed = _merge(copy.required_triggers for copy in kept)
         return ReleaseServices(
             files=self._inspection.files,
             enable=_merge(copy.siblings for copy in copies),
@@ -213,7 +219,7 @@ class _AdoptionPlanner:
             stop=stop,
         )
 
-    def _warn(self, copy: ServiceCopy, node: str) -> Iterator[ConfigFinding]:
+    def _check(self, copy: ServiceCopy, node: str) -> Iterator[ConfigFinding]:
         ref = copy.resource
         resource = self._resources[ref]
         group = self._groups[ref.group]
@@ -226,6 +232,11 @@ class _AdoptionPlanner:
 
         if resource.filesystem and not self._placement.is_managed(group.name, resource, node):
             device, directory, _ = resource.filesystem
+            if copy.other_device:
+                finding = make_warning(
+                    "adopt-other-device", device=device, directory=directory, other=copy.other_device
+                )
+                yield replace(finding, severity="error")
             if copy.hides_data:
                 yield make_warning("adopt-hides-data", device=device, directory=directory)
             if copy.mount_point_unreadable:
@@ -246,7 +257,7 @@ class _AdoptionPlanner:
             yield make_warning("adopt-maybe-in-use", node=node, successors=", ".join(successors))
         elif owner not in self._found_on[ref] and not self._placement.is_managed(group.name, resource, owner):
             yield make_warning("adopt-starts-elsewhere", node=node, owner=owner)
-        elif group.exclusive and not _has_shared_storage(group):
+        elif group.exclusive and not _follows_shared_storage(resource, group):
             yield make_warning("adopt-separate-data", node=node, owner=owner)
 
 
@@ -254,8 +265,10 @@ def _list_services(group: GroupDef) -> list[Resource]:
     return [resource for resource in group.resources if resource.is_service]
 
 
-def _has_shared_storage(group: GroupDef) -> bool:
-    return any(resource.filesystem or is_opaque_storage(resource) for resource in group.resources)
+def _follows_shared_storage(resource: Resource, group: GroupDef) -> bool:
+    """True if the resource is storage, or starts after some."""
+    candidates = group.resources[: group.resources.index(resource) + 1]
+    return any(other.filesystem or is_opaque_storage(other) for other in candidates)
 
 
 def _merge(lists: Iterable[list[str]]) -> list[str]:

@@ -33,10 +33,7 @@ def add_adoption(plan: ChangePlan, context: AdminContext, draft: Changeset) -> C
         ControlError: A node that is up could not inspect them.
     """
     rollout = draft.rollout
-    # A group that was added by hand is still new until the daemon has loaded it.
-    old_groups = [
-        group for group in parse_draft(draft.before).groups if rollout is None or group.name in rollout.groups
-    ]
+    old_groups = _list_loaded_groups(draft)
     inspection = adoption.build_inspection(draft.after, old_groups)
     if plan.preview.has_errors or not inspection.resources:
         return plan
@@ -71,6 +68,19 @@ def add_adoption(plan: ChangePlan, context: AdminContext, draft: Changeset) -> C
     return extended
 
 
+def _list_loaded_groups(draft: Changeset) -> Sequence[GroupDef]:
+    """Return the groups before the change, without what was added by hand and has not been loaded by the daemon."""
+    groups = parse_draft(draft.before).groups
+    if draft.rollout is None:
+        return groups
+    loaded = []
+    for group in groups:
+        if current := draft.rollout.groups.get(group.name):
+            names = {resource.name for resource in current.resources if not resource.disabled}
+            loaded.append(replace(group, resources=tuple(r for r in group.resources if r.name in names)))
+    return loaded
+
+
 def _add_warning(plan: ChangePlan, message: Message) -> ChangePlan:
     warning = ConfigFinding(severity="warning", code=message.code, text=message.coded, location="haresources")
     return plan.add_findings([warning])
@@ -96,6 +106,8 @@ def _predict_placement(status: ClusterStatus, preview: DraftResult, old_groups: 
     for effect in preview.effects:
         if effect.kind == "start" and effect.node:
             owners.setdefault(effect.subject, effect.node)
+        elif effect.kind == "move" and effect.to:
+            owners[effect.subject] = effect.to
     return replace(current, owners=owners, deferred=preview.deferred)
 
 
@@ -112,7 +124,7 @@ def _extend_preview(preview: DraftResult, planned: AdoptionPlan) -> DraftResult:
         replace(effect, node=planned.owners.get(effect.subject, effect.node)) if effect.kind == "start" else effect
         for effect in preview.effects
     ]
-    findings = {node: [*found, *planned.warnings.get(node, ())] for node, found in preview.findings.items()}
+    findings = {node: [*found, *planned.findings.get(node, ())] for node, found in preview.findings.items()}
     return replace(preview, steps=[*steps, *preview.steps], base=base, effects=effects, findings=findings)
 
 

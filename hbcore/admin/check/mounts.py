@@ -6,10 +6,10 @@ The checks are read-only. They never access a network share, because its server 
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 from pathlib import Path
 
-from hbcore.config.mounts import iter_mounts, to_device_path
+from hbcore.config.mounts import is_network_share, iter_mounts, to_device_path
 from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.host.procfs import read_text
 from hbcore.model.config import ClusterConfig, GroupDef, Problem
@@ -57,7 +57,7 @@ def find_problems(
     `fstypes` are the types that this host can mount; None detects them when needed.
     """
     findings = ProblemReport("haresources")
-    boot_devices = set(_list_boot_devices(fstab))
+    boot_devices = _read_boot_devices(fstab)
     group_by_mount_point: dict[str, GroupDef] = {}
     for mount in iter_mounts(config.groups):
         line = mount.group.location.line
@@ -79,8 +79,10 @@ def find_problems(
             )
         if mount.path and not os.path.exists(mount.path):
             findings.warning(line, "disk-missing", device=mount.device, group=mount.group.display_name)
-        elif mount.path and os.path.realpath(mount.path) in boot_devices:
+        elif mount.path and os.path.realpath(mount.path) in boot_devices.values():
             findings.warning(line, "disk-at-boot", device=mount.device, file=fstab)
+        elif mount.directory.rstrip("/") in boot_devices:
+            findings.warning(line, "mount-point-at-boot", directory=mount.directory, device=mount.device, file=fstab)
     return findings.finish()
 
 
@@ -104,10 +106,41 @@ def list_mount_points(proc: Path = Path("/proc")) -> set[str]:
     return {line.split()[4] for line in read_text(proc / "self/mountinfo").splitlines()}
 
 
-def _list_boot_devices(fstab: Path) -> Iterator[str]:
-    """Yield the real paths of the devices that fstab(5) mounts at boot."""
+def find_other_device(device: str, directory: str, proc: Path = Path("/proc")) -> str:
+    """Return what is mounted on `directory` if that is certainly not the disk or share `device`; otherwise "".
+
+    The Filesystem agent of Debian 12 reports any mount on its directory as running.
+    """
+    directory = os.path.normpath(directory)
+    if not is_network_share(device):  # resolving the mount point of a share may hang
+        directory = os.path.realpath(directory)
+    lines = [line for line in read_text(proc / "self/mountinfo").splitlines() if line.split()[4] == directory]
+    if not lines:
+        return ""
+    fstype, source, *_ = lines[-1].partition(" - ")[2].split()  # the last mount covers the others
+    path = Path(to_device_path(device))
+    if is_network_share(device):
+        return "" if is_network_share(source) or fstype == "autofs" else source
+    if not path.is_block_device():
+        return source if path.is_relative_to("/dev") and not path.exists() else ""
+    if not Path(source).is_block_device():
+        return source
+    members = _list_btrfs_members(Path(source)) or [Path(source)]
+    return "" if any(member.stat().st_rdev == path.stat().st_rdev for member in members) else source
+
+
+def _list_btrfs_members(device: Path) -> list[Path]:
+    """Return all devices of the mounted Btrfs file system that contains `device`. Any of them can name it."""
+    entries = Path("/sys/fs/btrfs").glob(f"*/devices/{device.resolve().name}")
+    return [Path("/dev", member.name) for entry in entries for member in entry.parent.iterdir()]
+
+
+def _read_boot_devices(fstab: Path) -> dict[str, str]:
+    """Return the real paths of the devices that fstab(5) mounts at boot, by mount point."""
+    devices = {}
     for line in read_text(fstab).splitlines() if fstab.is_file() else ():
-        device, _, _, options, *_ = [*line.partition("#")[0].split(), "", "", "", ""]
+        device, directory, _, options, *_ = [*line.partition("#")[0].split(), "", "", "", ""]
         path = to_device_path(device)
         if path and "noauto" not in options.split(","):
-            yield os.path.realpath(path)
+            devices[os.path.normpath(directory)] = os.path.realpath(path)
+    return devices

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from hbcore.admin import local_daemon, service
 from hbcore.admin.change.adoption import describe_release
+from hbcore.admin.check.mounts import find_other_device
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.check.scripts import ignores_arguments
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback, answer_query, plan_change
@@ -28,7 +29,8 @@ from hbcore.api.requests.adoption import InspectServices, ReleaseServices, Resou
 from hbcore.api.schema import ApplyResult, DraftResult
 from hbcore.config.load import parse_draft
 from hbcore.drbd import tools as drbd_tools
-from hbcore.host.services import UnitActivation, query_activations, query_units
+from hbcore.host.services import SystemdUnit, UnitActivation, query_activations, query_units
+from hbcore.host.storage.config_versions import FileContents
 from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.model.config import SECOND, ClusterConfig, Resource
 from hbcore.model.events import OperationOutcome
@@ -54,11 +56,14 @@ def inspect_services(request: InspectServices, context: AdminContext) -> list[Se
             in_use = {unit.name for unit in similar if unit.is_enabled or unit.is_active}
             copy = ServiceCopy(resource=ref, similar_units=sorted(in_use - managed))
         if resource.agent != "systemd":
-            copy = replace(copy, state=_probe(resource, copy.state, context.config_dir))
-        if copy.state == "running":
+            copy = replace(copy, state=_probe(resource, copy.state, context.config_dir, request.files))
+        if resource.filesystem is None:
             return copy
+        device, directory, _ = resource.filesystem
+        if copy.state == "running":
+            return replace(copy, other_device=find_other_device(device, directory))
         try:
-            return replace(copy, hides_data=_has_files_in_mount_point(resource))
+            return replace(copy, hides_data=_has_files(directory))
         except (OSError, subprocess.SubprocessError):
             return replace(copy, mount_point_unreadable=True)
 
@@ -78,7 +83,7 @@ def plan_release(request: ReleaseServices, context: AdminContext) -> ChangePlan:
                 service.run_command("systemctl", verb, "--", *units)
         for resource in resources:
             on_progress(make_message("adopt-stopping", resource=resource.name, node=get_local_node_name()))
-            _stop(resource, context.config_dir)
+            _stop(resource, context.config_dir, request.files)
         return ApplyResult(changed=True)
 
     return ChangePlan(DraftResult(command=context.command, steps=describe_release(request)), apply)
@@ -108,7 +113,7 @@ def _describe_unit(ref: ResourceRef, activation: UnitActivation, managed: set[st
     active_triggers = [trigger.name for trigger in activation.triggers if trigger.is_active]
     return ServiceCopy(
         resource=ref,
-        state="running" if unit.is_active else "stopped",
+        state=_get_unit_state(unit),
         enabled_units=[starter.name for starter in (unit, *wrappers, *activation.triggers) if starter.is_enabled],
         siblings=[sibling.name for sibling in siblings.values() if not sibling.is_enabled],
         active_triggers=active_triggers,
@@ -117,9 +122,14 @@ def _describe_unit(ref: ResourceRef, activation: UnitActivation, managed: set[st
     )
 
 
-def _has_files_in_mount_point(resource: Resource) -> bool:
-    """True if mounting the resource would hide files. Raises OSError or SubprocessError if that is unknown."""
-    _, directory, _ = resource.filesystem or ("", "", "")
+def _get_unit_state(unit: SystemdUnit) -> ServiceState:
+    if unit.is_pending:
+        return "unknown"
+    return "running" if unit.is_active else "stopped"
+
+
+def _has_files(directory: str) -> bool:
+    """True if a mount on the directory would hide files. Raises OSError or SubprocessError if that is unknown."""
     if not directory.startswith("/"):
         return False
     # In a subprocess, because the directory may be on a network share that hangs.
@@ -136,7 +146,7 @@ def _has_files_in_mount_point(resource: Resource) -> bool:
     return bool(result.stdout)
 
 
-def _probe(resource: Resource, unit_state: ServiceState, config_dir: Path) -> ServiceState:
+def _probe(resource: Resource, unit_state: ServiceState, config_dir: Path, files: FileContents) -> ServiceState:
     """Return the state of a resource. `unit_state` is that of the unit behind it, or "stopped" if it has none."""
     if resource.drbd_resource:
         return "running" if _is_drbd_primary(resource.drbd_resource) else "stopped"
@@ -147,8 +157,8 @@ def _probe(resource: Resource, unit_state: ServiceState, config_dir: Path) -> Se
         return "unknown"
     outcome = OperationOutcome.UNKNOWN
     if resource.policy.has_status:
-        with contextlib.suppress(OSError):  # its secret arrives with the change
-            outcome = _run_script(agent, resource, "status", PROBE_TIMEOUT_NS, config_dir).outcome
+        with contextlib.suppress(OSError):  # this node lacks its secret
+            outcome = _run_script(agent, resource, "status", PROBE_TIMEOUT_NS, config_dir, files).outcome
     if outcome is OperationOutcome.STOPPED:
         return "stopped"
     # An inactive unit proves nothing, because the script may have been run directly.
@@ -162,14 +172,14 @@ def _is_drbd_primary(name: str) -> bool:
     return False
 
 
-def _stop(resource: Resource, config_dir: Path) -> None:
+def _stop(resource: Resource, config_dir: Path, files: FileContents) -> None:
     if resource.agent == "systemd":
         service.run_command("systemctl", "stop", "--", resource.kind, timeout_s=resource.policy.stop_ns / SECOND)
         return
     agent = _find_script(resource, config_dir)
     if agent is None:
         return
-    result = _run_script(agent, resource, "stop", resource.policy.stop_ns, config_dir)
+    result = _run_script(agent, resource, "stop", resource.policy.stop_ns, config_dir, files)
     if result.outcome is not OperationOutcome.OK:
         error = result.reason or redact_secrets(summarize_output(result.output)) or result.exit_code
         raise ControlError("service-command-failed", command=f"{resource.name} stop", error=error)
@@ -184,10 +194,14 @@ def _find_script(resource: Resource, config_dir: Path) -> ResolvedAgent | None:
 
 
 def _run_script(
-    agent: ResolvedAgent, resource: Resource, operation: str, timeout_ns: int, config_dir: Path
+    agent: ResolvedAgent, resource: Resource, operation: str, timeout_ns: int, config_dir: Path, files: FileContents
 ) -> ScriptResult:
     """Run an agent as hbcored would, with the same state files. Raise OSError if a secret file is unusable."""
-    agent = replace(agent, args=SecretResolver(config_dir).resolve(agent.args, resource.secrets))
+    resolver = SecretResolver(config_dir)
+    for _, path in resource.secrets:
+        if data := files.get(path):
+            resolver.anticipate(path, data)
+    agent = replace(agent, args=resolver.resolve(agent.args, resource.secrets))
     env = build_environment(get_local_node_name(), config_dir, {})
     with contextlib.ExitStack() as cleanup:
         scratch_dir = get_runtime_dir() / SCRATCH_DIR_NAME

@@ -78,7 +78,7 @@ def plan_new_node(
     steps: list[ProvisionStep] = []
     if not plan.has_errors(findings):
         services = plan.plan_services([host], host_files, status)
-        findings += plan.list_service_warnings(services)
+        findings += plan.list_service_findings(services)
         summary = services.summary
         steps += () if is_configured else plan.plan_files(host, host_files)
         steps += (*plan.plan_unit(host), *plan.plan_release(host, services))

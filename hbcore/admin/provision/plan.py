@@ -168,10 +168,11 @@ def plan_services(hosts: Sequence[Host], files: FileContents, status: ClusterSta
     return adoption.plan_adoption(inspection, copies, placement)
 
 
-def list_service_warnings(services: AdoptionPlan) -> Iterator[DoctorFinding]:
-    for node, warnings in services.warnings.items():
-        for warning in warnings:
-            yield DoctorFinding(node, Severity.WARNING, warning.code, "", text=warning.text)
+def list_service_findings(services: AdoptionPlan) -> Iterator[DoctorFinding]:
+    for node, findings in services.findings.items():
+        for finding in findings:
+            severity = Severity.ERROR if finding.severity == "error" else Severity.WARNING
+            yield DoctorFinding(node, severity, finding.code, "", text=finding.text)
 
 
 def plan_release(host: Host, services: AdoptionPlan) -> Iterator[ProvisionStep]:

@@ -106,7 +106,7 @@ def plan_setup(
     steps: list[ProvisionStep] = []
     if not plan.has_errors(findings):
         services = plan.plan_services(hosts, files, status)
-        findings += plan.list_service_warnings(services)
+        findings += plan.list_service_findings(services)
         summary = services.summary
         # In name order, so that the first host accepts only one of two concurrent setups.
         for host in sorted(newcomers, key=lambda host: host.node):

@@ -29,7 +29,8 @@ class ServiceCopy(ApiStruct, frozen=True, kw_only=True):
 
     Attributes:
         resource: The resource.
-        state: Whether it runs. It is "unknown" if neither its status action nor systemd tells.
+        state: Whether it runs. It is "unknown" if neither its status action nor systemd tells, or while its
+            unit is starting or stopping.
         enabled_units: The enabled units that exist to start it: its own unit, wrappers and triggers.
         siblings: The services outside the cluster that start at boot only through those wrappers.
         active_triggers: The active sockets, timers and path units that can start it.
@@ -38,6 +39,7 @@ class ServiceCopy(ApiStruct, frozen=True, kw_only=True):
         similar_units: For a script or OCF agent, the enabled or active units whose name suggests the same service.
         hides_data: It is a file system that is not mounted, and its mount point contains files.
         mount_point_unreadable: It is such a file system, and its mount point could not be listed.
+        other_device: It is a file system that only seems to run, because this device is on its mount point.
     """
 
     resource: ResourceRef
@@ -50,10 +52,14 @@ class ServiceCopy(ApiStruct, frozen=True, kw_only=True):
     similar_units: list[str] = []
     hides_data: bool = False
     mount_point_unreadable: bool = False
+    other_device: str = ""
 
 
 class InspectServices(QueryRequest[list[ServiceCopy]], frozen=True, kw_only=True):
-    """Probe `resources`, which the configuration in `files` defines, on this node."""
+    """Probe `resources`, which the configuration in `files` defines, on this node.
+
+    `files` also has their secret files, if the change brings new ones.
+    """
 
     files: _Files
     resources: Annotated[list[ResourceRef], Meta(max_length=MAX_ITEMS)]

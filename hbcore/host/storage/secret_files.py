@@ -91,6 +91,12 @@ class SecretResolver:
                 else:
                     copy.unlink()
 
+    def anticipate(self, path: str, data: bytes) -> None:
+        """Use the secret in `data`, the future contents of the file `path`, for as long as that is missing."""
+        secret = data.partition(b"\n")[0].rstrip(b"\r").decode("utf-8", "ignore")
+        KNOWN_SECRETS.add(secret)
+        self._last_values[path] = secret
+
     def resolve(self, args: Sequence[str], secrets: Sequence[tuple[str, str]]) -> tuple[str, ...]:
         """Return an agent's arguments with their real values. All secrets among them are masked from now on.
 

@@ -23,6 +23,8 @@ MESSAGES = {
     " their service and copy them to {device}",
     "adopt-may-hide-data": "cannot list {directory}: make sure that it contains no needed files, because mounting "
     "{device} will hide them",
+    "adopt-other-device": "{other} is mounted on {directory}, and would be used instead of {device}. Stop its service, "
+    "copy the data to {device}, unmount {directory}, and remove it from /etc/fstab",
     "adopt-state-unknown": "cannot tell whether {resource} is running: make sure that it runs on no node other than "
     "its group's",
     "adopt-dependents": "{resource} is also started at boot by {units}: disable that, or add it to the group",

@@ -474,6 +474,8 @@ YAML = {
     "{resource}:has_status=false`)",
     "filesystem-not-exclusive": "group {group} must be exclusive, because mounting {resource} on two nodes would "
     "corrupt it: remove `exclusive: false` (`--auto-exclusive` in `hbctl group add|edit`)",
+    "storage-unprotected": "`{setting}` lets two nodes use {resource} at once: remove it, unless that storage is "
+    "read-only or made for several nodes",
     "per-node-after-disk": "{resource} starts after {disk}, but `per_node: true` lets it run on nodes without that "
     "disk: remove the setting if it keeps data there",
     "per-node-storage": "{resource} is a disk, and using it on two nodes could corrupt it: remove `per_node: true`",
@@ -572,6 +574,8 @@ HOST_CHECKS = {
     "agent-validation-failed": "the agent for {resource} failed validation on this node: {output}",
     "disk-missing": "{device} is not present on this node, so {group} cannot start on it",
     "disk-at-boot": "{file} mounts {device} at boot, so two nodes could write to it: add `noauto` to its options",
+    "mount-point-at-boot": "{file} mounts another device on {directory}, which the agent may take for {device}: remove "
+    "that line",
     "mount-point-duplicate": "{group} and {other} both use mount point {directory}: on the same node, one mount hides "
     "the other",
     "serial-device-missing": "{device} is not present on this node, so this heartbeat link is down until it appears: "

@@ -44,6 +44,17 @@ EOF
 chmod +x /etc/ha.d/resource.d/worker
 touch /run/worker /srv/queue/data
 """
+INSTALL_AGENT = """set -e
+install -D /dev/stdin /usr/lib/ocf/resource.d/site/vault <<'EOF'
+#!/bin/sh
+case $1 in
+start) touch /run/vault;;
+stop) rm -f /run/vault;;
+monitor) [ "$OCF_RESKEY_password" = hunter22 ] || exit 1; [ -e /run/vault ] || exit 7;;
+esac
+EOF
+touch /run/vault
+"""
 
 
 def run_hbctl(server: Container, arguments: str, code: int = 0) -> Any:
@@ -105,7 +116,8 @@ def test_units_sockets_and_scripts_are_left_running_only_on_the_owner(admin: Wor
     node2.run("systemctl stop apache2")  # so the group prefers node1, although it is named last
     admin.run("cluster", "setup", "node2", "node1", "--address", f"{NET}.100", "--service", "lsb:apache2", "--yes")
     assert [read_pid(server, "apache2") for server in servers] == [pid, 0]
-    assert "resource-agents-deps.target" in node1.run("systemctl show -p After hbcored")
+    storage_units = {"resource-agents-deps.target", "remote-fs.target", "iscsid.service"}
+    assert storage_units <= set(node1.run("systemctl show -P After hbcored").split())
     for server in servers:
         server.run(INSTALL_SERVICES)
     assert "unit-alias" in list_findings(run_hbctl(node1, "group add systemd:jobs", code=1))
@@ -129,3 +141,38 @@ def test_units_sockets_and_scripts_are_left_running_only_on_the_owner(admin: Wor
     assert "service-enabled" in node2.run("hbctl doctor --json", check=False)
     node2.run("systemctl disable --now queue queue.socket")
     until(lambda: not list_unit_alarms(node2), 60)
+
+
+def test_hand_edits_secrets_moves_and_foreign_mounts_are_accounted_for(admin: Workstation) -> None:
+    node1, node2 = servers = [admin.add_server(), admin.add_server()]
+    admin.run("cluster", "setup", "node1", "node2", "--address", f"{NET}.100", "--name", "jobs", "--yes")
+    for server in servers:
+        server.run(INSTALL_SERVICES)
+        server.run("mkdir /srv/local && mount -t tmpfs local /srv/local")
+    refused = run_hbctl(node1, "group add Filesystem::/dev/sdz::/srv/local::ext4", code=1)
+    assert "adopt-other-device" in list_findings(refused)
+
+    node1.run(
+        "systemd-run -u flaky -p Restart=always -p RestartSec=1h false && touch /etc/systemd/system/flaky.service"
+    )
+    node2.run("systemd-run -u flaky sleep infinity && touch /etc/systemd/system/flaky.service")
+    preview = run_hbctl(node1, "group add systemd:flaky --dry-run")
+    assert [effect["node"] for effect in preview["effects"]] == ["node2"]
+
+    for server in servers:
+        server.run("sed -i 's/^node1 .*/& worker/' /etc/ha.d/haresources")
+    assert "adopt-stop" in [step["code"] for step in run_hbctl(node1, "config apply /etc/ha.d --dry-run")["steps"]]
+    run_hbctl(node1, "config apply /etc/ha.d")
+    assert [server.path("/run/worker").exists() for server in servers] == [True, False]
+
+    node1.run("sed -i 's/^node1 \\(.*\\)/node2 \\1 systemd:queue/' /etc/ha.d/haresources")
+    findings = run_hbctl(node1, "config apply /etc/ha.d --dry-run")["findings"]
+    assert "adopt-separate-data" in [finding["code"] for finding in findings["node1"]]
+    run_hbctl(node1, "config apply /etc/ha.d")
+    until(lambda: read_pid(node2, "queue") and not read_pid(node1, "queue"), 60)
+
+    for server in servers:
+        server.run(INSTALL_AGENT)
+    node1.run("echo hunter22 | hbctl resource add jobs ocf:site:vault password=- --yes --json >/run/result")
+    assert "adopt-keeps" in node1.run("cat /run/result")
+    assert [server.path("/run/vault").exists() for server in servers] == [False, True]

@@ -66,6 +66,7 @@ def test_heartbeat_script_status_is_classified_by_output_and_exit_code(
     [
         ("httpd is running", 0, RUNNING),
         ("15/main (port 5432): online", 0, RUNNING),
+        ("up, dead letters: 0, workers stopped: 0", 0, OperationOutcome.RUNNING_UNVERIFIED),
         ("0 dead letters", 0, OperationOutcome.RUNNING_UNVERIFIED),
         ("x.service\nLoaded: loaded\nActive: inactive (dead)\n\nx[7]: Usage: x start|stop", 3, STOPPED),
         ("Active: active (running)\nworker 3 stopped", 0, RUNNING),

@@ -91,3 +91,9 @@ def test_per_node_service_after_a_disk_gives_a_warning(resources: str, codes: li
     settings = "groups: {10.0.0.1: {resources: {db: {per_node: true}}}}\n"
     _, problems = parse_config("", settings, f"node1 10.0.0.1 {resources}\n")
     assert [problem.code for problem in problems] == codes
+
+
+@pytest.mark.parametrize("setting", ["exclusive: false", "resources: {srv.mount: {per_node: true}}"])
+def test_unprotected_mount_unit_gives_a_warning(setting: str) -> None:
+    _, problems = parse_config("", f"groups: {{10.0.0.1: {{{setting}}}}}\n", "node1 10.0.0.1 systemd:srv.mount\n")
+    assert [problem.code for problem in problems] == ["storage-unprotected"]

@@ -100,6 +100,15 @@ def test_parameters_read_from_agent_source_match_its_metadata(agent: str) -> Non
     }
 
 
+def test_other_device_on_the_mount_point_at_boot_is_reported(tmp_path: Path) -> None:
+    files = {**BASE, "haresources": "node1 10.0.0.1 Filesystem::nas:/data::/srv/x::nfs\n"}
+    config = load_config(write_config(tmp_path / "ha.d", files)).config
+    assert config is not None
+    fstab = tmp_path / "fstab"
+    fstab.write_text("/dev/local/data /srv/x/ ext4 defaults 0 2\n")
+    assert [problem.code for problem in mounts.find_problems(config, fstab)] == ["mount-point-at-boot"]
+
+
 def test_boot_mounted_duplicate_and_missing_disks_are_reported(tmp_path: Path) -> None:
     disk = tmp_path / "disk"
     disk.touch()

@@ -36,13 +36,13 @@ def test_owner_keeps_its_copies_and_others_stop_in_reverse_order() -> None:
     planned = plan("mysql app", {"a": "mysql app", "b": "mysql app"})
     assert list_stops(planned) == {"b": ["app", "mysql"]}
     assert [message.code for message in planned.summary] == ["adopt-keeps", "adopt-keeps"]
-    assert {warning.code for warning in planned.warnings["b"]} == {"adopt-separate-data"}
+    assert {warning.code for warning in planned.findings["b"]} == {"adopt-separate-data"}
 
 
 def test_stopping_the_only_copy_gives_a_warning() -> None:
     for name in ("mysql", "nginx"):
         planned = plan(name, {"a": "", "b": name})
-        assert [warning.code for warning in planned.warnings["b"]] == ["adopt-starts-elsewhere"]
+        assert [warning.code for warning in planned.findings["b"]] == ["adopt-starts-elsewhere"]
 
 
 def test_restart_is_announced_for_a_new_or_managed_service_behind_a_new_disk() -> None:
@@ -74,10 +74,10 @@ def plan_node_b(states: dict[str, ServiceState], owners: dict[str, str]) -> Adop
 def test_nothing_is_stopped_while_the_owner_is_unknown() -> None:
     planned = plan_node_b({"mysql": "running"}, {})
     assert not planned.releases
-    assert [warning.code for warning in planned.warnings["b"]] == ["adopt-owner-unknown"]
+    assert [warning.code for warning in planned.findings["b"]] == ["adopt-owner-unknown"]
 
 
 def test_disk_is_not_unmounted_beneath_a_service_that_may_be_running() -> None:
     planned = plan_node_b({"Filesystem": "running", "mysql": "unknown", "app": "running"}, {VIP: "a"})
     assert list_stops(planned) == {"b": ["app"]}
-    assert [warning.code for warning in planned.warnings["b"]][:2] == ["adopt-maybe-in-use", "adopt-state-unknown"]
+    assert [warning.code for warning in planned.findings["b"]][:2] == ["adopt-maybe-in-use", "adopt-state-unknown"]
