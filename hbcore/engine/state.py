@@ -475,6 +475,11 @@ class EngineState:
         reports = {name: peer.group_report(group.wire_id) for name, peer in self.peers.items()}
         return {name: peer_report for name, peer_report in reports.items() if peer_report is not None}
 
+    def blocked_nodes(self, group: Group) -> list[str]:
+        """Return the nodes, possibly including this one, that have given up stopping the group."""
+        peers = [node for node, report in self.peer_reports(group).items() if report.is_blocked]
+        return [self.node_name, *peers] if group.phase is GroupPhase.BLOCKED else peers
+
     def has_failed_earlier(self, node: str, group: Group) -> bool:
         """True if the group has a failure on `node` whose backoff has passed, but which has not expired yet.
 

@@ -679,16 +679,10 @@ def _has_failed_locally(group: Group) -> bool:
     return group.lifecycle.failed or group.lifecycle.failed_earlier
 
 
-def _list_blocked_nodes(state: EngineState, group: Group) -> list[str]:
-    """Return the nodes, possibly including this one, that have given up stopping the group."""
-    peers = [node for node, report in state.peer_reports(group).items() if report.is_blocked]
-    return [state.node_name, *peers] if group.phase is GroupPhase.BLOCKED else peers
-
-
 def _plan_start_retry(state: EngineState, command: Command, group: Group, location: str, now_ns: int) -> CommandPlan:
     """Plan starting a group that no operator has stopped: clear its failures so that it is tried again."""
     reports = state.peer_reports(group)
-    blocked = _list_blocked_nodes(state, group)
+    blocked = state.blocked_nodes(group)
     if location and is_started_on(state, group, location, now_ns):
         raise CommandRefusedError("already-running", group=group.name, node=location)
     if not blocked and not _has_failed_locally(group) and not any(report.failed for report in reports.values()):
@@ -814,7 +808,7 @@ def _plan_cleanup(state: EngineState, command: Command, now_ns: int) -> CommandP
     """Plan `group cleanup`. For a blocked exclusive group, it is the operator's word that the resources are stopped."""
     plan = _plan_clear(state, command, now_ns)
     group = _require_group(state, command)
-    blocked = _list_blocked_nodes(state, group)
+    blocked = state.blocked_nodes(group)
     if not blocked or not group.exclusive:
         return plan
     warning = ("cleanup-confirms-stop", (("group", group.name), ("nodes", abbreviate_names(blocked))))
