@@ -77,17 +77,22 @@ def test_web_server_fails_over_and_back(name: str, tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_killed_apache_is_restarted_three_times_and_then_moved(tmp_path: Path) -> None:
+    def kill_apache() -> None:
+        # Before its first monitor, that would be a failed start.
+        until(lambda: c.status("node1")["groups"][0]["state"] == "started", 20)
+        kill(c, "node1", "apache2")
+
     with running_site("b", tmp_path, f"      apache: {FAST_MONITOR}\n") as (c, _):
         c.wait_served(by="node1", timeout=20)
         for count in range(1, 4):
             after = last_event_id(c, "node1")
-            kill(c, "node1", "apache2")
+            kill_apache()
             failed = wait_event(c, "node1", "resource-failed", after)
             assert f"(failure {count})" in failed["text"]
             wait_event(c, "node1", "group-started", after, 20)
             assert resource(c, "node1", "apache")["failcount"] == count
         c.wait_served(by="node1", timeout=20)
-        kill(c, "node1", "apache2")
+        kill_apache()
         until(lambda: site_owner(c) == "node2", DATABASE_TIMEOUT_S)
         c.wait_served(by="node2", timeout=20)
         assert "moving" in event_codes(c, "node1")

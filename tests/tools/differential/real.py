@@ -14,7 +14,7 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from socketserver import StreamRequestHandler, UnixStreamServer
-from xml.etree.ElementTree import SubElement, tostring
+from xml.etree.ElementTree import SubElement, fromstring, tostring
 
 from tests.support.cluster import pacemaker
 from tests.support.cluster.database import AUTHKEYS, HA_CF, INSTALL_AGENT
@@ -27,6 +27,7 @@ from tests.tools.differential.subject import Action, Subject, Trace
 TIMEOUT_S = 8  # of every operation
 PATIENCE_S = 120  # for the expected actions
 QUIET_S = 5  # for any further ones
+MAINTENANCE_MODE = {"id": "maintenance", "name": "maintenance-mode", "value": "true"}
 AGENT = f"""#!{sys.executable} -IS
 import _socket, os, sys, time
 name, operation = os.path.basename(sys.argv[0]), sys.argv[1]
@@ -141,14 +142,25 @@ class RealPacemaker(RealSubject):
         configuration = Cib(case, self.resources, case.fencing, frozenset(case.nodes)).build_configuration()
         defaults = SubElement(SubElement(configuration, "op_defaults"), "meta_attributes", id="defaults")
         SubElement(defaults, "nvpair", id="timeout", name="timeout", value=f"{TIMEOUT_S}s")
+        # The simulation completes all probes first. If Pacemaker plans again while one hangs, it starts other resources.
+        SubElement(next(configuration.iter("cluster_property_set")), "nvpair", MAINTENANCE_MODE)
         self._run("cibadmin", "--replace", "--scope", "configuration", "--xml-text", tostring(configuration, "unicode"))
+        until(lambda: self._count_probes() >= len(case.nodes) * len(self.resources), PATIENCE_S, 1)
+        self._run("crm_attribute", "--name", MAINTENANCE_MODE["name"], "--delete")
+
+    def _count_probes(self) -> int:
+        """Return the number of pairs of a node and a service whose probe has ended."""
+        status = fromstring(self._run("cibadmin", "--query", "--scope", "status"))
+        histories = status.iterfind(".//lrm_resource[@class='ocf']")
+        return sum(history.find("lrm_rsc_op[@op-status!='-1']") is not None for history in histories)  # -1 is pending
 
     def set_standby(self, node: str) -> None:
         self._run("crm_standby", "--node", node, "--update", "on")
 
-    def _run(self, *argv: str) -> None:
+    def _run(self, *argv: str) -> str:
         result = self.lab.run(self.machines.powered[0], *argv)
         assert result.code == 0, result
+        return result.out
 
 
 class RealHbcored(RealSubject):
