@@ -352,11 +352,11 @@ class Changeset(Struct, frozen=True):
         for name, old_name in self.renamed_groups.items():
             if not old_name:
                 self.rollout.await_started(name, report_progress)
-        for name, leaving in (dict.fromkeys(self.restarted_groups, "") | self._list_disturbed_groups()).items():
-            self.rollout.await_started(name, report_progress, leaving)
+        for name, move in (dict.fromkeys(self.restarted_groups) | self._list_disturbed_groups()).items():
+            self.rollout.await_started(name, report_progress, move)
 
-    def _list_disturbed_groups(self) -> dict[str, str]:
-        """Return the running groups that `effects` extend or move, each with the node that it leaves, or "".
+    def _list_disturbed_groups(self) -> dict[str, PlannedEffect | None]:
+        """Return the running groups that `effects` extend or move, each with its move, if any.
 
         A failback that has a delay is not included, as it may be minutes away.
         """
@@ -364,12 +364,12 @@ class Changeset(Struct, frozen=True):
         started = {effect.subject for effect in self.effects if effect.kind == "start"}
         delayed = {group.name for group in groups if group.failback_delay_ns}
         extended = {
-            group.name: ""
+            group.name: None
             for group in groups
             if group.name in before and any(r.name in started - before[group.name].keys() for r in group.resources)
         }
         moves = [effect for effect in self.effects if effect.kind == "move" and effect.subject not in delayed]
-        return extended | {effect.subject: effect.node or "" for effect in moves}
+        return extended | {effect.subject: effect for effect in moves}
 
 
 def prepare(

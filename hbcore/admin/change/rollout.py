@@ -184,10 +184,12 @@ class Rollout:
         effects += local_daemon.query(lambda client: client.forecast_config(remaining))
         return sorted(effects, key=lambda effect: EFFECT_ORDER.index(effect.kind))
 
-    def await_started(self, name: str, report_progress: Callable[[str], object], leaving: str = "") -> None:
+    def await_started(
+        self, name: str, report_progress: Callable[[str], object], move: PlannedEffect | None = None
+    ) -> None:
         """Wait until a newly loaded group has started, passing a text to `report_progress` now and then.
 
-        If the change moves the group, `leaving` is the node on which it does not count as started.
+        If the change moves the group, it also waits for that `move`.
 
         The wait ends at the first failed start. The group's state would not show that reliably: the nodes retry in
         turn, so a group whose start fails slowly is always "starting" somewhere.
@@ -207,13 +209,13 @@ class Rollout:
                     group=group.display_name,
                     reason=coded("group-start-failed", node=failure.node, failure=failure.coded),
                 )
-            has_started = group.state == "started" and (not leaving or group.node != leaving)
+            has_started = group.state == "started" and (move is None or has_moved(group, move))
             if group.target_state != "started" or group.state == "maintenance" or has_started:
                 return
             waited_s = time.monotonic() - began_s
             if group.state == "started" and waited_s > EFFECT_TIMEOUT_S:
                 raise ControlError(
-                    "group-not-moved", group=group.display_name, node=leaving, reason=_format_reasons(group)
+                    "group-not-moved", group=group.display_name, node=group.node, reason=_format_reasons(group)
                 )
             if group.state == "failed" or waited_s > (
                 TRANSITION_TIMEOUT_S if group.state in ("starting", "stopping") else EFFECT_TIMEOUT_S
@@ -563,6 +565,16 @@ def query_peers(rollout: Rollout | None, nodes: Sequence[str], request: QueryReq
 
     with ThreadPoolExecutor(len(nodes) or 1) as pool:
         return dict(zip(nodes, pool.map(query, nodes), strict=True))
+
+
+def has_moved(group: GroupStatus, move: PlannedEffect) -> bool:
+    """True if the group has completed a predicted move.
+
+    Another node than the predicted one may win the election. A failback then continues, whereas other moves end there.
+    """
+    if move.message is not None and move.message.code == "plan-moves-to-preferred":
+        return group.node in (move.to, group.prefer[0])
+    return group.node != move.node
 
 
 def find_start_failure(

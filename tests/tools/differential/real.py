@@ -142,7 +142,7 @@ class RealPacemaker(RealSubject):
         configuration = Cib(case, self.resources, case.fencing, frozenset(case.nodes)).build_configuration()
         defaults = SubElement(SubElement(configuration, "op_defaults"), "meta_attributes", id="defaults")
         SubElement(defaults, "nvpair", id="timeout", name="timeout", value=f"{TIMEOUT_S}s")
-        # The simulation completes all probes first. If Pacemaker plans again while one hangs, it starts other resources.
+        # The simulation completes all probes first. If Pacemaker plans again while one hangs, it does not wait.
         SubElement(next(configuration.iter("cluster_property_set")), "nvpair", MAINTENANCE_MODE)
         self._run("cibadmin", "--replace", "--scope", "configuration", "--xml-text", tostring(configuration, "unicode"))
         until(lambda: self._count_probes() >= len(case.nodes) * len(self.resources), PATIENCE_S, 1)
@@ -150,7 +150,7 @@ class RealPacemaker(RealSubject):
 
     def _count_probes(self) -> int:
         """Return the number of pairs of a node and a service whose probe has ended."""
-        status = fromstring(self._run("cibadmin", "--query", "--scope", "status"))
+        status = fromstring(self._run("cibadmin", "--query", "--scope", "status"))  # noqa: S314
         histories = status.iterfind(".//lrm_resource[@class='ocf']")
         return sum(history.find("lrm_rsc_op[@op-status!='-1']") is not None for history in histories)  # -1 is pending
 
