@@ -103,6 +103,8 @@ def test_labeled_address_moves_with_its_label_and_its_uptime_restarts(c: Cluster
     assert find_group(c, "node1", VIP)["since"] > since + 0.5
 
 
+@pytest.mark.slow
+@pytest.mark.timeout(900)  # five changes, each of which reloads three nodes
 def test_constraint_resource_and_check_take_effect_on_a_running_group(c: Cluster) -> None:
     def change(*args: str) -> None:
         result = c.hbctl("node1", *args)
