@@ -69,7 +69,7 @@ def add_adoption(plan: ChangePlan, context: AdminContext, draft: Changeset) -> C
 
 
 def _list_loaded_groups(draft: Changeset) -> Sequence[GroupDef]:
-    """Return the groups before the change, without what was added by hand and has not been loaded by the daemon."""
+    """Return the previous group definitions, limited to the groups and resources that the daemon has loaded."""
     groups = parse_draft(draft.before).groups
     if draft.rollout is None:
         return groups

@@ -119,7 +119,7 @@ class GroupLifecycle:
     failed: bool = False  # a start or recovery failed on this node, which is not used until a backoff has passed
     failed_earlier: bool = False  # the node may run the group again, but the group does not fail back to it yet
     failed_before_restart: bool = False  # `failed` was set when hbcored last ended, and no start has succeeded since
-    failed_since_ns: int = 0  # since when the group has been idle with one of these two flags
+    failed_since_ns: int = 0  # since when the group has been idle with `failed` or `failed_earlier`
     failure_streak: int = 0  # failures that were not separated by a lasting success
     restart_from: str = ""  # the service from which an operator asked the current recovery to restart
     removing_addresses: bool = False  # remove the addresses at once, regardless of other operations
@@ -217,7 +217,7 @@ class GroupLifecycle:
 
     @property
     def _watches_for_stray_copies(self) -> bool:
-        """True if the stopped services are probed periodically. The broken agent of another must not prevent that."""
+        """True if the stopped services are probed periodically, even while another resource's agent is failing."""
         return self.exclusive and (self.phase in (GroupPhase.IDLE, GroupPhase.PROBING) or self.is_precautionary_stop)
 
     @property

@@ -142,7 +142,7 @@ class RealPacemaker(RealSubject):
         configuration = Cib(case, self.resources, case.fencing, frozenset(case.nodes)).build_configuration()
         defaults = SubElement(SubElement(configuration, "op_defaults"), "meta_attributes", id="defaults")
         SubElement(defaults, "nvpair", id="timeout", name="timeout", value=f"{TIMEOUT_S}s")
-        # The simulation completes all probes first. If Pacemaker plans again while one hangs, it does not wait.
+        # Maintenance mode delays all starts until the probes have finished, as in the simulation.
         SubElement(next(configuration.iter("cluster_property_set")), "nvpair", MAINTENANCE_MODE)
         self._run("cibadmin", "--replace", "--scope", "configuration", "--xml-text", tostring(configuration, "unicode"))
         until(lambda: self._count_probes() >= len(case.nodes) * len(self.resources), PATIENCE_S, 1)
