@@ -91,6 +91,7 @@ def build_report(state: EngineState, snapshots: Iterable[GroupSnapshot], now_ns:
         overrides=state.overrides.select_batch(now_ns // state.lease.keepalive_ns) if overrides_differ else (),
         release=state.version,
         alarm_flags=state.alarm_flags,
+        config_version=state.config.version,
     )
     return PublishReport(report, ping_targets=tuple(snapshot.ping_target for snapshot in snapshots))
 
@@ -127,7 +128,7 @@ def urgent_fields(report: NodeReport) -> object:
         )
         for entry in report.groups
     ]
-    return report.mode, groups, report.overrides_digest, report.config_digest
+    return report.mode, groups, report.overrides_digest, report.config_digest, report.config_version
 
 
 def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupReport:

@@ -659,6 +659,13 @@ class Voters(Struct, frozen=True):
     uses_majority: bool
 
 
+class ConfigVersion(Struct, frozen=True):
+    """A committed version of the shared files (docs/decisions/0047). Both fields are 0 if it is not known."""
+
+    number: int = 0  # higher than that of every ancestor
+    digest: int = 0  # of the files' contents
+
+
 class ClusterConfig(Struct, frozen=True):
     """The complete configuration of one node, except for the authentication keys (see `keys.Keyring`)."""
 
@@ -681,6 +688,7 @@ class ClusterConfig(Struct, frozen=True):
     majority: bool = False  # decide by vote even with two nodes, so that both must agree
     alerts: tuple[AlertTarget, ...] = ()  # node-local
     accepted_risks: tuple[AcceptedRisk, ...] = ()  # for display only; the daemon does not pass them to the engine
+    version: ConfigVersion = ConfigVersion()  # not part of any digest
 
     @property
     def storage_fenced_nodes(self) -> set[str]:

@@ -14,6 +14,8 @@ from enum import IntEnum, IntFlag, StrEnum
 
 from msgspec import Struct
 
+from hbcore.model.config import ConfigVersion
+
 VERSION = 2  # wire version of UDP heartbeats; any other version is rejected
 MAX_NODES = 32
 MAX_GROUPS = 64
@@ -253,6 +255,7 @@ class NodeReport(Struct, frozen=True, cache_hash=True):
     deadtime_ms: int = 0  # the deadtime on which the sender's leases are based, 0..2**32-1
     grace_ms: int = 0  # how much longer the leases of its exclusive groups last, 0..2**32-1
     alarm_flags: int = 0  # AlarmFlag bits
+    config_version: ConfigVersion = ConfigVersion()  # ClusterConfig.version
 
     @property
     def macs(self) -> tuple[bytes, ...]:

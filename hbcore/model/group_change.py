@@ -1,0 +1,71 @@
+"""Work out what a change of a group's definition stops and starts (docs/decisions/0048).
+
+The engine acts on these results, and previews show them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import takewhile
+
+from hbcore.model.config import GroupDef, Resource
+
+
+def subtract(resources: Sequence[Resource], others: Sequence[Resource]) -> list[Resource]:
+    """Return the `resources` that are not among `others`, whatever their names and policies."""
+    known = {resource.identity for resource in others}
+    return [resource for resource in resources if resource.identity not in known]
+
+
+def list_obsolete(running: Sequence[Resource], wanted: Sequence[Resource]) -> list[Resource]:
+    """Return the `running` resources that must stop before the group can consist of `wanted`, in start order.
+
+    These were removed, changed or reordered, or follow such a resource or an inserted service. An unchanged address
+    stays up, and nothing depends on a notifier or on an added address.
+    """
+    removed = subtract(running, wanted)
+    added = subtract(wanted, running)
+    old_chain = [resource for resource in running if not resource.is_notifier]
+    new_chain = [
+        resource for resource in wanted if resource.is_service or (resource.address and resource not in added)
+    ]
+    pairs = zip(old_chain, new_chain, strict=False)
+    kept_count = len(list(takewhile(lambda pair: pair[0].identity == pair[1].identity, pairs)))
+    old_tail = _list_from(running, old_chain[kept_count:])
+    new_tail = {resource.identity for resource in _list_from(wanted, new_chain[kept_count:])}
+
+    def is_obsolete(resource: Resource) -> bool:
+        if resource in removed:
+            return True
+        if resource.address is not None:
+            return False
+        return resource in old_tail or (resource.is_notifier and resource.identity in new_tail)
+
+    return list(filter(is_obsolete, running))
+
+
+def _list_from(resources: Sequence[Resource], tail: Sequence[Resource]) -> Sequence[Resource]:
+    """Return `resources` from the first element of `tail` on."""
+    return resources[resources.index(tail[0]) :] if tail else ()
+
+
+def must_replace_addresses(old: GroupDef, new: GroupDef) -> bool:
+    """True if the group's addresses need a lifetime or a gate that they can get only when they are added."""
+    if new.exclusive:
+        return False
+    return old.exclusive or (old.guard, old.is_director) != (new.guard, new.is_director)
+
+
+def list_stops(old: GroupDef, new: GroupDef | None) -> list[Resource]:
+    """Return the resources that stop if a running group's definition changes, or the group is removed (None)."""
+    if new is None:
+        return list(old.resources)
+    obsolete = list_obsolete(old.resources, new.resources)
+    replaces_addresses = must_replace_addresses(old, new)
+    return [resource for resource in old.resources if resource in obsolete or (replaces_addresses and resource.address)]
+
+
+def has_same_resources(old: GroupDef, new: GroupDef) -> bool:
+    """True if the change stops and starts nothing, and leaves `exclusive` as it is."""
+    identities = [[resource.identity for resource in definition.resources] for definition in (old, new)]
+    return identities[0] == identities[1] and old.exclusive == new.exclusive and not must_replace_addresses(old, new)
