@@ -12,7 +12,7 @@ import contextlib
 import fcntl
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from pathlib import Path
 from urllib.parse import quote
 
@@ -173,6 +173,11 @@ class OutputStore:
         self._used_bytes += len(record.raw) + _ENTRY_OVERHEAD_BYTES
         while self._used_bytes > self._max_bytes and len(self._records) > 1:
             self._used_bytes -= len(self._records.pop(next(iter(self._records))).raw) + _ENTRY_OVERHEAD_BYTES
+
+    def retain(self, resources: Container[tuple[str, str]]) -> None:
+        """Drop the records of all but these (group, resource) pairs."""
+        for key in [key for key in self._records if key[:2] not in resources]:
+            self._used_bytes -= len(self._records.pop(key).raw) + _ENTRY_OVERHEAD_BYTES
 
     def find(self, group: str, resource: str, operation: str = "") -> list[OutputRecord]:
         """Return a resource's records, oldest first. If `operation` is given, return only its record."""

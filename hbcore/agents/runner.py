@@ -14,6 +14,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
+from weakref import WeakValueDictionary
 
 from msgspec.structs import replace
 
@@ -127,7 +128,7 @@ class ResourceRunner:
             secrets: Fills in the parameters that are read from files.
         """
         self._run_director, self._find_full_disks = run_director, find_full_disks
-        self._run_drbd, self._run_query, self._secrets = run_drbd, run_query, secrets
+        self.run_drbd, self._run_query, self._secrets = run_drbd, run_query, secrets
         self._addresses = addresses
         self._paths = paths
         self._now_ns = now_ns
@@ -141,7 +142,7 @@ class ResourceRunner:
         self.outputs = OutputStore()
         self._hung: dict[tuple[str, ...], list[HungOperation]] = {}
         self._status_runs: dict[tuple[str, ...], ScriptRun] = {}  # status operations in progress, by service key
-        self._locks: dict[str, asyncio.Lock] = {}
+        self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._systemd: SystemdDriver | None = None
 
     async def run(
@@ -318,9 +319,9 @@ class ResourceRunner:
         if agent.kind is AgentClass.DIRECTOR and self._run_director is not None:
             return await self._run_director(agent.path, operation, timeout_ns / 1e9), None
         if agent.kind is AgentClass.DRBD:
-            if self._run_drbd is None:
+            if self.run_drbd is None:
                 return (error_outcome, "resource-without-script", {"kind": resource.kind, "path": "-"}), None
-            return await self._run_drbd(resource.drbd_resource, operation, timeout_ns / 1e9), None
+            return await self.run_drbd(resource.drbd_resource, operation, timeout_ns / 1e9), None
         if agent.kind is AgentClass.SYSTEMD:
             return await self._get_systemd().run(agent.name, operation, timeout_ns / 1e9), None
         if self._secrets is not None:

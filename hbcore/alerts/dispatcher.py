@@ -104,6 +104,15 @@ class AlertDispatcher:
         """The current and recently resolved incidents."""
         return self._state.incidents
 
+    def set_targets(self, targets: tuple[AlertTarget, ...]) -> None:
+        """Send future notifications to `targets`. Start `run` again if there were none, or are none now."""
+        if not self._targets:
+            self._events.clear()
+        if [target.to for target in targets] != [target.to for target in self._targets]:
+            self._errors.clear()
+            self._delivery_needed.set()  # a corrected target does not wait for the next retry
+        self._targets = targets
+
     def record_event(self, event: ClusterEvent) -> None:
         """Queue an event from any node for the next poll, if it is relevant to alerting."""
         if event.code in RELEVANT_EVENT_CODES:

@@ -21,12 +21,10 @@ class CheckerSetup(Struct, frozen=True):
     Attributes:
         environment: The environment of commands.
         pid_dir: Where to register running commands; see `hbcore.agents.orphans`.
-        uses_http: An `http` check may be requested. The HTTP client is large, so it is loaded only then.
     """
 
     environment: dict[str, str]
     pid_dir: str
-    uses_http: bool
 
 
 class CheckRequest(Struct, frozen=True):

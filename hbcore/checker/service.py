@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import importlib
 import time
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -31,12 +32,17 @@ async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
         CheckKind.SYSTEMD: UnitChecker().run,
         CheckKind.LINK: check_link,
     }
-    async with CheckRunner(local_kinds, http=setup.uses_http) as runner:
+    async with CheckRunner(local_kinds, http=False) as runner:
         reporter = CheckReporter(runner)
         report_task = asyncio.create_task(reporter.run(writer))
         try:
             while line := await _read_line(reader):
-                reporter.set_requests(msgspec.json.decode(line, type=list[CheckRequest]))
+                requests = msgspec.json.decode(line, type=list[CheckRequest])
+                if not runner.has_http and any(request.definition.kind is CheckKind.HTTP for request in requests):
+                    # The import is slow, and must not make the running checks time out.
+                    await asyncio.to_thread(importlib.import_module, "hbcore.checks.http")
+                    await runner.enable_http()
+                reporter.set_requests(requests)
         finally:
             report_task.cancel()
             await reporter.monitor.close()

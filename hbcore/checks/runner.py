@@ -63,11 +63,19 @@ class CheckRunner:
 
     async def __aenter__(self) -> Self:
         if self._uses_http:
-            from hbcore.checks.http import HttpChecker
-
-            http = await self._clients.enter_async_context(HttpChecker())
-            self._checkers |= dict.fromkeys(("http", "https", "http_proxy"), http.run)
+            await self.enable_http()
         return self
+
+    @property
+    def has_http(self) -> bool:
+        return "http" in self._checkers
+
+    async def enable_http(self) -> None:
+        """Support HTTP checks from now on."""
+        from hbcore.checks.http import HttpChecker
+
+        http = await self._clients.enter_async_context(HttpChecker())
+        self._checkers |= dict.fromkeys(("http", "https", "http_proxy"), http.run)
 
     async def __aexit__(self, *_: object) -> None:
         self._ping.close()

@@ -15,7 +15,6 @@ import os
 import signal
 import sys
 import time
-from collections.abc import Callable
 from pathlib import Path
 from typing import NoReturn
 
@@ -37,7 +36,7 @@ from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Severity
 from hbcore.model.keys import Keyring
 from hbcore.pulse.hot_restart import SUCCESSOR_FD_ENV, receive_handover
-from hbcore.pulse.loop import HOT_RESTART_SIGNALS, PulseLoop, PulseSettings, build_daemon_args
+from hbcore.pulse.loop import HOT_RESTART_SIGNALS, KeyLoader, PulseLoop, PulseSettings, build_daemon_args
 from hbcore.pulse.supervisor import DaemonSupervisor
 
 MAX_SOCKET_PATH_BYTES = 107
@@ -277,8 +276,8 @@ def build_parser() -> argparse.ArgumentParser:
     return parser
 
 
-def _make_key_loader(settings: PulseSettings) -> Callable[[], tuple[Keyring | None, list[PulseLogEvent]]]:
-    def reload_keys() -> tuple[Keyring | None, list[PulseLogEvent]]:
+def _make_key_loader(settings: PulseSettings) -> KeyLoader:
+    def reload_keys(running: ClusterConfig) -> tuple[Keyring | None, list[PulseLogEvent]]:
         """Reload authkeys on SIGHUP, and return the keys (None if invalid) and the events to log.
 
         Changes to the other files are reported but not applied.
@@ -299,7 +298,7 @@ def _make_key_loader(settings: PulseSettings) -> Callable[[], tuple[Keyring | No
                     "config",
                 )
             )
-        running, on_disk = settings.config, loaded.config
+        on_disk = loaded.config
         if on_disk is None or (on_disk.digest(), on_disk.respawn) != (running.digest(), running.respawn):
             events.append(PulseLogEvent("config-files-changed", (), "warning", "config"))
         return loaded.keys, events

@@ -58,6 +58,7 @@ class EffectExecutor:
 
     Attributes:
         active_operations: The number of starts, stops and hooks in progress. A batch of addresses counts as one.
+        drbd: Outdates replicas; None until a group has one.
     """
 
     def __init__(
@@ -72,7 +73,6 @@ class EffectExecutor:
         disk: StateWriter,
         records: RecordStore,
         fencer: Fencer,
-        drbd: DrbdDriver | None,
         step: EngineStep,
         spawn: Callable[[Coroutine[Any, Any, None]], None],
         local_ips: Callable[[], Mapping[str, tuple[str, ...]]],
@@ -92,7 +92,6 @@ class EffectExecutor:
             disk: Writes the persistent state.
             records: Writes the records of the resources that may be running.
             fencer: Fences nodes.
-            drbd: Outdates replicas; None if no group has one.
             step: Reports results to the engine.
             spawn: Starts a background task.
             local_ips: Returns this host's own addresses by interface.
@@ -110,7 +109,8 @@ class EffectExecutor:
         self._records = records
         self.write_record = records.write
         self._runner, self._addresses, self._gates, self._mounts = runner, addresses, gates, mounts
-        self._arp, self._disk, self._drbd = arp, disk, drbd
+        self._arp, self._disk = arp, disk
+        self.drbd: DrbdDriver | None = None
         self._step, self._spawn, self._local_ips = step, spawn, local_ips
         self._address_starts = 0  # batches in progress
         self._late_results: deque[list[OperationFinished]] = deque()  # not reported yet; one entry per group
@@ -127,8 +127,8 @@ class EffectExecutor:
         self._spawn(self._run_addresses(runs))
 
     def outdate_replica(self, outdate: OutdateReplica) -> None:
-        assert self._drbd is not None, "a node with a replica has the driver"
-        self._spawn(self._drbd.outdate(outdate))
+        assert self.drbd is not None, "a node with a replica has the driver"
+        self._spawn(self.drbd.outdate(outdate))
 
     def run_hook(self, run: RunHook) -> None:
         self.active_operations += 1  # at once, so that no hot restart begins between the commands of a hook

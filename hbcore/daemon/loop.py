@@ -31,7 +31,7 @@ from hbcore.daemon.api.backend import DaemonBackend
 from hbcore.daemon.api.config_worker import CONFIG_APPLIED_CODE, CONFIG_WRITTEN_CODE, ConfigWorkerClient
 from hbcore.daemon.api.peer_clients import PeerClients
 from hbcore.daemon.api.status import StatusInputs, build_status, compute_alarm_flags, find_duplicate_names
-from hbcore.daemon.drivers.fencing import Fencer, resolve_secret_paths
+from hbcore.daemon.drivers.fencing import Fencer, prepare_devices
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
 from hbcore.daemon.drivers.network import NetworkDriver
 from hbcore.daemon.drivers.scsi_fencing import ScsiKeyMonitor
@@ -66,7 +66,7 @@ from hbcore.host.timer_alignment import sleep_until_tick
 from hbcore.ipc import protocol
 from hbcore.messages.coded_text import coded
 from hbcore.model import events
-from hbcore.model.config import SECOND
+from hbcore.model.config import SECOND, ClusterConfig, GroupDef
 from hbcore.model.effects import Effect, LogEvent
 from hbcore.model.events import GroupsAbandoned, Tick
 from hbcore.model.heartbeat import AlarmFlag
@@ -84,6 +84,7 @@ TUNNEL_START_DELAY_S = 0.5  # after cluster communication begins, so that more u
 FLUSH_TIMEOUT_S = 0.1  # how long to wait for each writer thread before this process replaces a dead pulse
 WORKER_THREADS = 2  # for work that is slow or may block on a disk
 MIN_PUBLISH_INTERVAL_S = 0.1  # changes closer together than this are published once
+SEND_RETRY_S = 0.1  # while the socket to pulse is full
 
 
 class DaemonLoop:
@@ -102,7 +103,7 @@ class DaemonLoop:
         """
         self._pipe = protocol.IpcChannel(sock)
         self._hello = hello
-        state_dir = Path(arguments["state"])
+        state_dir = self._state_dir = Path(arguments["state"])
         self._runtime = Path(arguments["runtime"])
         self._restart_argv = restart_argv
         self._loop = asyncio.get_running_loop()
@@ -154,9 +155,9 @@ class DaemonLoop:
         self._realtime_error = ""
         self._hostname = os.uname().nodename
         self._interfaces = InterfaceMonitor(
-            config,
             Path(hello.config_dir),
             self._engine,
+            self._network.assignment,
             addresses,
             arp,
             step=self._step,
@@ -166,11 +167,12 @@ class DaemonLoop:
         )
         log_options = {"logfile": config.logfile, "debugfile": config.debugfile, "logfacility": config.logfacility}
         search_paths = AgentPaths(Path(hello.config_dir))
-        env = build_environment(hello.node, Path(hello.config_dir), log_options)
+        env = self._environment = build_environment(hello.node, Path(hello.config_dir), log_options)
         self._directors = DirectorSupervisor(
             config, Path(hello.config_dir), self._runtime / "directors", env, self._log
         )
-        self._drbd = self._create_drbd_driver()
+        self._drbd: DrbdDriver | None = None
+        self._secret_resolver = SecretResolver(Path(hello.config_dir), self._runtime / "secrets")
         self._runner = ResourceRunner(
             node=hello.node,
             paths=search_paths,
@@ -181,19 +183,16 @@ class DaemonLoop:
             logs=log_options,
             run_query=capture_output,
             run_director=self._directors.run_operation,
-            run_drbd=self._drbd.run_operation if self._drbd else None,
             find_full_disks=free_space.find_full_filesystems,
-            secrets=self._create_secret_resolver(),
+            secrets=self._secret_resolver,
         )
         handover_files.restore_outputs(
             self._runtime / OUTPUT_FILE, self._runner.outputs, self._engine.state.groups, resumed=hello.resumed
         )
-        self._fencer = Fencer(
-            resolve_secret_paths(config.fencing, Path(hello.config_dir)), self._step, self._tasks.spawn
-        )
-        self._inputs.fence_results = self._fencer.results
+        fence_devices = prepare_devices(config.fencing, Path(hello.config_dir))
+        self._fencer = Fencer(fence_devices, self._step, self._tasks.spawn)
         self._scsi_key = ScsiKeyMonitor(
-            config.fencing,
+            fence_devices,
             hello.node,
             self._runtime / "disk-keys",
             self._on_scsi_key_changed,
@@ -201,7 +200,7 @@ class DaemonLoop:
         )
         hooks = HookRunner(
             node=hello.node,
-            display_names=config.display_names,
+            display_names=self._event_log.display_names,
             environment=env,
             output_dir=self._make_output_dir(),
             pid_dir=self._runner.pid_dir,
@@ -218,7 +217,6 @@ class DaemonLoop:
             mounts=self._mounts,
             arp=arp,
             fencer=self._fencer,
-            drbd=self._drbd,
             disk=self._disk,
             records=self._records,
             step=self._step,
@@ -228,7 +226,7 @@ class DaemonLoop:
             log=self._event_log.write,
             shut_down=self._begin_shutdown,
         )
-        self._checks = self._create_check_supervisor(env)
+        self._checks: CheckSupervisor | None = None
         self._respawner = RespawnSupervisor(config.respawn, self._runtime / "children", env, self._log)
         catalog = AgentCatalog(search_paths, UNIT_SUFFIXES, env, self._runner.scratch_dir)
         self._peers = PeerClients(
@@ -250,7 +248,7 @@ class DaemonLoop:
             reported_mtime_ns=logged.versions_mtime_ns,
         )
         self._migration = MigrationMonitor(state_dir)
-        backend = DaemonBackend(
+        self._backend = DaemonBackend(
             self._engine,
             self._event_log,
             self._build_status,
@@ -261,7 +259,6 @@ class DaemonLoop:
             self._config_worker,
             self._directors,
             self._history,
-            self._drbd,
             self._migration,
         )
         self._alerts = AlertDispatcher(
@@ -273,39 +270,126 @@ class DaemonLoop:
             log_event=self._event_log.write,
             config_dir=hello.config_dir,
         )
-        self._server = ApiServer(backend, self._runtime / "hbcore.sock")
+        self._server = ApiServer(self._backend, self._runtime / "hbcore.sock")
         self._handover = HandoverCoordinator(self._engine, self._disk, Path(hello.config_dir), self._event_log.write)
         self._timer: asyncio.TimerHandle | None = None
         self._last_published = (-1, 0)
         self._alarms_evaluated = (-1, 0.0)  # the engine's generation, and the loop's time
         self._exit_status: int | None = None  # set when the engine has requested the shutdown
+        self._active_definitions: list[GroupDef] = []  # as the components last got them
+        self._ready = asyncio.Event()  # set after the engine's first step, which must report the interfaces
+        self._load_lock = asyncio.Lock()
+        self._pulse_has_config = asyncio.Event()
+        self._name_groups()
+        self._distribute_definitions()
 
-    def _create_secret_resolver(self) -> SecretResolver:
-        """Return a resolver that knows the previous daemon's secrets, so that a deleted file prevents no adoption."""
-        resolver = SecretResolver(Path(self._hello.config_dir), self._runtime / "secrets")
-        definitions = (definition for group in self._engine.state.groups.values() for definition in group.definitions)
-        resolver.restore(path for definition in definitions for path in definition.secret_files)
-        return resolver
+    # -- Configuration changes -----------------------------------------------------------------------------------------
 
-    def _create_check_supervisor(self, env: Mapping[str, str]) -> CheckSupervisor | None:
-        """Return the supervisor of the health checks, or None if this node has none to run."""
+    async def load_config(self, config: ClusterConfig) -> None:
+        """Switch the running processes to `config` (docs/decisions/0049). The engine then reconciles the groups.
+
+        Raises:
+            ValueError: The change needs a hot restart; see `ClusterConfig.needs_restart`.
+        """
+        async with self._load_lock:
+            if self._hello.config.needs_restart(config):
+                raise ValueError("the configuration needs a restart")
+            await self._send_config_to_pulse(config)
+            try:
+                self._switch_config(config)
+            except Exception as error:  # the components may disagree now, so a new daemon must take over
+                self._tasks.fail(error)
+                raise
+            await self._interfaces.refresh()
+
+    async def _send_config_to_pulse(self, config: ClusterConfig) -> None:
+        """Wait until pulse has `config`, so that no later daemon runs an older one than this one has acted on."""
+        self._pulse_has_config.clear()
+        while True:
+            dropped = self._pipe.dropped
+            self._pipe.send(protocol.SetConfig(config))
+            if self._pipe.dropped == dropped:
+                break
+            await asyncio.sleep(SEND_RETRY_S)
+        await self._pulse_has_config.wait()
+
+    def _switch_config(self, config: ClusterConfig) -> None:
+        """Give `config` to every component, with no step of the engine in between."""
+        previous = self._hello.config
+        self._hello = replace(self._hello, config=config)
+        self._inputs.accepted_risks = config.accepted_risks
+        node_state.record_config(self._state_dir, config)
+        self._config_worker.set_digests(f"{config.digest():08x}", f"{config.local_digest():08x}")
+        self._secrets.set_config(config)
+        fence_devices = prepare_devices(config.fencing, Path(self._hello.config_dir))
+        self._fencer.set_devices(fence_devices)
+        self._scsi_key.set_devices(fence_devices)
+        self._alerts.set_targets(config.alerts)
+        if bool(config.alerts) != bool(previous.alerts):
+            self._tasks.restart("alerts", self._alerts.run())
+        self._recorder.load_config(replace(config, accepted_risks=()), clock.now_ns())
+        self._name_groups()
+        self._distribute_definitions()
+        self._restart_config_monitors()
+        self._step(Tick())
+
+    def _restart_config_monitors(self) -> None:
+        self._tasks.restart("secrets", self._secrets.watch(self._peers.fetch_secrets, self._log))
+        self._tasks.restart("units", self._watch_units())
+
+    def _name_groups(self) -> None:
+        """Update the names in events and hooks. A removed group keeps its name until the next change."""
         state = self._engine.state
-        definitions = (definition for group in state.groups.values() for definition in group.definitions)
-        checks = [check for definition in definitions for check in definition.all_checks]
-        if state.is_witness or not checks:
-            return None
+        active = {group.name: group.definition.display_name for group in state.groups.values()}
+        self._event_log.set_groups(active | state.config.display_names)
+
+    def _follow_definitions(self) -> None:
+        """Adapt the components to the active definitions, which any step may change, before its effects run."""
+        active = [group.definition for group in self._engine.state.groups.values()]
+        if active != self._active_definitions:
+            self._distribute_definitions()
+            self._tasks.spawn(self._interfaces.refresh())
+        previous = self._network.assignment.definitions
+        if self._network.assignment.update():
+            self._interfaces.send_bindings()
+            self._network.gates.release_gates(previous)
+
+    def _distribute_definitions(self) -> None:
+        """Set up what the active and the configured definitions need, and release what neither does."""
+        state = self._engine.state
+        self._active_definitions = [group.definition for group in state.groups.values()]
+        definitions = [definition for group in state.groups.values() for definition in group.definitions]
+        self._network.set_definitions(definitions)
+        self._directors.set_definitions(definitions)
+        self._secret_resolver.restore(path for definition in definitions for path in definition.secret_files)
+        resources = {(group.name, item.name) for group in definitions for item in (*group.resources, *group.disabled)}
+        self._runner.outputs.retain(resources | {(name, HOOKS_RESOURCE) for name in state.groups})
+        if state.is_witness or not any(definition.all_checks for definition in definitions):
+            self._tasks.stop("checks")
+            self._checks = None
+        elif self._checks is None:
+            self._start_checks()
+        if self._drbd is not None:
+            self._drbd.forget_removed()
+        elif any(definition.drbd_resources for definition in definitions):
+            self._create_drbd_driver()
+
+    def _start_checks(self) -> None:
         from hbcore.daemon.monitors.checks import CheckSupervisor  # a node without checks does not pay for it
 
-        return CheckSupervisor(state, checks, self._runtime / "checks", env, self._step, self._log)
+        checks = CheckSupervisor(self._engine.state, self._runtime / "checks", self._environment, self._step, self._log)
 
-    def _create_drbd_driver(self) -> DrbdDriver | None:
-        """Return the driver for DRBD, or None if no group uses it."""
-        groups = self._engine.state.groups.values()
-        if not any(definition.drbd_resources for group in groups for definition in group.definitions):
-            return None
+        async def run_when_ready() -> None:
+            await self._ready.wait()
+            await checks.run()
+
+        self._checks = checks
+        self._tasks.restart("checks", run_when_ready())
+
+    def _create_drbd_driver(self) -> None:
         from hbcore.daemon.drivers.drbd import DrbdDriver  # a node without DRBD does not pay for it
 
-        return DrbdDriver(
+        self._drbd = self._executor.drbd = self._backend.drbd = DrbdDriver(
             self._engine.state,
             self._runtime / "drbd",
             self._runtime / PID_DIR_NAME,
@@ -313,6 +397,7 @@ class DaemonLoop:
             spawn=self._tasks.spawn,
             log=self._log,
         )
+        self._runner.run_drbd = self._drbd.run_operation
 
     # -- Main loop -----------------------------------------------------------------------------------------------------
 
@@ -344,16 +429,15 @@ class DaemonLoop:
             self._disk.watch(),
             self._config_worker.watch(self._log),
             self._watch_installation(),
-            self._watch_units(),
             self._mounts.watch(),
-            self._secrets.watch(self._peers.fetch_secrets, self._log),
             self._fencer.watch(),
             self._scsi_key.watch(),
             self._directors.run(),
-            self._alerts.run(),
-            *([self._checks.run()] if self._checks else []),
         ):
             self._tasks.spawn(coroutine)
+        self._tasks.restart("alerts", self._alerts.run())
+        self._restart_config_monitors()
+        self._ready.set()
         try:
             return await self._tasks.exit_status
         finally:
@@ -455,6 +539,7 @@ class DaemonLoop:
         if not state.is_witness:
             async for warnings in watch_units(state.config.groups, AgentPaths(Path(self._hello.config_dir))):
                 self._inputs.unit_warnings = warnings
+        self._inputs.unit_warnings = []
 
     def _is_communicating(self) -> bool:
         """True once a peer's heartbeat has arrived or initdead has passed, as in the legacy heartbeat daemon."""
@@ -504,6 +589,9 @@ class DaemonLoop:
                         received.append(events.NodeListMismatch(clock.now_ns()))
                 case protocol.ClientFlows(flows):
                     self._network.resetter.on_peer_flows(flows)
+                case protocol.ConfigAccepted():
+                    self._handover.request = None
+                    self._pulse_has_config.set()
                 case protocol.KeysReloaded(keys):
                     self._hello = replace(self._hello, keys=keys)
                     self._inputs.key_bits = keys.weakest_bits
@@ -614,6 +702,7 @@ class DaemonLoop:
         self._step(Tick())
 
     def _execute(self, effects: list[Effect]) -> None:
+        self._follow_definitions()
         effects = self._reload_filter.filter_effects(effects, clock.now_ns())
         dispatch_effects(self._inputs.uptimes.filter_effects(effects), self._executor)
         if self._checks:
@@ -624,8 +713,6 @@ class DaemonLoop:
             self._timer.cancel()
         delay = max(0, self._engine.next_deadline() - clock.now_ns()) / SECOND
         self._timer = self._loop.call_later(delay, self._tick)
-        if self._interfaces.take_outdated():
-            self._tasks.spawn(self._interfaces.refresh())
         self._publish()
 
     def _begin_shutdown(self, clean: bool) -> None:
@@ -681,6 +768,7 @@ class DaemonLoop:
         self._inputs.missing_devices = self._interfaces.missing_devices
         self._inputs.disk_flag, self._inputs.disk_error = self._disk.get_fault()
         self._inputs.disk_probed, self._inputs.fencing_probed = self._disk.probed, self._fencer.verified
+        self._inputs.fence_results = self._fencer.results
         self._inputs.directors = self._directors.get_cached_statuses()
         self._inputs.checks = self._checks.list_statuses() if self._checks else []
         self._inputs.replicas = self._drbd.list_details() if self._drbd else {}

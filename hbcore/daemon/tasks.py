@@ -20,13 +20,28 @@ class DaemonTasks:
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._tasks: set[asyncio.Task[None]] = set()
+        self._named: dict[str, asyncio.Task[None]] = {}
         self.exit_status: asyncio.Future[int] = self._loop.create_future()
 
     def spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
         """Run a coroutine in the background. If it raises an exception, the daemon ends."""
+        self._create_task(coroutine)
+
+    def restart(self, name: str, coroutine: Coroutine[Any, Any, None]) -> None:
+        """Like `spawn`, but cancel the task that was last started under this name."""
+        self.stop(name)
+        self._named[name] = self._create_task(coroutine)
+
+    def stop(self, name: str) -> None:
+        """Cancel the task that `restart` has started under this name, if any."""
+        if task := self._named.pop(name, None):
+            task.cancel()
+
+    def _create_task(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         task = self._loop.create_task(coroutine)
         self._tasks.add(task)
         task.add_done_callback(self._on_task_done)
+        return task
 
     def _on_task_done(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)

@@ -116,6 +116,15 @@ class EventLog:
         self._next_id = 1
         self._limiter = EventRateLimiter()
 
+    def set_groups(self, display_names: Mapping[str, str]) -> None:
+        """Replace `display_names` in place, and forget the failures of the groups that it no longer has."""
+        removed = self.display_names.keys() - display_names.keys()
+        for node, group in list(self.failures):
+            if group in removed:
+                del self.failures[node, group]
+        self.display_names.clear()
+        self.display_names.update(display_names)
+
     def write(self, entry: LogEvent) -> None:
         """Store, log and publish a local event, unless the rate limit suppresses it."""
         self.flush_suppressed()

@@ -24,7 +24,7 @@ from hbcore.history.quota import RECORDINGS_DIR
 from hbcore.history.recording_format import RecordedStep, RecordingEncoder, RecordingHeader
 from hbcore.host import clock
 from hbcore.host.process import threads
-from hbcore.model.config import SECOND
+from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.effects import Effect, LogCallback, LogEvent, RunOperation
 from hbcore.model.events import Event
 
@@ -33,6 +33,11 @@ ACTIVE_FLUSH_INTERVAL_S = 1.0  # after a notable effect
 FLUSH_THRESHOLD_STEPS, MAX_PENDING_STEPS = 500, 4000  # buffered steps that force a write, or are discarded
 ROTATE_UNCOMPRESSED_BYTES = 128 << 20  # per file
 CLOSE_TIMEOUT_S = 0.5
+MAX_EDIT_FILES = 20  # of a series of configuration changes without a fault, only the latest are kept
+
+
+class _EditHeader(RecordingHeader, frozen=True):
+    """The header of a file that begins with a configuration change."""
 
 
 class EngineRecorder:
@@ -57,6 +62,12 @@ class EngineRecorder:
             raise
         self._run_guarded(partial(self._record_step, RecordedStep(now_ns, events, effects)))
         return effects
+
+    def load_config(self, config: ClusterConfig, now_ns: int) -> None:
+        """Call `Engine.load_config` and start a new file. Recordings hash arguments, so a load cannot be replayed."""
+        self._engine.load_config(config, now_ns)
+        self._has_notable_effect = True
+        self._run_guarded(partial(self._start_file, now_ns, _EditHeader))
 
     def _run_guarded(self, operation: Callable[[], None]) -> None:
         """Run a recording operation. If it raises an exception, disable recording instead of crashing the daemon."""
@@ -101,14 +112,12 @@ class EngineRecorder:
             self._flush(self._flushed_ns)
             self._executor.submit(int).result(timeout_s)
 
-    def _start_file(self, now_ns: int) -> None:
+    def _start_file(self, now_ns: int, header_type: type[RecordingHeader] = RecordingHeader) -> None:
         """Queue the header of a new file, with a checkpoint from which the next steps can be replayed."""
         self._file_started_ns = now_ns
         self._files.needs_rotation = False
         state = msgspec.Raw(checkpoint.encode(self._engine.checkpoint()))
-        self._pending.append(
-            RecordingHeader(__version__, self._engine.state.node_name, clock.unix_ns() - now_ns, state)
-        )
+        self._pending.append(header_type(__version__, self._engine.state.node_name, clock.unix_ns() - now_ns, state))
 
     def _flush(self, now_ns: int) -> None:
         if self.is_idle():
@@ -133,6 +142,8 @@ class RecordingFiles:
         self._fd = -1
         self._incident_until = 0.0
         self._wall_offset_ns = 0
+        self._named_at = 0.0
+        self._edit_files: list[Path] = []  # those of the current series of changes, oldest first
 
     def write(self, items: Sequence[RecordingHeader | RecordedStep]) -> None:
         """Write the items, starting a new file at each header. A disk error sets `needs_rotation`."""
@@ -149,10 +160,18 @@ class RecordingFiles:
         self._wall_offset_ns = header.wall_ns
         started_at = clock.unix_ns() / SECOND
         recording_retention.prune(self._directory, started_at)
-        path, self._fd = recording_retention.create_file(self._directory, started_at)
+        # A name that a deletion has freed must not be used again, because names determine the order.
+        self._named_at = max(started_at, self._named_at + 1) if self._edit_files else started_at
+        path, self._fd = recording_retention.create_file(self._directory, self._named_at)
         self._encoder = RecordingEncoder()
         if started_at < self._incident_until:
             recording_retention.mark_incident(path)
+        if isinstance(header, _EditHeader):
+            self._edit_files.append(path)
+        else:
+            self._edit_files.clear()
+        if len(self._edit_files) > MAX_EDIT_FILES:  # their checkpoints would push incidents out of the quota
+            recording_retention.delete(self._edit_files.pop(0))
 
     def _append(self, items: Sequence[RecordingHeader | RecordedStep]) -> None:
         if self._encoder is None:
@@ -161,6 +180,8 @@ class RecordingFiles:
         while data:
             data = data[os.write(self._fd, data) :]
         self.needs_rotation = self.needs_rotation or self._encoder.size > ROTATE_UNCOMPRESSED_BYTES
+        if any(isinstance(item, RecordedStep) and _shows_fault(item) for item in items):
+            self._edit_files.clear()
         if incident_times := [item.at_ns for item in items if isinstance(item, RecordedStep) and _is_incident(item)]:
             self._retain_incident_files(
                 (incident_times[0] + self._wall_offset_ns) / SECOND,
@@ -193,6 +214,12 @@ def split_by_file(
 def _is_notable(effect: Effect) -> bool:
     """True if the effect should be written soon: a log event, or an operation other than a status check."""
     return isinstance(effect, LogEvent) or (isinstance(effect, RunOperation) and effect.operation != "status")
+
+
+def _shows_fault(step: RecordedStep) -> bool:
+    """True if the step raised an exception, or logged a warning or an error."""
+    severities = {effect.severity for effect in step.effects if isinstance(effect, LogEvent)}
+    return bool(step.failure or severities & {"warning", "error"})
 
 
 def _is_incident(step: RecordedStep) -> bool:

@@ -69,9 +69,14 @@ def prune(directory: Path, now: float) -> None:
     for recording in select_for_deletion(
         list_recordings(directory), now, get_quota_bytes(directory.parent, directory.name)
     ):
-        with contextlib.suppress(OSError):
-            recording.path.unlink()
-            recording.path.with_suffix(_INCIDENT_SUFFIX).unlink(missing_ok=True)
+        delete(recording.path)
+
+
+def delete(path: Path) -> None:
+    """Delete a recording and its incident marker. Errors are ignored."""
+    with contextlib.suppress(OSError):
+        path.unlink()
+        path.with_suffix(_INCIDENT_SUFFIX).unlink(missing_ok=True)
 
 
 def select_for_deletion(recordings: Sequence[RecordingFile], now: float, quota_bytes: int) -> list[RecordingFile]:

@@ -88,6 +88,16 @@ class DaemonReady(Struct, frozen=True, tag="daemon-ready"):
     version: int
 
 
+class SetConfig(Struct, frozen=True, tag="set-config"):
+    """The configuration that the daemon is about to load, and that pulse must give to every later daemon."""
+
+    config: ClusterConfig
+
+
+class ConfigAccepted(Struct, frozen=True, tag="config-accepted"):
+    """Pulse's reply to `SetConfig`. It withdraws any earlier `HandoverRequest`."""
+
+
 class AddressBinding(Struct, frozen=True):
     """The location of a virtual IP address that pulse may have to remove.
 
@@ -115,8 +125,7 @@ class SetAddresses(Struct, frozen=True, tag="set-addresses"):
 class GatesRemoved(Struct, frozen=True, tag="gates-removed"):
     """A notification that these addresses have left the host, and that the daemon is removing their nftables entries.
 
-    If `restored` is set, the addresses are being added back under the existing ownership, and the daemon has
-    reinstalled those entries (their "gates").
+    If `restored` is set, the addresses are being added, and the daemon has installed those entries (their "gates").
     """
 
     ips: tuple[str, ...]
@@ -268,6 +277,7 @@ FromPulse = (
     | HandoverRequest
     | PulseLogEvent
     | KeysReloaded
+    | ConfigAccepted
     | LinkStatistics
     | ClientFlows
     | WatchdogStatus
@@ -280,6 +290,7 @@ FromDaemon = (
     | SetLeases
     | ReportEvidence
     | SetAddresses
+    | SetConfig
     | GatesRemoved
     | AddPingTargets
     | ClientFlows

@@ -807,6 +807,23 @@ class ClusterConfig(Struct, frozen=True):
             }
         )
 
+    def needs_restart(self, new: ClusterConfig) -> bool:
+        """True if only a hot restart can switch to `new`. All other settings change in the running processes."""
+        return self._list_startup_settings() != new._list_startup_settings()
+
+    def _list_startup_settings(self) -> tuple[object, ...]:
+        return (
+            self.cluster,
+            self.voters,
+            sorted(self.witnesses),
+            self.timing,
+            [(link.directive, link.port, link.baud) for link in self.links],
+            [(ping, self.ping_addresses(ping)) for ping in self.pings],
+            (self.logfile, self.debugfile, self.logfacility),
+            [(program.user, program.argv) for program in self.respawn],
+            self.watchdog,
+        )
+
     def name_of(self, number: int) -> str:
         """Return the name for a node number from a heartbeat, which is an index into the sorted node names."""
         return sorted(self.nodes)[number]

@@ -26,9 +26,7 @@ def list_obsolete(running: Sequence[Resource], wanted: Sequence[Resource]) -> li
     removed = subtract(running, wanted)
     added = subtract(wanted, running)
     old_chain = [resource for resource in running if not resource.is_notifier]
-    new_chain = [
-        resource for resource in wanted if resource.is_service or (resource.address and resource not in added)
-    ]
+    new_chain = [resource for resource in wanted if resource.is_service or (resource.address and resource not in added)]
     pairs = zip(old_chain, new_chain, strict=False)
     kept_count = len(list(takewhile(lambda pair: pair[0].identity == pair[1].identity, pairs)))
     old_tail = _list_from(running, old_chain[kept_count:])

@@ -77,7 +77,7 @@ SHUTDOWN_MARGIN_NS = 30 * SECOND  # TimeoutStopSec= in hbcored.service is the su
 
 
 ReloadResult = tuple[Keyring | None, list[protocol.PulseLogEvent]]  # the new keys or None, and the events to log
-KeyLoader = Callable[[], ReloadResult]  # reads from disk, so it is called in a thread
+KeyLoader = Callable[[ClusterConfig], ReloadResult]  # takes the running configuration; called in a thread
 
 
 class PulseSettings(Struct, frozen=True):
@@ -435,7 +435,11 @@ class PulseLoop:
                 case PublishReport() | SetLeases() | ReportEvidence():
                     self._execute(self._core.handle_daemon_message(now, message))
                 case protocol.SetAddresses(placements):
-                    self._gates.set_placements(placements)
+                    leases = self._core.leases
+                    leases.mark_for_reopen(self._gates.set_placements(placements, leases.list_serving_groups()))
+                case protocol.SetConfig(config):
+                    self._set_config(config)
+                    pipe.send(protocol.ConfigAccepted())
                 case protocol.GatesRemoved(ips, restored=True):
                     self._core.leases.mark_for_reopen(self._gates.on_gates_restored(ips))
                 case protocol.GatesRemoved(ips):
@@ -461,6 +465,16 @@ class PulseLoop:
             self._daemon_ready = False
             self._core.on_daemon_changed(now)
             self._daemon.on_exit(now)
+
+    def _set_config(self, config: ClusterConfig) -> None:
+        """Keep the daemon's new configuration. It differs in nothing that heartbeats or leases depend on."""
+        self._settings = replace(self._settings, config=config)
+        # Resources of the previous configuration may still have to stop.
+        self._shutdown_timeout_ns = max(self._shutdown_timeout_ns, compute_shutdown_timeout_ns(config))
+        restart = self._hot_restart
+        if restart is not None and not restart.accepted:  # the successor may have read an older version
+            self._abort_hot_restart(restart)
+            self._begin_hot_restart(managed=restart.managed)
 
     # -- Effects -------------------------------------------------------------------------------------------------------
 
@@ -581,7 +595,7 @@ class PulseLoop:
         # At normal priority on a busy host, this thread could be preempted while holding the GIL and stall the loop.
         realtime.enable_scheduling()
         try:
-            self._reload_result = self._load_keys()
+            self._reload_result = self._load_keys(self._settings.config)
         except Exception as error:  # e.g. a stale directory; the next SIGHUP tries again
             self._reload_result = _failed_reload(error)
         with contextlib.suppress(BlockingIOError):  # a full pipe wakes the loop anyway

@@ -76,10 +76,9 @@ class DaemonBackend:
         config_worker: ConfigWorkerClient,
         directors: DirectorSupervisor,
         history: HistoryStore,
-        drbd: DrbdDriver | None = None,
         migration: MigrationMonitor | None = None,
     ) -> None:
-        self._drbd = drbd
+        self.drbd: DrbdDriver | None = None  # set once a group uses DRBD
         self._migration = migration
         self._directors = directors
         self._history = history
@@ -262,9 +261,9 @@ class DaemonBackend:
         return SettleResult(done=done, ok=ok, messages=messages, elapsed_ms=elapsed_ns / 1e6)
 
     async def request_exclusion(self, params: schema.ExclusionParams) -> schema.ExclusionAnswer:
-        if self._drbd is None:
+        if self.drbd is None:
             return schema.ExclusionAnswer(result="refused")
-        result = await self._drbd.request_exclusion(params.resource, params.token)
+        result = await self.drbd.request_exclusion(params.resource, params.token)
         return msgspec.convert({"result": result.value if result else "pending"}, schema.ExclusionAnswer)
 
     async def handle_config_request(self, method: str, params: schema.ApiStruct) -> Any:

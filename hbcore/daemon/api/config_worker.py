@@ -98,6 +98,11 @@ class ConfigWorkerClient:
             "HBCORE_RUNNING": active_digest,
         }
 
+    def set_digests(self, active_digest: str, local_digest: str) -> None:
+        """Record that another configuration is in use."""
+        self._active_digests = (active_digest, local_digest)
+        self._environment["HBCORE_RUNNING"] = active_digest
+
     async def call(self, method: str, params: ApiStruct) -> msgspec.Raw | ApiStruct:
         """Execute one of `hbcore.api.methods.CONFIG_METHODS` and return its result.
 

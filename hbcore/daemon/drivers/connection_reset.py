@@ -91,6 +91,11 @@ class ConnectionResetter:
         self._resets: dict[str, asyncio.Task[None]] = {}
         self._thread = threads.start_pool(1, "clients")
 
+    def set_vips(self, vips: Iterable[str]) -> None:
+        """Replace the virtual IP addresses of the cluster."""
+        self._vips = frozenset(vips)
+        self._peer_flows = {ip: flows for ip, flows in self._peer_flows.items() if ip in self._vips}
+
     def close(self) -> None:
         for task in self._resets.values():
             task.cancel()

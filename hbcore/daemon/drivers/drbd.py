@@ -80,6 +80,8 @@ class DrbdDriver:
         self._hung: dict[str, HungOperation] = {}  # commands that survived SIGKILL, by resource
         self._recalls: set[str] = set()  # the resources for which `_recall_handler` is running
         self._followed = False
+        self._removals: dict[str, asyncio.Event] = {}  # by watched resource; set when the engine no longer has it
+        self._all_removed = asyncio.Event()
         self._stepped = asyncio.Event()
         marker_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
 
@@ -96,12 +98,22 @@ class DrbdDriver:
                 continue
             monitor = self._get_monitor(replica.name)
             if not self._replicas:
-                self._spawn(self._follow())
+                self._all_removed = asyncio.Event()
+                self._spawn(_run_until(self._all_removed, self._follow))
             if replica.name not in self._replicas:
-                self._spawn(monitor.watch_config())
-                self._spawn(monitor.watch_state())
+                removed = self._removals[replica.name] = asyncio.Event()
+                self._spawn(_run_until(removed, monitor.watch_config, monitor.watch_state))
             self._replicas[replica.name] = replica
             monitor.invalidate()
+
+    def forget_removed(self) -> None:
+        """Stop watching the replicas that the engine no longer has."""
+        for name in self._replicas.keys() - {replica.name for _, replica in replication.iter_replicas(self._state)}:
+            self._removals.pop(name).set()
+            del self._replicas[name], self._monitors[name]
+        if not self._replicas:
+            self._all_removed.set()
+            self._set_followed(False)
 
     def list_details(self) -> dict[str, ReplicaDetails]:
         """Return the latest reading of each of the engine's replicas that has been read."""
@@ -320,6 +332,14 @@ class DrbdDriver:
                     await self._stepped.wait()
                 return ExclusionResult.REFUSED
         return None
+
+
+async def _run_until(event: asyncio.Event, *functions: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    async with asyncio.TaskGroup() as group:
+        tasks = [group.create_task(function()) for function in functions]
+        await event.wait()
+        for task in tasks:
+            task.cancel()
 
 
 def _is_answering(replica: Replica) -> bool:

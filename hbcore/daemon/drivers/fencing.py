@@ -21,7 +21,7 @@ from hbcore.host.fence_agent_paths import SEARCH_PATH
 from hbcore.host.process.run import run_process
 from hbcore.host.storage.secret_files import read_secret
 from hbcore.messages.coded_text import coded, join_reasons
-from hbcore.model.config import SECOND, FenceDevice
+from hbcore.model.config import SECOND, FenceDevice, SourceLocation
 from hbcore.model.effects import FenceNode
 from hbcore.model.events import Event, FenceFinished
 from hbcore.redact import KNOWN_SECRETS, redact_secrets
@@ -76,11 +76,31 @@ class Fencer:
         self._off_failed: set[FenceDevice] = set()
         self._cancellations: dict[str, asyncio.Event] = {}  # by node, for its latest attempt
         self._verified_until = 0.0  # monotonic seconds
+        self._devices_changed = asyncio.Event()
+
+    def set_devices(self, devices: tuple[FenceDevice, ...]) -> None:
+        """Replace the devices. Unchanged ones keep their results, and new ones are checked at once.
+
+        An attempt in progress no longer powers anything off through a removed device, and does not succeed through
+        one: it may have been removed because it controls the wrong machine. It still powers that machine on again.
+        """
+        if set(devices) - self.results.keys():
+            self._devices_changed.set()
+        self.results = {device: self.results.get(device, FenceResult()) for device in devices}
+        self._off_failed.intersection_update(devices)
+
+    def _record(self, device: FenceDevice, error: str) -> None:
+        if device in self.results:
+            self.results[device] = FenceResult(time.time(), error)
+
+    def _report_success(self, request: FenceNode, devices: list[FenceDevice]) -> None:
+        is_current = devices in batch_devices([device for device in self.results if device.node == request.node])
+        self._step(FenceFinished(request.node, request.incarnation, "" if is_current else "cancelled"))
 
     @property
     def verified(self) -> bool:
         """True if every fence device has been checked recently, whether or not the check succeeded."""
-        return not self.results or time.monotonic() < self._verified_until
+        return all(result.at and time.monotonic() < self._verified_until for result in self.results.values())
 
     def fence(self, request: FenceNode) -> None:
         """Start to fence a node, or only to query its power state. A `FenceFinished` event always follows."""
@@ -94,17 +114,19 @@ class Fencer:
     async def watch(self) -> None:
         """Check all devices periodically, so that a broken one is noticed before it is needed."""
         await asyncio.sleep(FIRST_CHECK_DELAY_S)
-        while self.results:
-            for device in self.results:
+        while True:
+            self._devices_changed.clear()
+            for device in list(self.results):
                 code, output = await run_fence_agent(device, "monitor")
                 if not code and device in self._off_failed:  # `monitor` does not check the node's port
                     code, output = await run_fence_agent(device, "status")
                     code = 0 if code == EXIT_OFF else code
-                self.results[device] = FenceResult(time.time(), output if code else "")
+                self._record(device, output if code else "")
             self._verified_until = time.monotonic() + 2 * CHECK_INTERVAL_S
-            await asyncio.sleep(
-                RECHECK_INTERVAL_S if any(result.error for result in self.results.values()) else CHECK_INTERVAL_S
-            )
+            is_failing = any(result.error for result in self.results.values())
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(RECHECK_INTERVAL_S if is_failing else CHECK_INTERVAL_S):
+                    await self._devices_changed.wait()
 
     async def _fence(self, request: FenceNode, canceled: asyncio.Event) -> None:
         """Try the node's fence devices in order until one succeeds, and report the outcome to the engine.
@@ -125,7 +147,7 @@ class Fencer:
             if fenced == devices:
                 if any(device.is_storage_fence for device in fenced):
                     await asyncio.sleep(SELF_FENCE_WAIT_S)
-                self._step(FenceFinished(request.node, request.incarnation))
+                self._report_success(request, devices)
                 await asyncio.sleep(request.min_off_ns / SECOND)
             for device in fenced:  # storage fencing needs no "on": the node reboots and registers its key itself
                 power_on = (device.reboot and not request.keep_off) or fenced != devices
@@ -141,7 +163,7 @@ class Fencer:
         for devices in batch_devices([d for d in self.results if d.node == request.node]):
             off_errors = [await verify_off(device) for device in devices]
             if not any(off_errors):
-                self._step(FenceFinished(request.node, request.incarnation))
+                self._report_success(request, devices)
                 return
             errors += [
                 coded("problem-at", location=device.agent, text=error)
@@ -153,9 +175,7 @@ class Fencer:
     async def _power_on(self, device: FenceDevice) -> None:
         for _ in range(MAX_ATTEMPTS):
             code, output = await run_fence_agent(device, "on")
-            self.results[device] = FenceResult(
-                time.time(), f"failed to power {device.node} back on: {output}" if code else ""
-            )
+            self._record(device, f"failed to power {device.node} back on: {output}" if code else "")
             if not code:
                 break
 
@@ -164,10 +184,10 @@ class Fencer:
             await asyncio.wait_for(canceled.wait(), device.delay_ns / SECOND)
         error = ""
         for _ in range(MAX_ATTEMPTS):
-            if canceled.is_set():
+            if canceled.is_set() or device not in self.results:
                 return "cancelled"
             error = await fence_device(device)
-            self.results[device] = FenceResult(time.time(), error)
+            self._record(device, error)
             if not error:
                 self._off_failed.discard(device)
                 break
@@ -181,6 +201,15 @@ def resolve_secret_paths(devices: tuple[FenceDevice, ...], config_dir: Path) -> 
         replace(device, secrets=tuple((option, str(config_dir / path)) for option, path in device.secrets))
         for device in devices
     )
+
+
+def prepare_devices(devices: tuple[FenceDevice, ...], config_dir: Path) -> tuple[FenceDevice, ...]:
+    """Return the devices for a `Fencer`, without line numbers, so that moving one in its file changes nothing."""
+    prepared = []
+    for device in resolve_secret_paths(devices, config_dir):
+        batches = sorted({0, *(other.batch for other in devices if other.node == device.node)})
+        prepared.append(replace(device, batch=batches.index(device.batch), location=SourceLocation("")))
+    return tuple(prepared)
 
 
 def batch_devices(devices: list[FenceDevice]) -> list[list[FenceDevice]]:

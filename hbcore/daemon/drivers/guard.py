@@ -31,7 +31,7 @@ class GateManager:
             timing: The cluster's timing, which determines the lifetime of addresses.
             definitions: Returns the group definitions in use on this node.
             on_remove: Called with the addresses whose gates are about to be removed.
-            on_restore: Called with the addresses whose removed gates have been reinstalled.
+            on_restore: Called with the addresses whose gates have been installed.
             frozen_ips: Returns the addresses of the groups in maintenance, whose gates pulse has removed.
         """
         self._guard = Guard()
@@ -39,7 +39,6 @@ class GateManager:
         self._on_remove = on_remove
         self._on_restore = on_restore
         self._frozen_ips = frozen_ips
-        self._removed: set[str] = set()
         self._definitions = definitions
         self._lifetime_s = address_lifetime_s(compute_lease_timing(timing))
 
@@ -84,9 +83,8 @@ class GateManager:
             self.remove_gates(sorted(stale))
         gates = needed if self._usable else []
         error = self._guard.install_gates(gates) if gates else ""
-        if not error and (restored := self._removed.intersection(gate.ip for gate in gates)):
-            self._removed -= restored
-            self._on_restore(tuple(restored))
+        if gates and not error:
+            self._on_restore(tuple(gate.ip for gate in gates))
         return error
 
     def list_gated_addresses(self) -> set[str]:
@@ -108,8 +106,18 @@ class GateManager:
         Call this for unguarded addresses too, because they may have been guarded under an earlier configuration.
         """
         self._on_remove(tuple(ips))
-        self._removed.update(ips)
         self._guard.remove_gates(ips)
+
+    def release_gates(self, previous: Sequence[GroupDef]) -> None:
+        """Give up the gates that the `previous` definitions needed, and the current ones do not.
+
+        Pulse must have the new bindings. It removes the gates of a running group that has become exclusive.
+        """
+        ips = {address.ip for group in previous if group.is_gated for address in group.addresses}
+        ips -= {gate.ip for gate in self._find_gates(ips)}
+        self._guard.forget_gates(ips)  # otherwise they would be repaired, and thereby blocked
+        if unused := [ip for ip in ips if not self.is_in_use(ip)]:
+            self.remove_gates(unused)
 
     def close(self) -> None:
         self._guard.close()

@@ -11,19 +11,20 @@ import hashlib
 import os
 import pwd
 import time
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from hbcore import python_argv
+from hbcore.agents import orphans
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import NO_DIRECTOR_FILE, AgentPaths, ResolvedAgent, find_agent
-from hbcore.agents.respawn import RespawnSupervisor
+from hbcore.agents.respawn import STOP_TIMEOUT_S, RespawnSupervisor
 from hbcore.agents.runner import OperationResult
 from hbcore.api.errors import make_message
 from hbcore.api.schema import LvsDirector
 from hbcore.lvs import control_socket
 from hbcore.messages.coded_text import join_reasons, with_ref
-from hbcore.model.config import ClusterConfig, Respawn
+from hbcore.model.config import ClusterConfig, GroupDef, Respawn
 from hbcore.model.effects import LogCallback
 from hbcore.model.events import OperationOutcome
 
@@ -49,35 +50,61 @@ class DirectorSupervisor:
         self._socket_dir, self._log = socket_dir, log
         self._sockets: dict[Path, Path] = {}
         self._polled: dict[Path, tuple[float, LvsDirector]] = {}  # by file, with the monotonic time
-        for resource in (resource for group in config.groups for resource in group.resources if not resource.address):
-            agent = find_agent(resource, AgentPaths(config_dir))
-            if (
-                isinstance(agent, ResolvedAgent)
-                and agent.kind is AgentClass.DIRECTOR
-                and agent.path != NO_DIRECTOR_FILE
-            ):
-                name = hashlib.sha256(os.fsencode(agent.path)).hexdigest()[:16]  # stable when haresources changes
-                self._sockets.setdefault(agent.path, socket_dir / f"{name}.sock")
+        self._paths = AgentPaths(config_dir)
+        self._environment = environment
+        self._files: dict[tuple[str, ...], Path] = {}  # by `Resource.identity`
+        self._respawners: dict[Path, RespawnSupervisor] = {}  # by file
+        self._files_changed = asyncio.Event()
+        self._stopping = False
         device = next((link.device for link in config.links if link.is_network), "")
         # IPVS connection sync uses one multicast group for all clusters on a network, and separates them by sync ID.
-        sync_args = ("--sync", device, str(config.cluster_id[0] % 255 + 1)) if device else ()
-        user = pwd.getpwuid(os.geteuid()).pw_name
-        programs = [
-            Respawn(user, tuple(python_argv("hbcore.lvs", str(file), "--socket", str(path), *sync_args)))
-            for file, path in self._sockets.items()
-        ]
-        self._respawner = RespawnSupervisor(programs, socket_dir / "processes", environment, log, retry_forever=True)
+        self._sync_args = ("--sync", device, str(config.cluster_id[0] % 255 + 1)) if device else ()
+        self._user = pwd.getpwuid(os.geteuid()).pw_name
+
+    def set_definitions(self, definitions: Iterable[GroupDef]) -> None:
+        """Have one process run for each load balancer of these definitions, and end all others."""
+        previous, self._files = self._files, {}
+        for resource in (resource for group in definitions if group.is_director for resource in group.resources):
+            agent = None if resource.address else find_agent(resource, self._paths)
+            if isinstance(agent, ResolvedAgent) and agent.kind is AgentClass.DIRECTOR:
+                self._files[resource.identity] = agent.path
+            elif resource.identity in previous:  # the process keeps balancing although its file is missing
+                self._files[resource.identity] = previous[resource.identity]
+        self._sockets = {
+            file: self._socket_dir / f"{hashlib.sha256(os.fsencode(file)).hexdigest()[:16]}.sock"
+            for file in self._files.values()
+            if file != NO_DIRECTOR_FILE
+        }
+        self._files_changed.set()
 
     async def run(self) -> None:
         """Keep the processes running, poll their status and forward their log messages, until canceled."""
-        if self._sockets:
-            self._socket_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
-            sockets = self._sockets.values()
-            await asyncio.gather(
-                self._respawner.run(),
-                *map(self._forward_log, sockets),
-                *map(self._monitor, range(len(sockets)), self._sockets),
-            )
+        for pid_dir in list(self._socket_dir.glob("*processes")):  # of the previous daemon
+            await asyncio.to_thread(orphans.kill_all, pid_dir, STOP_TIMEOUT_S)
+        tasks: dict[Path, asyncio.Task[None]] = {}
+        async with asyncio.TaskGroup() as group:
+            while not self._stopping:
+                self._files_changed.clear()
+                for file in self._sockets.keys() - tasks.keys():
+                    self._respawners[file] = self._create_respawner(file)
+                    tasks[file] = group.create_task(self._supervise(file, self._sockets[file]))
+                for file in tasks.keys() - self._sockets.keys():
+                    await self._respawners[file].stop()
+                    tasks.pop(file).cancel()
+                    del self._respawners[file]
+                    self._polled.pop(file, None)
+                await self._files_changed.wait()
+
+    def _create_respawner(self, file: Path) -> RespawnSupervisor:
+        self._socket_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
+        path = self._sockets[file]
+        argv = python_argv("hbcore.lvs", str(file), "--socket", str(path), *self._sync_args)
+        program = Respawn(self._user, tuple(argv))
+        pid_dir = path.with_suffix(".processes")
+        return RespawnSupervisor([program], pid_dir, self._environment, self._log, retry_forever=True)
+
+    async def _supervise(self, file: Path, path: Path) -> None:
+        await asyncio.gather(self._respawners[file].run(), self._forward_log(path), self._monitor(file, path))
 
     def get_cached_statuses(self) -> dict[str, LvsDirector | None]:
         """Return each director's last polled status by file; None if missing or older than MAX_STATUS_AGE_S."""
@@ -85,16 +112,16 @@ class DirectorSupervisor:
         current = {file: status for file, (at, status) in self._polled.items() if now - at <= MAX_STATUS_AGE_S}
         return {str(file): current.get(file) for file in self._sockets}
 
-    async def _monitor(self, index: int, file: Path) -> None:
+    async def _monitor(self, file: Path, path: Path) -> None:
         """Poll a load balancer's status. Kill the process if it hangs, so that it is restarted before a failover."""
         while True:
             await asyncio.sleep(POLL_INTERVAL_S if file in self._polled else FIRST_POLL_INTERVAL_S)
             try:
-                if status := await control_socket.poll(self._sockets[file], HANG_TIMEOUT_S):
+                if status := await control_socket.poll(path, HANG_TIMEOUT_S):
                     self._polled[file] = time.monotonic(), status
             except TimeoutError:
-                self._log("director-hangs", {"path": str(self._sockets[file])}, "warning")
-                self._respawner.kill(index)
+                self._log("director-hangs", {"path": str(path)}, "warning")
+                self._respawners[file].kill(0)
 
     async def _forward_log(self, path: Path) -> None:
         async for entry in control_socket.follow_log(path):
@@ -106,15 +133,17 @@ class DirectorSupervisor:
 
     async def stop(self) -> None:
         """Terminate the processes. The kernel's IPVS table stays in place and keeps balancing."""
-        await self._respawner.stop()
+        self._stopping = True
+        for respawner in list(self._respawners.values()):
+            await respawner.stop()
 
     async def fetch_statuses(self) -> list[LvsDirector]:
         """Query every director's current status. One that does not respond gets a status with an error message."""
-        return list(await asyncio.gather(*map(self._fetch_status, self._sockets)))
+        return list(await asyncio.gather(*map(self._fetch_status, self._sockets, self._sockets.values())))
 
-    async def _fetch_status(self, file: Path) -> LvsDirector:
+    async def _fetch_status(self, file: Path, path: Path) -> LvsDirector:
         try:
-            return await control_socket.request(self._sockets[file], "status", STATUS_TIMEOUT_S)
+            return await control_socket.request(path, "status", STATUS_TIMEOUT_S)
         except TimeoutError:
             return LvsDirector(
                 file=str(file), errors=[make_message("director-timeout", path=file, seconds=f"{STATUS_TIMEOUT_S:g}")]

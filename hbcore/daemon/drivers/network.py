@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
+from hbcore.daemon.address_assignment import AddressAssignment
 from hbcore.daemon.drivers.connection_reset import ConnectionResetter, find_started_ips
 from hbcore.daemon.drivers.guard import GateManager
 from hbcore.engine.engine import Engine
@@ -12,6 +13,7 @@ from hbcore.host.neighbor.service import NeighborService
 from hbcore.host.net.vip import VipManager
 from hbcore.host.netlink.client import NetlinkClient
 from hbcore.ipc import protocol
+from hbcore.model.config import Address, GroupDef
 from hbcore.model.effects import LogCallback
 from hbcore.model.events import AddressObserved
 
@@ -20,6 +22,7 @@ class NetworkDriver:
     """The components that manage virtual IP addresses on this host.
 
     Attributes:
+        assignment: Tells which group each address belongs to.
         gates: Installs and removes the nftables entries that block an address unless its lease is valid.
         addresses: Adds and removes addresses.
         arp: Sends and monitors ARP and NDP traffic.
@@ -43,18 +46,16 @@ class NetworkDriver:
         """
         config, groups = engine.state.config, engine.state.groups.values()
         self._netlink = NetlinkClient()
-        self._vips = [address for group in groups for d in group.definitions for address in d.addresses]
+        self._vips: list[Address] = []
+        self.assignment = AddressAssignment(engine)
         self.gates = GateManager(
             config.timing,
-            lambda: engine.definitions,
+            lambda: self.assignment.definitions,
             lambda ips: send(protocol.GatesRemoved(ips)),
             lambda ips: send(protocol.GatesRemoved(ips, restored=True)),
             lambda: [ip for group in groups if group.frozen for ip in group.address_probe.ips],
         )
-        labels = [address.labeled_device or "" for address in self._vips if address.label]
-        self.addresses = VipManager(
-            self._netlink, [address.ip for address in self._vips], gates=self.gates, labels=labels
-        )
+        self.addresses = VipManager(self._netlink, (), gates=self.gates)
         mark = config.cluster_id[: len(UNMARKED)]
         self.arp = NeighborService(self.addresses.filter_present, on_observed, mark, is_silenced=self.gates.is_silenced)
         self.resetter = ConnectionResetter(
@@ -66,6 +67,13 @@ class NetworkDriver:
             self.gates.is_silenced,
         )
         self.addresses.announcers = (self.arp, self.resetter)
+
+    def set_definitions(self, definitions: Iterable[GroupDef]) -> None:
+        """Treat the addresses of these definitions, and no others, as virtual IPs."""
+        self._vips = [address for definition in definitions for address in definition.addresses]
+        labels = [address.labeled_device or "" for address in self._vips if address.label]
+        self.addresses.set_vips((address.ip for address in self._vips), labels)
+        self.resetter.set_vips(self.addresses.vips)
 
     async def remove_stale_gates(self) -> None:
         """Remove obsolete nftables guard entries left by a previous daemon. Call this before starting any resource."""

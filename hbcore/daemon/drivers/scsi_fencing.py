@@ -24,11 +24,7 @@ FIRST_POLL_TIMEOUT_S = 3.0  # how long the daemon's startup waits for the disks
 
 
 class ScsiKeyMonitor:
-    """The monitor of this node's reservation key. It does nothing if the node has no storage fence device.
-
-    Attributes:
-        error: Why the key is not known to be registered on all disks, or "" if it is or none is needed.
-    """
+    """The monitor of this node's reservation key. It does nothing if the node has no storage fence device."""
 
     def __init__(
         self,
@@ -47,16 +43,40 @@ class ScsiKeyMonitor:
             on_change: Called after the first poll, and whenever `error` changes.
             on_fenced: Called with the disk from which the key was removed, just before the reboot.
         """
-        self._device = next((d for d in devices if d.node == node and d.is_storage_fence), None)
-        options = dict(self._device.options) if self._device is not None else {}
-        self._key, self._disks = int(options.get("key", "0"), 16), options.get("devices", "").split(",")
-        self.error = "" if self._device is None else coded("disk-key-unregistered")
+        self._node = node
         self._state_file, self._on_change, self._on_fenced = state_file, on_change, on_fenced
         self._first_poll: asyncio.Task[None] | None = None
+        self._device_changed = asyncio.Event()
+        self._configured = self._find_device(devices)
+        self._use_configured_device()
+
+    @property
+    def error(self) -> str:
+        """Why the key is not known to be registered on all disks, or "" if it is or none is needed."""
+        if self._configured is None:
+            return ""
+        return self._error if self._device == self._configured else coded("disk-key-unregistered")
+
+    def set_devices(self, devices: Sequence[FenceDevice]) -> None:
+        """Replace the devices. The old key is polled once more, so that a change cannot hide its removal."""
+        self._configured = self._find_device(devices)
+        if self._configured != self._device:
+            self._device_changed.set()
+
+    def _find_device(self, devices: Sequence[FenceDevice]) -> FenceDevice | None:
+        return next((device for device in devices if device.node == self._node and device.is_storage_fence), None)
+
+    def _use_configured_device(self) -> None:
+        self._device_changed.clear()
+        self._device = self._configured
+        options = dict(self._device.options) if self._device is not None else {}
+        self._key = int(options.get("key", "0"), 16)
+        self._disks = options.get("devices", "").split(",")
+        self._error: str = coded("disk-key-unregistered")
         self._generations: dict[str, int] = {}  # by disk: its generation when the key was last seen there
         with contextlib.suppress(OSError, ValueError):
             # There is no entry if the configured key has changed.
-            self._generations = dict(json.loads(state_file.read_text()).get(f"{self._key:x}", {}))
+            self._generations = dict(json.loads(self._state_file.read_text()).get(f"{self._key:x}", {}))
 
     async def start(self) -> None:
         """Start the first poll and wait briefly, so that its result is normally known before groups are evaluated."""
@@ -69,12 +89,18 @@ class ScsiKeyMonitor:
         if self._first_poll is not None:
             await self._first_poll
             self._on_change()
-        while self._device is not None:
+        while True:
             previous_error = self.error
             await self._poll()
-            if self.error != previous_error:
+            has_changed = self._device_changed.is_set()
+            if has_changed:
+                self._use_configured_device()
+                await self._poll()
+            if has_changed or self.error != previous_error:
                 self._on_change()
-            await asyncio.sleep(KEY_POLL_INTERVAL_S)
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(KEY_POLL_INTERVAL_S if self._device else None):
+                    await self._device_changed.wait()
 
     def clear_state(self) -> None:
         """Delete the state file, so that the next daemon may register the key again.
@@ -99,9 +125,9 @@ class ScsiKeyMonitor:
                 missing = any(self._key not in registered.keys for registered in registrations.values())
                 error = (output if code else coded("disk-key-unregistered")) if missing else ""
             self._save_generations({disk: r.generation for disk, r in registrations.items() if self._key in r.keys})
-            self.error = error
+            self._error = error
         except OSError as error:
-            self.error = f"{error.filename}: {error.strerror}"
+            self._error = f"{error.filename}: {error.strerror}"
 
     async def _read_registrations(self) -> dict[str, RegisteredKeys]:
         """Return the registered keys by disk. Raises OSError if a disk cannot be read."""

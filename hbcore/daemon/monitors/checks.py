@@ -13,7 +13,7 @@ import asyncio
 import itertools
 import socket
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
@@ -29,7 +29,7 @@ from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.state import EngineState
 from hbcore.host.process.run import KILL_TIMEOUT_S, kill_process
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import SECOND, CheckDef, CheckKind
+from hbcore.model.config import SECOND, CheckDef
 from hbcore.model.effects import LogCallback
 from hbcore.model.events import CheckChanged
 from hbcore.redact import KNOWN_SECRETS, redact_secrets
@@ -89,7 +89,6 @@ class CheckSupervisor:
     def __init__(
         self,
         state: EngineState,
-        checks: Iterable[CheckDef],
         pid_dir: Path,
         environment: Mapping[str, str],
         step: Callable[..., None],
@@ -99,15 +98,13 @@ class CheckSupervisor:
 
         Args:
             state: The engine's state, which is only read.
-            checks: Every check that this node may have to run.
             pid_dir: Where the checker and its commands are registered, so that they can be killed if they are orphaned.
             environment: The environment of commands.
             step: Called with `CheckChanged` events.
             log: Writes to the event log.
         """
         self._state, self._pid_dir, self._step, self._log = state, pid_dir, step, log
-        uses_http = any(check.kind is CheckKind.HTTP for check in checks)
-        self._setup = CheckerSetup(dict(environment), str(pid_dir), uses_http)
+        self._setup = CheckerSetup(dict(environment), str(pid_dir))
         self._ids = itertools.count(1)
         self._records: dict[int, CheckRecord] = {}  # by ID, in the order of the configuration
         self._uses: list[CheckUse] = []

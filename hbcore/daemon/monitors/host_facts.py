@@ -31,13 +31,13 @@ class HostNetworkFacts(Struct, frozen=True):
 
     Attributes:
         event: The input for the engine.
-        placements: The interface binding of each virtual IP address, for pulse.
+        placements: The placement of each virtual IP address that has one.
         local_ips: This host's own addresses by interface, used as the sources of probes.
         missing_devices: The result of `find_missing_devices`.
     """
 
     event: InterfacesRead
-    placements: tuple[AddressBinding, ...]
+    placements: tuple[VipPlacement, ...]
     local_ips: dict[str, tuple[str, ...]]
     missing_devices: dict[str, tuple[str, ...]]
 
@@ -54,7 +54,7 @@ def gather(
 
     Args:
         config: The cluster configuration.
-        definitions: The definition in use for each group: the configured one, or the last one shared with a peer.
+        definitions: The active definition of each group.
         host: The host's interfaces and addresses.
         config_dir: The configuration directory, which is searched for resource scripts.
         disk_locked: This node may not write to the shared disks (`hbcore.daemon.drivers.scsi_fencing`), which blocks
@@ -72,6 +72,18 @@ def gather(
     interfaces = host.list_service_interfaces([a for g in definitions for a in g.addresses], _heartbeat_devices(config))
     missing_devices = find_missing_devices(config, definitions, host.device_names)
     return HostNetworkFacts(InterfacesRead(interfaces, tuple(groups)), tuple(placements), local_ips, missing_devices)
+
+
+def bind_addresses(config: ClusterConfig, group: GroupDef, host: InterfaceTable) -> list[AddressBinding]:
+    """Return the bindings, for pulse, of those addresses of the group that can be placed on this host."""
+    lifetime_s = address_lifetime_s(compute_lease_timing(config.timing)) if group.can_be_gated else 0
+    gated = group.is_gated
+    director = group.is_director
+    return [
+        AddressBinding(group.name, placement.ifindex, placement.ip, placement.prefix, gated, director, lifetime_s)
+        for placement in map(host.resolve, group.addresses)
+        if isinstance(placement, VipPlacement)
+    ]
 
 
 def find_missing_devices(
@@ -95,23 +107,17 @@ def _inspect_group(
     config_dir: Path,
     local_ips: dict[str, tuple[str, ...]],
     gateway: Callable[[str], str],
-) -> tuple[GroupEnvironment, list[AddressBinding]]:
+) -> tuple[GroupEnvironment, list[VipPlacement]]:
     problem = ""
-    placements: list[AddressBinding] = []
+    placements: list[VipPlacement] = []
     first: VipPlacement | None = None
     devices: dict[str, str] = {}
-    lifetime_s = address_lifetime_s(compute_lease_timing(config.timing)) if group.can_be_gated else 0
-    gated, director = group.is_gated, group.is_director
     for address in group.addresses:
         placement = host.resolve(address)
         if isinstance(placement, VipPlacement):
             first = first or placement
             devices[address.ip] = placement.device
-            placements.append(
-                AddressBinding(
-                    group.name, placement.ifindex, placement.ip, placement.prefix, gated, director, lifetime_s
-                )
-            )
+            placements.append(placement)
         else:
             problem = problem or placement.code
     for resource in group.resources:

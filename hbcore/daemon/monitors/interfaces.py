@@ -10,16 +10,17 @@ import asyncio
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
+from hbcore.daemon.address_assignment import AddressAssignment
 from hbcore.daemon.monitors import host_facts
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.host import clock
 from hbcore.host.neighbor.service import NeighborService
+from hbcore.host.net.interface_table import InterfaceTable
 from hbcore.host.net.vip import VipManager
 from hbcore.host.netlink.client import AddressEvent, InterfaceEvent
 from hbcore.ipc import protocol
 from hbcore.model import events
-from hbcore.model.config import ClusterConfig, GroupDef
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import EngineStep
 
@@ -36,9 +37,9 @@ class InterfaceMonitor:
 
     def __init__(
         self,
-        config: ClusterConfig,
         config_dir: Path,
         engine: Engine,
+        assignment: AddressAssignment,
         addresses: VipManager,
         arp: NeighborService,
         *,
@@ -50,9 +51,9 @@ class InterfaceMonitor:
         """Set up the monitor. Nothing is read until the first `refresh`.
 
         Args:
-            config: The cluster configuration.
             config_dir: The configuration directory.
-            engine: Provides the group definitions in use.
+            engine: Provides the configuration and the group definitions in use.
+            assignment: Tells which group each address belongs to.
             addresses: Reads the interfaces and delivers netlink events.
             arp: Receives this host's MAC addresses and the IP addresses to watch.
             step: Passes events to the engine.
@@ -62,27 +63,29 @@ class InterfaceMonitor:
         """
         self.local_ips: dict[str, tuple[str, ...]] = {}
         self.missing_devices: dict[str, tuple[str, ...]] = {}
-        self._config, self._config_dir = config, config_dir
+        self._config_dir = config_dir
+        self._assignment = assignment
         self._engine, self._addresses, self._arp = engine, addresses, arp
         self._step, self._send, self._log, self._is_disk_locked = step, send, log, is_disk_locked
-        self._placements: tuple[protocol.AddressBinding, ...] = ()
-        # The definitions that the last refresh used. Empty before the first refresh, and while one is pending for a
-        # change.
-        self._polled_definitions: tuple[GroupDef, ...] = ()
+        self._bindings: tuple[protocol.AddressBinding, ...] = ()
+        self._host: InterfaceTable | None = None  # as of the last refresh
         self._arp_errors: dict[str, str] = {}
         self._devices: frozenset[str] = frozenset()  # interfaces used by links or by the groups' addresses
         self._refresh_timer: asyncio.TimerHandle | None = None
         self._refresh_due = asyncio.Event()
 
-    def take_outdated(self) -> bool:
-        """Return True if a refresh is needed because the group definitions in use have changed since the last one.
-
-        Further calls return False until that refresh has run.
-        """
-        if not self._polled_definitions or self._polled_definitions == self._engine.definitions:
-            return False
-        self._polled_definitions = ()
-        return True
+    def send_bindings(self) -> None:
+        """Send the bindings to pulse if they have changed. The interfaces are those of the last refresh."""
+        if self._host is None:
+            return
+        bindings = tuple(
+            binding
+            for group in self._assignment.definitions
+            for binding in host_facts.bind_addresses(self._engine.state.config, group, self._host)
+        )
+        if bindings != self._bindings:
+            self._bindings = bindings
+            self._send(protocol.SetAddresses(bindings))
 
     async def refresh(self, *preceding: events.Event) -> None:
         """Reread the interfaces and report them to the engine. Send the bindings to pulse if they have changed.
@@ -90,15 +93,14 @@ class InterfaceMonitor:
         The `preceding` events are passed to the engine in the same step, so that its first heartbeat already lists this
         host's interfaces (see `hbcore.engine.pulse.duplicate_name`).
         """
-        while True:
-            definitions = self._engine.definitions
-            host = await self._addresses.read_interfaces()
-            if definitions == self._engine.definitions:  # otherwise pulse would get outdated bindings
-                break
+        host = self._host = await self._addresses.read_interfaces()
+        config = self._engine.state.config
+        definitions = self._engine.definitions
         self._arp.local_macs = host.macs
-        facts = host_facts.gather(self._config, definitions, host, self._config_dir, disk_locked=self._is_disk_locked())
-        event, self.local_ips, self._polled_definitions = facts.event, facts.local_ips, definitions
-        self._devices = frozenset([link.device for link in self._config.links] + [g.device for g in event.groups])
+        facts = host_facts.gather(config, definitions, host, self._config_dir, disk_locked=self._is_disk_locked())
+        event = facts.event
+        self.local_ips = facts.local_ips
+        self._devices = frozenset([link.device for link in config.links] + [g.device for g in event.groups])
         self._devices |= {host.get_device_name(placement.ifindex) for placement in facts.placements}
         watched: dict[str, list[str]] = {}
         addresses = {g.name: [a.ip for a in g.addresses] for g in definitions}
@@ -106,21 +108,19 @@ class InterfaceMonitor:
             if group.device:
                 watched.setdefault(group.device, []).extend(addresses[group.group])
         self._update_arp_errors(self._arp.watch(watched))
-        if facts.placements != self._placements:
-            self._placements = facts.placements
-            self._send(protocol.SetAddresses(facts.placements))  # before the engine can hold a lease on them
-        self._update_missing_devices(facts.missing_devices)
+        self.send_bindings()  # before the engine can hold a lease on them
+        self._update_missing_devices(facts.missing_devices, host)
         self._step(events.WallClockRead(clock.unix_ns()), *preceding, event)
-        gateways = {g.ping_target for g in event.groups if g.ping_target} - set(self._config.pings)
+        gateways = {g.ping_target for g in event.groups if g.ping_target} - set(config.pings)
         self._send(protocol.AddPingTargets(tuple(sorted(gateways))))
 
-    def _update_missing_devices(self, missing: dict[str, tuple[str, ...]]) -> None:
+    def _update_missing_devices(self, missing: dict[str, tuple[str, ...]], host: InterfaceTable) -> None:
         """Log once when a configured interface is missing, and once when it appears."""
         previous, self.missing_devices = self.missing_devices, missing
         for device in sorted(set(missing) - set(previous)):
             args = (("device", device), ("uses", abbreviate_names(missing[device])))
             self._log(LogEvent("interface-missing", args, "warning", "link", device))
-        for device in sorted(set(previous) - set(missing)):
+        for device in sorted(set(previous).intersection(host.device_names)):
             args = (("device", device), ("uses", abbreviate_names(previous[device])))
             self._log(LogEvent("interface-available", args, "info", "link", device))
 

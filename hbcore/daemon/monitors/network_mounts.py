@@ -30,7 +30,7 @@ class NetworkMountMonitor:
 
     def __init__(self, groups: Callable[[], Iterable[Group]]) -> None:
         self._groups = groups
-        self._probes: dict[Mount, asyncio.subprocess.Process] = {}
+        self._probes: dict[str, asyncio.subprocess.Process] = {}  # by mount point
         self._lock = asyncio.Lock()
         self.hung: tuple[Mount, ...] = ()
 
@@ -46,6 +46,7 @@ class NetworkMountMonitor:
             mounted = self._list_mounts(MOUNTED_PHASES)
             results = await asyncio.gather(*map(self._probe, mounted))
             self.hung = tuple(mount for mount, ok in zip(mounted, results, strict=True) if not ok)
+            self._probes = {path: probe for path, probe in self._probes.items() if probe.returncode is None}
 
     async def poll_hung_groups(self, groups: Collection[str]) -> set[str]:
         """Probe now and return those of `groups` that have a hung mount.
@@ -66,7 +67,7 @@ class NetworkMountMonitor:
 
         If the previous probe of the share still hangs, return False without starting another.
         """
-        previous = self._probes.get(mount)
+        previous = self._probes.get(mount.directory)
         if previous is not None and not await _wait_or_kill(previous):
             return False
         try:
@@ -81,7 +82,7 @@ class NetworkMountMonitor:
             )
         except OSError:  # no process can be created now, so keep the previous result
             return mount not in self.hung
-        self._probes[mount] = process
+        self._probes[mount.directory] = process
         return await _wait_or_kill(process)
 
 

@@ -38,9 +38,17 @@ class SecretMonitor:
         """Read the secrets. Create the monitor before any process is started whose output could contain one."""
         self.differing: dict[str, list[str]] = {}
         self._config_dir = config_dir
-        self._needed = config.list_secret_files(node)
+        self._node = node
+        self._peer_digests: dict[str, dict[str, str]] = {}  # a peer that does not answer keeps its last result
+        self.set_config(config)
+
+    def set_config(self, config: ClusterConfig) -> None:
+        """Read the secrets of a new configuration. `watch` must then be started again."""
+        self._needed = config.list_secret_files(self._node)
         # The secrets of fence devices may differ between nodes.
         self._compared = {path for group in config.groups for path in group.secret_files} & set(self._needed)
+        for node, paths in self.differing.items():
+            self.differing[node] = [path for path in paths if path in self._compared]
         KNOWN_SECRETS.add(*find_secrets(word for group in config.groups for word in group.arguments))
         self._learn_values()
 
@@ -53,19 +61,18 @@ class SecretMonitor:
 
     async def watch(self, query_peers: PeerQuery, log: LogCallback) -> None:
         """Poll the files and the peers until canceled. Return at once if this node needs no secrets."""
-        digests: dict[str, dict[str, str]] = {}  # by peer; one that does not answer keeps its last result
         while self._needed:
             self._learn_values()  # a file may have been edited
             missing = [path for path in self._needed if is_shared_secret(path) and self._is_missing(path)]
             replies = await query_peers(missing) if missing or self._compared else {}
             for node, reply in replies.items():
-                digests[node] = reply.digests
+                self._peer_digests[node] = reply.digests
                 for path in filter(self._is_missing, reply.files.keys() & missing):
                     with contextlib.suppress(OSError):  # the alarm about the missing secret remains
                         await asyncio.to_thread(write_secret, self._config_dir / path, reply.files[path])
                         log("secret-fetched", {"path": path, "peer": node}, "info")
             own = self._compute_digests()
-            for node, theirs in digests.items():
+            for node, theirs in self._peer_digests.items():
                 self.differing[node] = sorted(path for path in own if theirs.get(path, own[path]) != own[path])
             await sleep_until_tick(POLL_INTERVAL_S)
 

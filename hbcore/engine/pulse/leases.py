@@ -6,7 +6,7 @@ element that times out with the lease, so the addresses are blocked even if hbco
 Invariants:
     - A gate stays open for at most one renewal token lifetime after its lease ends.
     - An expired lease stays expired until the daemon grants ownership again with a newer timestamp.
-    - A closed gate is opened only by such a grant, or if it was recreated while the lease was valid.
+    - A closed gate is opened only by such a grant, or if it was created while the lease was valid.
 """
 
 from __future__ import annotations
@@ -390,6 +390,10 @@ class LeaseTable:
             if lease.spec.ping_target and not lease.spec.needs_majority and not lease.expired_ns
         )
         return min((lease.until_ns for lease in active), default=NEVER)
+
+    def list_serving_groups(self) -> set[str]:
+        """Return the groups whose addresses may carry traffic, because of a valid lease or of maintenance."""
+        return {name for name, lease in self.by_group.items() if not lease.expired_ns}.union(self.frozen)
 
     def non_exclusive_groups(self) -> dict[int, str]:
         """Map wire ID to name for the leased groups that are non-exclusive and have addresses."""

@@ -115,14 +115,18 @@ class VipManager:
         gates: GateProvider | None = None,
         labels: Iterable[str] = (),
     ) -> None:
-        self._labels = frozenset(labels)  # assigned by the configuration, so no other address may get them
         self._netlink = netlink
         self.announcers = tuple(announcers)
         self._gates = gates
         self._read_lock = asyncio.Lock()
         self._pending_read: asyncio.Future[InterfaceTable] | None = None
         self._changed_ns = 0
+        self.set_vips(vips, labels)
+
+    def set_vips(self, vips: Iterable[str], labels: Iterable[str]) -> None:
+        """Replace the configured addresses, and the configured labels, which no other address may get."""
         self.vips = frozenset(vips)
+        self._labels = frozenset(labels)
 
     async def read_interfaces(self) -> InterfaceTable:
         """Return a snapshot of the host's interfaces and addresses, never older than this call.

@@ -84,10 +84,11 @@ class SecretResolver:
     def restore(self, paths: Iterable[str]) -> None:
         """Load the values that an earlier daemon last read from these files, and delete all other copies."""
         paths_by_name = {_name_copy(path): path for path in paths}
+        self._last_values = {path: value for path, value in self._last_values.items() if path in paths_by_name.values()}
         for copy in self._copy_dir.glob("*") if self._copy_dir else ():
             with contextlib.suppress(OSError):
                 if copy.name in paths_by_name:
-                    self._last_values[paths_by_name[copy.name]] = read_secret(copy)
+                    self._last_values.setdefault(paths_by_name[copy.name], read_secret(copy))
                 else:
                     copy.unlink()
 

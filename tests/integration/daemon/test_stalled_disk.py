@@ -72,7 +72,7 @@ def test_failed_or_hung_authkeys_reload_does_not_block_pulse() -> None:
         settings = PulseSettings("node1", loaded.config, loaded.keys, config, state, runtime, 1, 0)
         failed, reloading, exited, timed_out = (threading.Event() for _ in range(4))
 
-        def reread() -> ReloadResult:
+        def reread(_: object) -> ReloadResult:
             if not failed.is_set():
                 failed.set()
                 raise OSError(errno.ESTALE, "Stale file handle")

@@ -43,7 +43,6 @@ class Node:
         self.pid_dir = directory / "pids"
         self.supervisor = CheckSupervisor(
             state,
-            config.groups[0].all_checks,
             self.pid_dir,
             build_environment("node1", directory, {}),
             lambda *events: self.events.extend(events),
