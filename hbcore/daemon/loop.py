@@ -133,19 +133,14 @@ class DaemonLoop:
             stored,
             now,
             pulse_started_ns=hello.started_ns,
-            peer_heard_ns=hello.silent_since_ns,
-            ping_sent_ns=hello.ping_answered_ns,
+            snapshot=hello.snapshot,
             resumed=hello.resumed,
             version=__version__,
-            votes=hello.votes,
-            peer_liveness=hello.peer_silence,
             incarnation=hello.incarnation,
-            last_heartbeat_ns=hello.last_heartbeat_ns,
-            peer_timers=hello.peer_timers,
             records=self._records.load(),
         )
         logged = handover_files.take(self._runtime / LOGGED_FILE, LoggedState, resumed=hello.resumed) or LoggedState()
-        self._reload_filter = ReloadLogFilter(self._engine.state, logged.contacts, now)
+        self._reload_filter = ReloadLogFilter(self._engine.state, now)
         self._recorder = EngineRecorder(self._engine, state_dir, now, self._log)
         self._network = NetworkDriver(self._engine, self._pipe.send, self._on_addresses_observed, self._log)
         addresses, arp = self._network.addresses, self._network.arp
@@ -747,7 +742,7 @@ class DaemonLoop:
         if accepted:
             self._event_log.save(self._runtime / EVENTS_FILE)
             self._inputs.uptimes.save(self._runtime / UPTIME_FILE, self._build_status())
-            logged = LoggedState(self._reload_filter.contacts, self._config_worker.reported_mtime_ns)
+            logged = LoggedState(self._config_worker.reported_mtime_ns)
             handover_files.save(self._runtime / LOGGED_FILE, logged)
             handover_files.save_outputs(self._runtime / OUTPUT_FILE, self._runner.outputs)
         self._pipe.send(protocol.HandoverReply(not accepted, request.successor_pid))

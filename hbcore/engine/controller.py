@@ -493,6 +493,8 @@ def on_lease_expired(state: EngineState, group: Group, at_ns: int, now_ns: int, 
     if at_ns < lifecycle.opened_ns:
         return  # the expiry refers to an earlier lease
     group.election.forget_majority_before(at_ns)
+    if group.phase in (GroupPhase.PROBING, GroupPhase.FOUND):
+        group.ownership.revoke_inheritance()
     code = "lease-expired-stall" if refused else "lapsed"
     if group.phase is GroupPhase.PROBING:
         lifecycle.set_lease_expiry(at_ns)  # handled once the probe has finished

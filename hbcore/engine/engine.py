@@ -20,7 +20,7 @@ from hbcore.engine.membership import grace
 from hbcore.engine.membership.peer import PeerLink, PeerView
 from hbcore.engine.operator import planner, postconditions
 from hbcore.engine.operator.overrides import OverrideSet
-from hbcore.engine.policy import fencing, forced_quorum, health, replication
+from hbcore.engine.policy import fencing, forced_quorum, health, ownership_transfer, replication
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ConfigSync, EngineState, LocalMembership, PulseStatus
@@ -55,7 +55,8 @@ from hbcore.model.events import (
     Tick,
 )
 from hbcore.model.heartbeat import Connectivity, NodeReport
-from hbcore.model.timing import TakeoverTimers, compute_lease_timing
+from hbcore.model.pulse_snapshot import PulseSnapshot
+from hbcore.model.timing import compute_lease_timing
 
 MAX_EVALUATION_ROUNDS = 6  # upper bound on the rounds needed to settle in one step
 GROUP_EVENTS = (OperationFinished, AddressObserved, ProbeFinished)  # these concern specific groups only
@@ -96,15 +97,10 @@ class Engine:
         now_ns: int,
         *,
         pulse_started_ns: int = 0,
-        peer_heard_ns: int = 0,
-        ping_sent_ns: Mapping[str, int] | None = None,
+        snapshot: PulseSnapshot | None = None,
         resumed: bool = False,
         version: str = "",
-        votes: Mapping[int, int] | None = None,
-        peer_liveness: Mapping[int, tuple[int, bool]] | None = None,
         incarnation: int = 0,
-        last_heartbeat_ns: int = 0,
-        peer_timers: Mapping[int, TakeoverTimers] | None = None,
         records: Iterable[GroupRecord] = (),
     ) -> None:
         """Create the engine from the stored state and from what pulse has observed so far.
@@ -115,19 +111,14 @@ class Engine:
             stored: The state persisted by the previous daemon.
             now_ns: The current time.
             pulse_started_ns: When pulse started listening; 0 means `now_ns`.
-            peer_heard_ns: When pulse last heard a peer; 0 if never.
-            ping_sent_ns: By ping target, the send time of the last request that it answered.
+            snapshot: What pulse knows about this node and its peers; None if nothing.
             resumed: Only the daemon restarted, while pulse kept running. Start failures then remain in force, and
                 running groups keep the definition with which they were started.
             version: The product version to report in heartbeats.
-            votes: The votes that pulse is sending, by the group's wire ID, encoded as by `EngineState.encode_vote`.
-            peer_liveness: By node index, the time from which the peer's silence counts and whether it has left.
             incarnation: The number that identifies this run of hbcored in heartbeats.
-            last_heartbeat_ns: When pulse last received a heartbeat. Unlike `peer_heard_ns`, this is not adjusted for
-                stalls of pulse.
-            peer_timers: By node index, the deadtime and grace period that the peer last advertised.
             records: The latest `WriteRecord` of each group since the machine booted.
         """
+        snapshot = snapshot or PulseSnapshot()
         lease = compute_lease_timing(config.timing)
         links = {link.name: PeerLink(link.name, link.media.value) for link in config.links}
         peers = {
@@ -137,21 +128,19 @@ class Engine:
                 lease,
                 pulse_started_ns or now_ns,
                 deepcopy(links),
-                peer_heard_ns,
                 created_ns=now_ns,
             )
             for name in config.peers_of(node_name)
         }
-        for node_index, (silent_since_ns, left) in (peer_liveness or {}).items():
-            peers[config.name_of(node_index)].resume(silent_since_ns, left=left)
-        for node_index, (deadtime_ms, grace_ms) in (peer_timers or {}).items():
-            peers[config.name_of(node_index)].report = NodeReport(deadtime_ms=deadtime_ms, grace_ms=grace_ms)
+        for node_index, peer_snapshot in snapshot.peers.items():
+            peers[config.name_of(node_index)].resume(peer_snapshot, snapshot.stall_ended_ns)
         if not config.uses_majority:
             peer, off = peers[config.peer_of(node_name)], stored.peer_off
-            peer.restore_addresses(stored.peer_macs, stored.peer_base_ips)
+            if not peer.macs:
+                peer.restore_addresses(stored.peer_macs, stored.peer_base_ips)
             # The confirmation holds only if pulse has been listening ever since, and has not heard the peer.
             same_run = off is not None and resumed and (off.node, off.local_incarnation) == (peer.name, incarnation)
-            if off is not None and same_run and max(pulse_started_ns, last_heartbeat_ns) < off.at_ns:
+            if off is not None and same_run and max(pulse_started_ns, peer.heard_ns) < off.at_ns:
                 peer.confirm_off(off.at_ns, by_device=off.by_device)
         stored_groups = {stored_group.name: stored_group for stored_group in stored.groups}
         records_by_group = {record.definition.name: record for record in records}
@@ -185,7 +174,7 @@ class Engine:
             OverrideSet(overrides),
             ConfigSync(config.digest()),
             ConstraintIndex.from_groups(config.groups),
-            PulseStatus(initial_ping_sent_ns=dict(ping_sent_ns or {})),
+            PulseStatus(initial_ping_sent_ns=dict(snapshot.ping_answered_ns)),
             LocalMembership(incarnation=incarnation),
             former_macs=stored.own_macs,
             version=version,
@@ -204,13 +193,13 @@ class Engine:
         self._shutdown_emitted = False
         for group in groups.values():
             group.election.withdraw_if_unlisted(config.nodes)
-        # On a slow host, initdead may have passed before the first daemon is ready, and must still be logged.
-        self._logged_peer_states = {
-            name: peer.state(now_ns) if resumed or peer.heard_ns else PeerState.NEVER_SEEN
-            for name, peer in peers.items()
-        }
+        for peer in peers.values():
+            self.state.overrides.merge(peer.report.overrides)
+        self._logged_peer_states = {name: _infer_logged_state(self.state, name, snapshot) for name in peers}
         if config.uses_majority:
-            self._restore_votes(votes or {}, now_ns, resumed=resumed)
+            self._restore_votes(snapshot.votes, now_ns, resumed=resumed)
+        else:
+            ownership_transfer.inherit_ownership(self.state, snapshot)
         self._deadline_ns = now_ns
         self._reset_caches()
 
@@ -740,6 +729,17 @@ def _is_blocked(state: EngineState, group: Group) -> bool:
     """True if the group cannot become idle because a stop failed, in this group or in one that it is waiting for."""
     holder = state.find_resource_holder(group) if group.phase is GroupPhase.PROBING else None
     return (holder or group).phase is GroupPhase.BLOCKED
+
+
+def _infer_logged_state(state: EngineState, name: str, snapshot: PulseSnapshot) -> PeerState:
+    """Return the peer's state at the previous daemon's last report, so that only later changes are logged."""
+    peer = state.peers[name]
+    heard = snapshot.peers.get(state.encode_vote(name) - 1)
+    if heard is not None and heard.heard_since_ns > snapshot.reported_ns:
+        return PeerState.NEVER_SEEN
+    if peer.left_ns > snapshot.reported_ns:
+        return PeerState.TWO_WAY
+    return peer.state(snapshot.reported_ns)
 
 
 def _progress_fingerprint(groups: list[Group]) -> object:

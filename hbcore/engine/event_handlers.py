@@ -93,6 +93,8 @@ def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[E
                 if group.lifecycle.record_address_loss(ip, now_ns) and running:
                     group.log.add("address-gone", "warning", "failure", ip=ip)
         case GroupsAbandoned(released):
+            for group in state.groups.values():
+                group.ownership.inheritable = False
             for name, epoch in released:
                 if abandoned_group := state.groups.get(name):
                     controller.on_abandoned(state, abandoned_group, epoch, now_ns)

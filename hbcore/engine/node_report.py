@@ -211,6 +211,7 @@ def _build_lease(state: EngineState, group: Group) -> HeldLease | None:
             # A watchdog that this pulse has not fed yet may have been armed by its predecessor.
             needs_majority=not group.exclusive or state.pulse.watchdog_usable,
             grace_ns=grace_ns,
+            owned=group.is_owner,
         )
     check = state.connectivity.get(group.environment.ping_target)
     neighbor_suffices = group.settled or state.peer.left or (check is not None and check.suspended)
@@ -223,4 +224,5 @@ def _build_lease(state: EngineState, group: Group) -> HeldLease | None:
         group.gated,
         opened_ns,
         grace_ns=grace_ns,
+        owned=group.is_owner,
     )

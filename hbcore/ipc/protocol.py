@@ -37,6 +37,7 @@ from hbcore.model.events import (
 )
 from hbcore.model.heartbeat import Heartbeat, HeartbeatHeader, NodeReport
 from hbcore.model.keys import Keyring
+from hbcore.model.pulse_snapshot import PulseSnapshot
 from hbcore.model.tcp_flows import FlowsByAddress
 from hbcore.model.timing import NO_TIMERS, TakeoverTimers
 
@@ -53,15 +54,10 @@ class PulseHello(Struct, frozen=True, tag="hello"):
     Timestamps are in nanoseconds of CLOCK_BOOTTIME.
 
     Attributes:
-        silent_since_ns: The time from which the peer's silence is measured, or 0 if it was never heard.
-        ping_answered_ns: For each ping target, the send time of the latest request that it answered.
+        snapshot: What pulse knows about this node and its peers.
         resumed: True if this daemon replaces an earlier one, after a crash or a hot restart.
         keys: The keys in use. The daemon needs them if it has to replace a dead pulse.
         released_epochs: The new epoch of each group that pulse released itself, by group name.
-        votes: The votes that this node's heartbeats currently carry, by group.
-        peer_silence: For each node index, the start of the peer's silence and whether it has left.
-        last_heartbeat_ns: The arrival time of the latest accepted heartbeat from any peer.
-        peer_timers: For each node index, the deadtime and grace period that the peer last advertised.
     """
 
     version: int
@@ -69,17 +65,12 @@ class PulseHello(Struct, frozen=True, tag="hello"):
     config: ClusterConfig
     config_dir: str
     started_ns: int
-    silent_since_ns: int
-    ping_answered_ns: dict[str, int]
+    snapshot: PulseSnapshot
     resumed: bool
     incarnation: int
     generation: int
     keys: Keyring
     released_epochs: dict[str, int]
-    votes: dict[int, int] = field(default_factory=dict)
-    peer_silence: dict[int, tuple[int, bool]] = field(default_factory=dict)
-    last_heartbeat_ns: int = 0
-    peer_timers: dict[int, TakeoverTimers] = field(default_factory=dict)
 
 
 class DaemonReady(Struct, frozen=True, tag="daemon-ready"):

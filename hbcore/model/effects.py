@@ -50,6 +50,7 @@ class HeldLease(Struct, frozen=True):
             case pulse may keep them unblocked, but must not unblock them.
         needs_majority: Only a majority of votes renews the lease.
         grace_ns: How much longer than usual the lease lasts: the grace period of an exclusive group, otherwise 0.
+        owned: This node owns the group, and has not merely found it running. The next daemon inherits that.
     """
 
     group: str
@@ -61,6 +62,7 @@ class HeldLease(Struct, frozen=True):
     opened_ns: int = 0
     needs_majority: bool = False
     grace_ns: int = 0
+    owned: bool = False
 
 
 class SetLeases(Struct, frozen=True, tag="set-leases"):

@@ -267,17 +267,12 @@ class PulseLoop:
                 settings.config,
                 str(settings.config_dir),
                 self._started_ns,
-                self._core.silent_since_ns,
-                dict(self._core.pings.last_answered_ns),
+                self._core.take_snapshot(),
                 self._resumed,
                 settings.incarnation,
                 settings.generation,
                 self._keys,
                 dict(self._core.released_epochs),
-                self._core.votes,
-                self._core.peer_silence,
-                self._core.last_heard_ns,
-                self._core.peer_timers,
             )
         )
         self._resumed = True

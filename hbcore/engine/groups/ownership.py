@@ -12,6 +12,7 @@ from msgspec import Struct
 from hbcore.model.config import MS, SECOND
 
 DISK_WAIT_NS = 200 * MS  # the longest that a full or stalled disk may delay a takeover (safety.md 8)
+INHERITED = "inherited"  # `Ownership.acquired_by` if the previous daemon was the owner
 
 # Competing claims can delay a takeover by at most this many deadtimes, or by the floor if that is longer.
 MAX_BACKOFF_DEADTIMES, BACKOFF_LIMIT_FLOOR_NS = 4, 2 * SECOND
@@ -36,6 +37,7 @@ class Ownership(Struct):
     release_after_seq: int = 0  # the same for advertising a release; 0 if no release is waiting
     persist_requested_ns: int = 0  # when that state write was requested
     epoch_before_release: int = 0
+    inheritable: bool = False  # two-node mode: the previous daemon was the owner, and the probe has not finished yet
 
     @property
     def is_owner(self) -> bool:
@@ -62,9 +64,15 @@ class Ownership(Struct):
         """Require ownership to be confirmed again before the next start."""
         self.confirmed = False
 
+    def revoke_inheritance(self) -> None:
+        """Stop relying on the previous daemon's ownership, because its lease has ended before the group was adopted."""
+        self.inheritable = False
+        if self.acquired_by == INHERITED:
+            self.revoke_confirmation()
+
     def lose(self, epoch: int) -> None:
         """Give up ownership and set the local epoch (ownership counter) to `epoch`, normally the new owner's."""
-        self.assigned = self.confirmed = False
+        self.assigned = self.confirmed = self.inheritable = False
         self.epoch = epoch
 
     def release(self, known_epoch: int, persist_seq: int, now_ns: int) -> None:

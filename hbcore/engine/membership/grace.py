@@ -84,5 +84,6 @@ def _majority_lacks_contact(state: EngineState, peer: PeerView, in_contact: list
         other.echo_age_ns(index) >= deadtime_ns
         or (is_heard and peer.echo_age_ns(state.encode_vote(other.name) - 1) >= deadtime_ns)
         for other in in_contact
+        if other.last_header is not None
     )
     return 1 + lacking >= state.majority

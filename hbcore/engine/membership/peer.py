@@ -22,6 +22,7 @@ from hbcore.model.heartbeat import (
     NodeReport,
     OwnershipState,
 )
+from hbcore.model.pulse_snapshot import PeerSnapshot
 from hbcore.model.timing import MAX_DEADTIME_MS, LeaseTiming
 
 LATE_WINDOW_NS = 300 * SECOND  # period over which late heartbeats are counted
@@ -142,7 +143,7 @@ class PeerView(Struct):
     base_ips: tuple[str, ...] = ()  # the permanent IP addresses of those interfaces
     left: bool = False  # the peer announced a clean shutdown
     left_ns: int = 0
-    last_header: HeartbeatHeader | None = None  # header of the latest heartbeat
+    last_header: HeartbeatHeader | None = None  # header of the latest heartbeat that this daemon has received
     stall_end_ns: int = 0  # end of a local stall since the latest heartbeat; 0 if there was none
     first_stall_end_ns: int = 0  # end of the first stall in the current series
     fenced_incarnation: int = -1  # the incarnation confirmed to be powered off; -1 if none
@@ -151,12 +152,24 @@ class PeerView(Struct):
     confirmed_by_operator: bool = False  # the latest confirmation was an operator's, possibly after a device's
     unreachable_since_ns: int = 0  # see `hbcore.engine.membership.grace`
     fence_attempt: FenceAttempt = field(default_factory=FenceAttempt)
-    created_ns: int = 0  # when this daemon created the view; it knows nothing about earlier times
+    created_ns: int = 0  # when this daemon created the view
     _lost_at_ns: int = 0  # cached result of lost_at_ns(); 0 if it must be recomputed
 
-    def resume(self, silent_since_ns: int, *, left: bool) -> None:
-        """Initialize the view with what pulse knew about the peer when this daemon started."""
-        self.heard_ns, self.left, self.left_ns = silent_since_ns, left, silent_since_ns if left else 0
+    def resume(self, snapshot: PeerSnapshot, stall_ended_ns: int) -> None:
+        """Initialize the view with what pulse knew about the peer when this daemon started.
+
+        `two_way_since_ns` stays unset, so whatever requires lasting contact waits for new heartbeats.
+        """
+        self.incarnation = snapshot.incarnation
+        self._store_report(snapshot.report)
+        self.heard_ns = snapshot.heard_ns
+        self.report_as_of_ns = snapshot.echo_ns
+        if snapshot.echo_ns:
+            self.two_way_ns = min(snapshot.heard_ns, snapshot.echo_ns + self.lease.lease_ns)
+        self.left = snapshot.report.mode is NodeMode.BYE
+        self.left_ns = snapshot.heard_ns if self.left else 0
+        if stall_ended_ns > snapshot.heard_ns:
+            self.record_local_stall(stall_ended_ns, stall_ended_ns)
 
     def restore_addresses(self, macs: tuple[bytes, ...], base_ips: tuple[str, ...]) -> None:
         """Restore the peer's MAC addresses and non-virtual IP addresses, as an earlier daemon learned them."""
@@ -181,6 +194,7 @@ class PeerView(Struct):
         restarted = header.incarnation != self.incarnation and self.incarnation != 0
         self.incarnation = header.incarnation
         self.heard_ns = max(self.heard_ns, event.at_ns)
+        is_first = self.last_header is None
         self.last_header = header
         # A heartbeat that was queued during a local stall does not cancel the extension for that stall.
         if event.at_ns >= self.stall_end_ns:
@@ -192,7 +206,7 @@ class PeerView(Struct):
                 self.two_way_since_ns = event.at_ns
             self.two_way_ns = max(self.two_way_ns, event.at_ns)
         self.report_as_of_ns = max(self.report_as_of_ns, event.echo_sent_ns)
-        if restarted or event.heartbeat.report != self.report:
+        if restarted or is_first or event.heartbeat.report != self.report:
             self.change_count += 1
             self._store_report(event.heartbeat.report)
         self.left = self.report.mode is NodeMode.BYE
@@ -316,7 +330,9 @@ class PeerView(Struct):
 
     def two_way_for_ns(self, now_ns: int) -> int:
         """Return how long this node and the peer have heard each other without interruption; 0 if they do not now."""
-        return now_ns - self.two_way_since_ns if self.state(now_ns) is PeerState.TWO_WAY else 0
+        if not self.two_way_since_ns or self.state(now_ns) is not PeerState.TWO_WAY:
+            return 0
+        return now_ns - self.two_way_since_ns
 
     def confirm_off(self, at_ns: int, *, by_device: bool) -> None:
         """Record that the peer is confirmed to be powered off. Any later heartbeat from it revokes the confirmation."""

@@ -1,8 +1,8 @@
 """Decide when ownership of a group moves between two nodes (safety.md 2).
 
 A node becomes the owner only if the peer releases the group or leaves, the decision table allows a claim, or the peer
-does not contest resources or stored ownership found at startup. A node releases a group only after it has stopped
-completely. `Ownership` holds the state that these functions update.
+does not contest resources or stored ownership found at startup. A new daemon inherits its predecessor's ownership.
+A node releases a group only after it has stopped completely. These functions update `Ownership`.
 """
 
 from __future__ import annotations
@@ -10,9 +10,45 @@ from __future__ import annotations
 from hbcore.engine.groups.address_probe import ROUND_NS, VETO_INTERVAL_NS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES, GroupPhase
+from hbcore.engine.groups.ownership import INHERITED
 from hbcore.engine.policy.two_node_table import DecisionInputs, PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.heartbeat import GroupReport, GroupRunState, NodeMode, OwnershipState
+from hbcore.model.pulse_snapshot import PulseSnapshot
+
+
+def inherit_ownership(state: EngineState, snapshot: PulseSnapshot) -> None:
+    """Mark the groups that the previous daemon owned, and that pulse has held for it without interruption.
+
+    A group that was active needs a lease that has not expired. The stored epoch must be the one in the heartbeats.
+    """
+    if snapshot.report.mode is NodeMode.UNMANAGED:
+        return
+    reports = {report.group: report for report in snapshot.report.groups}
+    was_alone = snapshot.reported_ns - state.peer.heard_ns >= state.lease.settled_ns
+    for group in state.groups.values():
+        report = reports.get(group.wire_id)
+        if report is None or not group.ownership.assigned or report.epoch != group.ownership.epoch:
+            continue
+        if lease := snapshot.leases.get(group.name):
+            group.ownership.inheritable = lease.owned
+            group.settled = lease.alone and was_alone
+        elif report.state in (GroupRunState.STOPPED, GroupRunState.FAILED):
+            group.ownership.inheritable = report.ownership is OwnershipState.HOLDS
+
+
+def confirm_inherited_ownership(state: EngineState, group: Group) -> None:
+    """Make this node the owner of an inherited group that has been probed, unless the peer has contested it."""
+    ownership = group.ownership
+    if not ownership.inheritable:
+        return
+    ownership.inheritable = False
+    if group.phase not in UNSTARTED_PHASES or group.lifecycle.is_stray or peer_epoch(state, group) > ownership.epoch:
+        return
+    report = state.peer.group_report(group.wire_id)
+    is_contested = report is not None and report.ownership in (OwnershipState.HOLDS, OwnershipState.CLAIMS)
+    if not is_contested or peer_epoch(state, group) < ownership.epoch:
+        ownership.confirm(ownership.epoch, INHERITED)
 
 
 def apply_peer_report(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
@@ -81,7 +117,7 @@ def _confirm_ownership(state: EngineState, group: Group, peer_report: GroupRepor
     elif ownership.assigned and peer_report.epoch > ownership.epoch:
         ownership.lose(peer_report.epoch)
     elif ownership.assigned and peer_report.state is not GroupRunState.UNKNOWN:
-        waited = state.peer.two_way_ns - state.peer.two_way_since_ns >= 3 * state.lease.keepalive_ns
+        waited = 0 < state.peer.two_way_since_ns <= state.peer.two_way_ns - 3 * state.lease.keepalive_ns
         if peer_report.epoch < ownership.epoch or state.is_preferred(group) or waited:
             ownership.confirm(ownership.epoch, "stored")
 

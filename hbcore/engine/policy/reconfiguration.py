@@ -147,7 +147,8 @@ def check_membership_change(state: EngineState, new: Voters, digest: int, now_ns
         return "reload-multiple-node-changes", ", ".join(sorted(removed | added))
     if (removed or added) and old.uses_majority is not new.uses_majority:
         return "reload-needs-two-steps", ", ".join(sorted(removed | added))
-    if any(peer.report.config_digest == digest for peer in state.peers.values()):
+    # A report that this daemon has only inherited may date from before the current list.
+    if any(peer.last_header is not None and peer.report.config_digest == digest for peer in state.peers.values()):
         return "", ""
     for name in sorted(removed):
         if not _is_safely_removable(state, state.peers[name], now_ns):

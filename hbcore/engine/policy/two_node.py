@@ -33,6 +33,7 @@ LEASE_LOSS = OwnershipLoss.LEASE_EXPIRED
 
 
 def observe(state: EngineState, group: Group, now_ns: int) -> None:
+    ownership_transfer.confirm_inherited_ownership(state, group)
     inputs = state.decision_inputs(group, now_ns)
     _update_peer_timers(state, group, inputs, now_ns)
     if not state.membership.leaving:
@@ -47,7 +48,7 @@ def decide(state: EngineState, group: Group, now_ns: int) -> Verdict:
 
 
 def on_found_running(state: EngineState, group: Group, now_ns: int) -> None:
-    """Do nothing: only the peer's report or a claim can confirm the ownership of resources found running."""
+    """Do nothing: running resources prove no ownership. It is inherited, or confirmed by the peer or a claim."""
 
 
 def vote_in_maintenance(state: EngineState, group: Group, now_ns: int, *, adopt: bool) -> bool:

@@ -26,6 +26,7 @@ from hbcore.model.config import NEVER, SECOND, Timing
 from hbcore.model.effects import PublishReport, ReportEvidence, SetLeases
 from hbcore.model.events import ElectionWon, GroupsAbandoned, HeartbeatReceived, PingReplied, ReceiveQueueDrained
 from hbcore.model.heartbeat import Heartbeat, HeartbeatHeader, IncarnationKey, NodeMode, NodeReport, OwnershipState
+from hbcore.model.pulse_snapshot import PulseSnapshot
 from hbcore.model.tcp_flows import FlowPage
 from hbcore.model.timing import TakeoverTimers, compute_lease_timing
 
@@ -60,6 +61,8 @@ class PulseState(Struct, frozen=True):
     claims: dict[int, ElectionClaim]
     owners: dict[int, int]  # group wire ID -> index of the node that owns it, as far as this node knows
     at_risk: tuple[str, ...] | None
+    reported_ns: int = 0
+    stall_ended_ns: int = 0
 
 
 class PulseCore:
@@ -148,6 +151,8 @@ class PulseCore:
             self._elections.claims,
             self._group_owners(),
             daemon.at_risk,
+            daemon.reported_ns,
+            self._stall_detector.stall_ended_ns,
         )
 
     def _group_owners(self) -> dict[int, int]:
@@ -182,7 +187,10 @@ class PulseCore:
             state.send_from_ns,
             state.first_echoed_ns,
         )
-        self.daemon = DaemonLiveness(state.report, state.ping_targets, state.at_risk, last_alive_ns=now_ns)
+        self.daemon = DaemonLiveness(
+            state.report, state.ping_targets, state.at_risk, last_alive_ns=now_ns, reported_ns=state.reported_ns
+        )
+        self._stall_detector.stall_ended_ns = state.stall_ended_ns
         self._send_times = OrderedDict(state.send_times)
         # A claim made from now on must be newer than every heartbeat that the predecessor sent.
         self._last_sent_ns = max(state.send_times.values(), default=0)
@@ -284,39 +292,16 @@ class PulseCore:
         """The arrival time of the latest accepted heartbeat from any peer."""
         return max(peer.last_heard_ns for peer in self.peers.values())
 
-    @property
-    def silent_since_ns(self) -> int:
-        """The time from which a newly started daemon measures the peer's silence, or 0 if it was never heard.
-
-        If pulse itself stalled after the peer's latest heartbeat, the silence counts from the end of the stall.
-        """
-        last_heard_ns = self.last_heard_ns
-        return max(last_heard_ns, self._stall_detector.stall_ended_ns) if last_heard_ns else 0
-
-    @property
-    def peer_silence(self) -> dict[int, tuple[int, bool]]:
-        """Map each peer's node index to (silent since, has left), for a newly started daemon.
-
-        The time is computed as for `silent_since_ns`, and is 0 for a peer that was never heard.
-        """
-        return {
-            node: (
-                max(peer.last_heard_ns, self._stall_detector.stall_ended_ns) if peer.last_heard_ns else 0,
-                peer.left,
-            )
-            for node, peer in self.peers.items()
-        }
-
-    @property
-    def peer_timers(self) -> dict[int, TakeoverTimers]:
-        """Map each peer's node index to the times that it advertises, for a newly started daemon."""
-        return {node: peer.timers for node, peer in self.peers.items()}
-
-    @property
-    def votes(self) -> dict[int, int]:
-        """The votes that this node's heartbeats still carry, by group wire ID. A new daemon starts with them."""
-        report = self.daemon.report
-        return {} if report is None else {group.group: group.vote for group in report.groups if group.vote}
+    def take_snapshot(self) -> PulseSnapshot:
+        """Return the state from which a new daemon continues. Later changes reach it as events."""
+        return PulseSnapshot(
+            report=self.daemon.report or NodeReport(),
+            reported_ns=self.daemon.reported_ns,
+            leases={name: lease.spec for name, lease in self.leases.by_group.items() if not lease.expired_ns},
+            peers={node: snapshot for node, peer in self.peers.items() if (snapshot := peer.take_snapshot())},
+            ping_answered_ns=dict(self.pings.last_answered_ns),
+            stall_ended_ns=self._stall_detector.stall_ended_ns,
+        )
 
     @property
     def in_steady_state(self) -> bool:
@@ -355,6 +340,7 @@ class PulseCore:
                     ping_targets,
                     0,
                 )
+                self.daemon.reported_ns = now_ns
                 self.released_epochs.clear()
                 return self._send_heartbeat(now_ns) if urgent and self.daemon.is_presumed_alive(now_ns) else []
             case SetLeases(specs, undetermined, at_risk, frozen, disarm_watchdog):

@@ -29,6 +29,7 @@ class DaemonLiveness(Struct):
         was_alive: The result of `is_presumed_alive()` at the last timer run.
         final_heartbeats_left: How many more heartbeats must announce the release of a dead daemon's groups.
         disarm_watchdog: See `SetLeases.disarm_watchdog`.
+        reported_ns: When `report` arrived.
     """
 
     report: NodeReport | None = None
@@ -38,6 +39,7 @@ class DaemonLiveness(Struct):
     was_alive: bool = False
     final_heartbeats_left: int = 0
     disarm_watchdog: bool = False
+    reported_ns: int = 0
 
     def is_presumed_alive(self, now_ns: int) -> bool:
         """True if there is a report and the daemon was alive within DAEMON_GRACE_NS.

@@ -158,7 +158,7 @@ class LeaseTable:
         for spec in specs:
             lease = previous.pop(spec.group, None)
             if lease is None or spec.opened_ns > max(lease.expired_ns, lease.spec.opened_ns):
-                lease = Lease(spec, self._initial_expiry_ns(spec, now_ns))
+                lease = self._grant(spec, lease, now_ns)
             lease.spec = spec
             self.by_group[spec.group] = lease
         self._grace_ns = self._timing.lease_ns
@@ -173,6 +173,13 @@ class LeaseTable:
             effects.append(UnguardAddresses(unguarded))
         self.frozen = frozen
         return effects
+
+    def _grant(self, spec: HeldLease, previous: Lease | None, now_ns: int) -> Lease:
+        """Return a new lease. If an owner only adopts its own group again, as after a reload, it ends no later."""
+        lease = Lease(spec, self._initial_expiry_ns(spec, now_ns))
+        if previous is not None and previous.spec.owned and not previous.expired_ns:
+            lease.until_ns = min(lease.until_ns, previous.until_ns)
+        return lease
 
     def _initial_expiry_ns(self, spec: HeldLease, now_ns: int) -> int:
         if spec.needs_majority:  # the votes extend the lease at the renewal that follows immediately

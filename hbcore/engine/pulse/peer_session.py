@@ -17,6 +17,7 @@ from msgspec import Struct, field
 
 from hbcore.model.config import Timing
 from hbcore.model.heartbeat import Echo, Heartbeat, HeartbeatHeader, IncarnationKey, NodeMode, NodeReport
+from hbcore.model.pulse_snapshot import PeerSnapshot
 from hbcore.model.timing import NO_TIMERS, TakeoverTimers
 
 MAX_INCARNATIONS = 64  # incarnations remembered per node
@@ -59,7 +60,8 @@ class SavedPeerSession(Struct, frozen=True):
     votes: dict[int, int]
     votes_echo_ns: int
     min_echo_ns: int = 0
-    timers: TakeoverTimers = NO_TIMERS
+    report: NodeReport | None = None
+    heard_since_ns: int = 0
 
 
 class PeerSession(Struct):
@@ -80,7 +82,7 @@ class PeerSession(Struct):
             that recent.
         min_echo_ns: Set when the peer is restored from a snapshot. Heartbeats with an older echo predate the restore
             and are rejected.
-        timers: The deadtime and grace period in the latest report. Unlike `report`, they survive a hot restart.
+        heard_since_ns: See `PeerSnapshot`.
     """
 
     timing: Timing
@@ -95,7 +97,12 @@ class PeerSession(Struct):
     votes: dict[int, int] = field(default_factory=dict)
     votes_echo_ns: int = 0
     min_echo_ns: int = 0
-    timers: TakeoverTimers = NO_TIMERS
+    heard_since_ns: int = 0
+
+    @property
+    def timers(self) -> TakeoverTimers:
+        """The deadtime and grace period in the latest report."""
+        return NO_TIMERS if self.report is None else (self.report.deadtime_ms, self.report.grace_ms)
 
     def receive_heartbeat(self, link: str, at_ns: int, heartbeat: Heartbeat, echo_ns: int) -> HeartbeatClass:
         """Process a heartbeat that echoes this node's nonce, and return ACCEPTED, REPEAT or REPLAYED.
@@ -123,6 +130,8 @@ class PeerSession(Struct):
             return self._reject_stale(header, at_ns)
         if header.seq <= incarnation.seq_by_link.get(link, 0) or header.seq + self._replay_window() < incarnation.seq:
             return HeartbeatClass.REPLAYED
+        if key != self.current or at_ns - self.last_heard_ns >= self.timing.deadtime_ns:
+            self.heard_since_ns = at_ns
         self.current = key
         self.candidates.clear()
         incarnation.seq_by_link[link] = header.seq
@@ -137,7 +146,6 @@ class PeerSession(Struct):
         self.votes_echo_ns = echo_ns
         if heartbeat.report is not self.report:
             self.report = heartbeat.report
-            self.timers = heartbeat.report.deadtime_ms, heartbeat.report.grace_ms
             self.votes = {group.group: group.vote for group in heartbeat.report.groups if group.vote}
         return HeartbeatClass.ACCEPTED
 
@@ -151,14 +159,22 @@ class PeerSession(Struct):
             self.votes,
             self.votes_echo_ns,
             self.min_echo_ns,
-            self.timers,
+            self.report,
+            self.heard_since_ns,
         )
 
     def restore_state(self, saved: SavedPeerSession) -> None:
         self.incarnations, self.current = OrderedDict(saved.incarnations), saved.current
         self.last_heard_ns, self.echo_ns, self.left = saved.last_heard_ns, saved.echo_ns, saved.left
         self.votes, self.votes_echo_ns, self.min_echo_ns = saved.votes, saved.votes_echo_ns, saved.min_echo_ns
-        self.timers = saved.timers
+        self.report = saved.report
+        self.heard_since_ns = saved.heard_since_ns
+
+    def take_snapshot(self) -> PeerSnapshot | None:
+        """Return what a new daemon must know about the peer, or None if it was never heard."""
+        if self.current is None or self.report is None:
+            return None
+        return PeerSnapshot(self.current[0], self.report, self.last_heard_ns, self.heard_since_ns, self.echo_ns)
 
     def receive_unproven(self, heartbeat: Heartbeat, at_ns: int) -> None:
         """Process a heartbeat that could be a replay, because it does not echo this node's random nonce.

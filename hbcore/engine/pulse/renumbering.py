@@ -2,7 +2,7 @@
 
 Heartbeats and votes identify nodes by their index in the sorted node list, so a hot restart with a different list must
 renumber them. A switch between two-node mode and majority mode is converted here as well. The conversion never extends
-a lease, and never adds a peer's vote that this node did not receive.
+a lease, and never adds a vote for this node that it did not receive.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from hbcore.engine.pulse.core import PulseState
 from hbcore.engine.pulse.elections import ElectionClaim
 from hbcore.engine.pulse.leases import Lease
+from hbcore.engine.pulse.peer_session import SavedPeerSession
 from hbcore.model.config import Voters
 from hbcore.model.effects import HeldLease
 from hbcore.model.heartbeat import NodeReport
@@ -42,10 +43,16 @@ def renumber_state(state: PulseState, node_name: str, old_voters: Voters, new_vo
         if report
         else []
     )
+
+    def convert_peer(old_index: int, saved: SavedPeerSession) -> SavedPeerSession:
+        received = {group: vote(old_vote - 1) for group, old_vote in saved.votes.items()}
+        reported = received
+        if not old_voters.uses_majority:  # without its own vote, the owner would seem to have given up its groups
+            reported = {group: vote(owner) for group, owner in state.owners.items() if owner == old_index}
+        return replace(saved, votes=received, report=saved.report and _replace_votes(saved.report, reported))
+
     peers = {
-        new_indexes[index]: replace(saved, votes={group: vote(old_vote - 1) for group, old_vote in saved.votes.items()})
-        for index, saved in state.peers.items()
-        if index in new_indexes
+        new_indexes[index]: convert_peer(index, saved) for index, saved in state.peers.items() if index in new_indexes
     }
     return replace(
         state,

@@ -137,14 +137,9 @@ class SimDaemon:
             machine.kernel.stored,
             machine.now,
             pulse_started_ns=pulse.started_ns,
-            peer_heard_ns=core.silent_since_ns,
-            ping_sent_ns=dict(core.pings.last_answered_ns),
+            snapshot=core.take_snapshot(),
             resumed=resumed,
-            votes=core.votes,
-            peer_liveness=core.peer_silence,
             incarnation=core.incarnation_key[0],
-            last_heartbeat_ns=core.last_heard_ns,
-            peer_timers=core.peer_timers,
             records=machine.kernel.records.values(),
         )
         self.event_queue += (GuardStatus(core.leases.guard_error), WallClockRead(UNIX_OFFSET_NS + machine.now))

@@ -98,7 +98,7 @@ FIELDS: dict[type, FieldSpec] = {
         constant="ping_targets",
         verbatim="was_alive",
         custom="report last_alive_ns",
-        reset={"final_heartbeats_left": int, "at_risk": lambda: None, "disarm_watchdog": bool},
+        reset={"final_heartbeats_left": int, "at_risk": lambda: None, "disarm_watchdog": bool, "reported_ns": int},
     ),
     StallDetector: _field_spec(custom="expected_ns", reset={"last_wakeup_ns": int, "stall_ended_ns": int}),
     DuplicateNameDetector: _field_spec(
@@ -118,7 +118,7 @@ FIELDS: dict[type, FieldSpec] = {
             "votes": dict,
             "votes_echo_ns": int,
             "min_echo_ns": int,
-            "timers": lambda: (0, 0),
+            "heard_since_ns": int,
         },
     ),
     LeaseTable: _field_spec(
@@ -245,6 +245,7 @@ FIELDS: dict[type, FieldSpec] = {
             "start_after_seq": int,
             "release_after_seq": int,
             "epoch_before_release": int,
+            "inheritable": bool,
         },
     ),
     FailbackLimiter: _field_spec(verbatim="manual unplanned", custom="history_s"),

@@ -51,6 +51,7 @@ from hbcore.model.heartbeat import (
     NodeReport,
     OwnershipState,
 )
+from hbcore.model.pulse_snapshot import PulseSnapshot
 from tests.support.engine.log_events import assert_valid_event
 from tests.support.engine.two_nodes import NAMES, PING, VIP, two_node_config
 
@@ -120,7 +121,13 @@ class SingleNode:
         self._probes: list[tuple[int, SendProbe]] = []
         ping_sent_ns = {} if ping_age_ms is None else {PING: START_NS - ping_age_ms * MS}
         self.engine = Engine(
-            self.config, NAMES[index], stored, START_NS, ping_sent_ns=ping_sent_ns, resumed=resumed, records=records
+            self.config,
+            NAMES[index],
+            stored,
+            START_NS,
+            snapshot=PulseSnapshot(ping_answered_ns=ping_sent_ns),
+            resumed=resumed,
+            records=records,
         )
         self.step(
             WallClockRead(START_NS),

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from hbcore.daemon.reload_log import ROLLOUT_STEP_NS, ReloadLogFilter
 from hbcore.daemon.uptime import LocalUptime, Uptimes
-from hbcore.model.config import SECOND
 from hbcore.model.effects import LogEvent
 from tests.support.engine.single_node import owner_node
 
@@ -14,26 +13,9 @@ def pass_through(log_filter: ReloadLogFilter, now_ns: int, *codes: str, about: s
     return [effect.code for effect in effects if isinstance(effect, LogEvent)]
 
 
-def test_peer_joins_only_if_it_was_missing_or_has_restarted() -> None:
-    node = owner_node()
-    state, peer = node.engine.state, node.engine.state.peer
-    same = ReloadLogFilter(state, {peer.name: peer.incarnation}, node.now)
-    assert pass_through(same, node.now, "peer-two-way", about=peer.name) == []
-    assert pass_through(same, node.now, "peer-lost", "peer-two-way", about=peer.name) == ["peer-lost", "peer-two-way"]
-    restarted = ReloadLogFilter(state, {peer.name: peer.incarnation - 1}, node.now)
-    assert pass_through(restarted, node.now, "peer-two-way", about=peer.name) == ["peer-two-way"]
-
-
-def test_peer_lost_between_two_daemons_is_logged_once() -> None:
-    node = owner_node()
-    peer, later_ns = node.engine.state.peer, node.now + 60 * SECOND
-    log_filter = ReloadLogFilter(node.engine.state, {peer.name: peer.incarnation}, later_ns)
-    assert [pass_through(log_filter, later_ns) for _ in range(2)] == [["peer-lost"], []]
-
-
 def test_configuration_difference_is_logged_only_if_it_lasts() -> None:
     node = owner_node()
-    log_filter = ReloadLogFilter(node.engine.state, {}, node.now)
+    log_filter = ReloadLogFilter(node.engine.state, node.now)
     assert pass_through(log_filter, node.now, "config-mismatch", "config-in-sync", "config-mismatch") == []
     assert pass_through(log_filter, node.now + ROLLOUT_STEP_NS - 1) == []
     assert pass_through(log_filter, node.now + ROLLOUT_STEP_NS) == ["config-mismatch"]

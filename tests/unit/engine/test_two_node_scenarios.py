@@ -17,6 +17,7 @@ from hbcore.model.config import SECOND, Address, GroupDef, Resource
 from hbcore.model.effects import LogEvent, StoredState
 from hbcore.model.events import GuardStatus, WallClockRead
 from hbcore.model.heartbeat import Connectivity
+from hbcore.model.pulse_snapshot import PulseSnapshot
 from tests.support.engine.two_nodes import NAMES, VIP, TwoNodeSim, boot_both, two_node_config, web_group
 
 
@@ -28,7 +29,10 @@ def decision_row(sim: TwoNodeSim, number: int) -> str:
 def test_absent_peer_is_logged_once_if_the_daemon_starts_after_initdead(resumed: bool) -> None:
     config = two_node_config()
     now_ns = 2 * SECOND + config.timing.initdead_ns
-    engine = Engine(config, NAMES[0], StoredState(), now_ns, pulse_started_ns=SECOND, resumed=resumed)
+    snapshot = PulseSnapshot(reported_ns=now_ns if resumed else 0)
+    engine = Engine(
+        config, NAMES[0], StoredState(), now_ns, pulse_started_ns=SECOND, snapshot=snapshot, resumed=resumed
+    )
     codes = [effect.code for effect in engine.step(now_ns) if isinstance(effect, LogEvent)]
     assert codes.count("peer-not-seen") == (not resumed)
 

@@ -9,13 +9,14 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.engine.engine import Engine
 from hbcore.engine.membership.peer import PeerLink, PeerView
 from hbcore.engine.pulse.core import MAX_SEND_TIMES, PulseCore
 from hbcore.engine.pulse.effects import ForwardEvent, PulseEffect, RemoveAddresses, RenewLeases, SendHeartbeat, SendPing
 from hbcore.engine.pulse.peer_session import LISTEN_INTERVALS, MAX_INCARNATIONS, HeartbeatClass
 from hbcore.ipc import protocol
 from hbcore.model.config import MS, SECOND, Timing, Voters
-from hbcore.model.effects import HeldLease, PublishReport, ReportEvidence, SetLeases
+from hbcore.model.effects import HeldLease, PublishReport, ReportEvidence, SetLeases, StoredState
 from hbcore.model.events import (
     DuplicateNodeName,
     GroupsAbandoned,
@@ -37,6 +38,7 @@ from hbcore.model.heartbeat import (
 )
 from hbcore.model.renewal import RenewalResult
 from hbcore.model.timing import DAEMON_GRACE_NS, PROFILES, LeaseEvidence, compute_lease_expiry, compute_lease_timing
+from tests.support.engine.two_nodes import two_node_config
 
 CLUSTER_ID = b"cluster!"
 NONCE, PEER_NONCE = 1111, 2222
@@ -628,11 +630,16 @@ def test_peer_silence_counts_from_the_end_of_a_local_stall() -> None:
     core = ready_core()
     run(core, START, START + 100 * MS)
     core.on_timer(START + SECOND)
-    assert core.silent_since_ns == 0, "the peer was never heard"
+    assert not core.take_snapshot().peers, "the peer was never heard"
+
+    def find_start_of_silence() -> int:
+        engine = Engine(two_node_config(), "node1", StoredState(), START + 2 * SECOND, snapshot=core.take_snapshot())
+        return engine.state.peer.lost_at_ns() - engine.state.lease.deadtime_ns
+
     core.receive_heartbeat("eth0", START + 900 * MS, peer_heartbeat(1))  # delayed in the receive queue
-    assert core.silent_since_ns == START + SECOND
+    assert find_start_of_silence() == START + SECOND
     core.receive_heartbeat("eth0", START + 1100 * MS, peer_heartbeat(2))
-    assert core.silent_since_ns == START + 1100 * MS
+    assert find_start_of_silence() == START + 1100 * MS
 
 
 def test_lease_continues_while_a_new_daemon_is_probing_its_group() -> None:
