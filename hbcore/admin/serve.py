@@ -1,6 +1,6 @@
 """Serve the API methods that carry administrative requests, with the privileges of this process.
 
-There are two entry points. Either backend runs `python -m hbcore.admin.serve BACKEND METHOD` for each call, with the
+There are two entry points. Either backend runs `main` with the arguments BACKEND METHOD for each call, with the
 parameters on stdin and the reply on stdout. `hbctl stdio --direct` calls `serve_client`, which speaks the API's
 protocol itself and therefore needs no daemon.
 """

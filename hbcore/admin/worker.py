@@ -1,6 +1,6 @@
 """The helper process that serves the API's configuration requests for hbcored.
 
-The daemon runs it as `python -m hbcore.admin.worker METHOD`. It reads the parameters from stdin and writes the
+`hbcore.admin.fork_server` runs it, with the method as argument. It reads the parameters from stdin and writes the
 reply to stdout, both as JSON. A node that refuses a request leaves all its files unchanged.
 """
 

@@ -339,15 +339,16 @@ class Rollout:
         Raises:
             ControlError: A peer that is up is unreachable or grants only read access.
         """
+        validate = partial(ApiClient.validate_config, nodes=node_change_to_api(node_change), ha_cf=ha_cf)
+        with ThreadPoolExecutor(len(self.nodes)) as pool:
+            calls = {
+                node: pool.submit(self._call_peer, node, partial(validate, files=files[node]))
+                for node in list(self.peers)
+            }
         results = {}
-        for node in list(self.peers):
+        for node, call in calls.items():
             with contextlib.suppress(NodeWentDownError):
-                results[node] = self._call_peer(
-                    node,
-                    partial(
-                        ApiClient.validate_config, files=files[node], nodes=node_change_to_api(node_change), ha_cf=ha_cf
-                    ),
-                )
+                results[node] = call.result()
         return results
 
     def survey_peers(self) -> list[NodeInventory]:

@@ -15,13 +15,13 @@ from pathlib import Path
 
 import msgspec
 
-from hbcore import low_priority_argv
+from hbcore import python_argv
 from hbcore.api.errors import ControlError, check_helper_reply
 from hbcore.api.job_log import JobLogs
 from hbcore.api.methods import REQUEST_METHODS
 from hbcore.api.schema import ApiStruct, EmptyPayload, JobParams, SecretsParams, SecretsResult
 from hbcore.host.process import instance_lock
-from hbcore.host.process.run import call_helper
+from hbcore.host.process.fork_client import ForkClient
 from hbcore.host.timer_alignment import sleep_until_tick
 from hbcore.messages.coded_text import MessageRef, with_ref
 from hbcore.model.effects import LogCallback
@@ -90,6 +90,7 @@ class ConfigWorkerClient:
         self._catch_up_locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)  # by peer
         self._queued_catch_ups: set[str] = set()
         self._runtime = runtime
+        self._helpers = ForkClient(python_argv("hbcore.admin.fork_server"))
         self._environment = {
             **os.environ,
             "HBCORE_CONFIG": str(config_dir),
@@ -196,10 +197,12 @@ class ConfigWorkerClient:
         """
         timeout_s = _get_timeout_s(method)
         if method in REQUEST_METHODS:
-            argv = low_priority_argv("hbcore.admin.serve", "hbcore", method)
+            argv = ["hbcore.admin.serve", "hbcore", method]
         else:
-            argv = low_priority_argv("hbcore.admin.worker", method)
-        return await call_helper(argv, request, timeout_s, self._environment, keep_running=method in WRITE_METHODS)
+            argv = ["hbcore.admin.worker", method]
+        return await self._helpers.call(
+            argv, request, timeout_s, self._environment, keep_running=method in WRITE_METHODS
+        )
 
 
 def _get_timeout_s(method: str) -> float:

@@ -18,7 +18,7 @@ from contextlib import redirect_stdout
 from functools import partial
 
 from tests.support.cluster.harness import LabError
-from tests.tools.bench import address_failover, health_checks, idle, status_command, targets
+from tests.tools.bench import address_failover, config_change, health_checks, idle, status_command, targets
 from tests.tools.bench.pair import GroupLayout, MeasurementError, Record, print_progress
 
 LAYOUTS = (GroupLayout(10, 10), GroupLayout(50, 50), GroupLayout(1, 500), GroupLayout(50, 500))
@@ -31,7 +31,7 @@ def measure_idle(layout: GroupLayout, seconds: float) -> Record:
 def plan_measurements(seconds: float, runs: int, baseline_hbctl: str) -> dict[str, Callable[[], Record]]:
     """Return the measurements by name."""
     plan = status_command.plan_measurements(runs, baseline_hbctl) | health_checks.plan_measurements(runs)
-    plan |= targets.plan_measurements(seconds, runs)
+    plan |= targets.plan_measurements(seconds, runs) | config_change.plan_measurements(runs)
     plan |= {f"idle cost: {layout}": partial(measure_idle, layout, seconds) for layout in LAYOUTS}
     return plan | {
         f"failover under load, {program}: {layout}": partial(address_failover.measure, program, layout, runs)

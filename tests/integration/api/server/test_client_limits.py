@@ -297,7 +297,7 @@ async def test_viewers_cannot_take_reserved_admin_slots(cluster: InstrumentedBac
 
 
 async def test_config_timeout_reports_the_limit_of_the_method(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr("hbcore.daemon.api.config_worker.call_helper", AsyncMock(side_effect=TimeoutError))
+    monkeypatch.setattr("hbcore.daemon.api.config_worker.ForkClient.call", AsyncMock(side_effect=TimeoutError))
     with pytest.raises(ControlError, match="170 s"):
         await ConfigWorkerClient(tmp_path, tmp_path, "node1", "", lambda _: SecretsResult()).call(
             "apply", EmptyPayload()
@@ -315,6 +315,6 @@ async def test_requests_leave_workers_for_the_calls_that_they_make(
             await workers.call("validate-config", EmptyPayload())
         return b"{}"
 
-    monkeypatch.setattr("hbcore.daemon.api.config_worker.call_helper", run_helper)
+    monkeypatch.setattr("hbcore.daemon.api.config_worker.ForkClient.call", staticmethod(run_helper))
     async with asyncio.timeout(30):
         await asyncio.gather(*(workers.call("draft", EmptyPayload()) for _ in range(MAX_WORKERS)))

@@ -21,7 +21,7 @@ async def test_flapping_peer_has_one_catch_up_helper_at_a_time(monkeypatch: pyte
         await finish.wait()
         return b"{}"
 
-    monkeypatch.setattr("hbcore.daemon.api.config_worker.call_helper", run_helper)
+    monkeypatch.setattr("hbcore.daemon.api.config_worker.ForkClient.call", staticmethod(run_helper))
     workers = ConfigWorkerClient(tmp_path, tmp_path, "node1", "", lambda _: SecretsResult())
     calls = [asyncio.create_task(workers.catch_up(node, lambda *_: None)) for node in ["node2"] * 10 + ["node3"]]
     await asyncio.sleep(0)
