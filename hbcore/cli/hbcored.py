@@ -28,7 +28,6 @@ from hbcore.host.process import async_writer, instance_lock
 from hbcore.host.sd_notify import SystemdNotifier
 from hbcore.host.storage import atomic_file, migration_files, node_state
 from hbcore.host.storage.config_versions import VersionStore
-from hbcore.host.storage.resource_records import RecordStore
 from hbcore.ipc.protocol import PulseLogEvent, read_hello_memfd
 from hbcore.links.sockets import LinkError
 from hbcore.links.udp import UdpLinks
@@ -180,11 +179,6 @@ def _prepare_cold_start(options: argparse.Namespace) -> PulseSettings | None:
     options.runtime.mkdir(mode=0o750, parents=True, exist_ok=True)
     if holder := instance_lock.acquire(options.runtime):
         raise AlreadyRunningError(holder)
-    records = RecordStore(options.runtime)
-    if orphan := records.find_orphan({group.name for group in settings.config.groups}):
-        group = orphan.definition.display_name
-        print(format_message("hbcored-group-removed", group=group, path=records.build_path(orphan)), file=sys.stderr)
-        return None
     settings = replace(settings, incarnation=_advance_incarnation(options.state))
     _check_no_other_manager(settings.config)
     return settings

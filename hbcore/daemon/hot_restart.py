@@ -1,31 +1,26 @@
 """Decide when the daemon may exit so that a new hbcored can replace it (docs/decisions/0010-hot-restart.md).
 
-No running resource is left unmanaged: either the new configuration defines it, or its current definition is kept. A
-resource that is not known to be stopped counts as running. Pulse's side is `hbcore.pulse.hot_restart`.
+The successor learns from the records what is running, and reconciles it with its own configuration. Pulse's side is
+`hbcore.pulse.hot_restart`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from pathlib import Path
 
-from msgspec.structs import replace
-
-from hbcore.daemon.state_writer import StateWriter
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.policy.reconfiguration import (
     check_membership_change,
     find_frozen_change,
     find_impatient_peers,
-    find_lost_exclusion,
-    find_orphaned_resources,
 )
 from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.ipc.protocol import HandoverRequest
 from hbcore.model.config import SECOND
 from hbcore.model.effects import LogEvent
+from hbcore.model.group_change import subtract
 
 PEER_READY_TIMEOUT_NS = 60 * SECOND  # how long a change of the node list waits for the peers to be ready
 
@@ -38,11 +33,13 @@ class HandoverCoordinator:
         ready_digest: The digest of a configuration with a new node list that this node is ready to switch to, or 0.
     """
 
-    def __init__(self, engine: Engine, disk: StateWriter, config_dir: Path, log: Callable[[LogEvent], object]) -> None:
+    def __init__(self, engine: Engine, config_dir: Path, log: Callable[[LogEvent], object]) -> None:
         self.request: HandoverRequest | None = None
         self.ready_digest = 0
         self._deadline_ns = 0  # when to stop waiting for the peers
-        self._engine, self._disk, self._config_dir, self._log = engine, disk, config_dir, log
+        self._engine = engine
+        self._config_dir = config_dir
+        self._log = log
 
     def take_due(self, now_ns: int) -> tuple[HandoverRequest, LogEvent | None] | None:
         """Remove and return the pending hot restart request if it must be answered now.
@@ -57,9 +54,7 @@ class HandoverCoordinator:
         if request is None:
             return None
         self._engine.state.extend_steady_state(now_ns)  # otherwise peers look late, as pulse forwards no heartbeats
-        if group := find_lost_exclusion(self._engine.state, request.groups, request.digest, now_ns):
-            refusal = _make_refusal("reload-exclusive-resource-moved", group)
-        elif group := find_frozen_change(self._engine.state, request.groups, request.voters, now_ns):
+        if group := find_frozen_change(self._engine.state, request.groups, request.voters, now_ns):
             refusal = _make_refusal("reload-group-in-maintenance", group)
         elif nodes := find_impatient_peers(self._engine.state, request.unaware_peers, now_ns):
             refusal = _make_refusal("reload-timing-unconfirmed", ", ".join(nodes))
@@ -80,13 +75,11 @@ class HandoverCoordinator:
         It could not probe that group, so it would neither adopt nor stop it, and the addresses would expire.
         """
         groups = self._engine.state.groups
-        orphans = dict(find_orphaned_resources(groups.values(), request.groups))
         for definition in request.groups:
             group = groups.get(definition.name)
             if group is None or not group.lifecycle.running or group.phase is GroupPhase.PROBING:
                 continue
-            is_deferred = group.name in orphans or not group.is_current
-            for resource in (group.definition if is_deferred else definition).resources:
+            for resource in (*subtract(group.definition.resources, definition.resources), *definition.resources):
                 try:
                     SecretResolver(self._config_dir).resolve(resource.args, resource.secrets)
                 except OSError as error:
@@ -104,8 +97,8 @@ class HandoverCoordinator:
         code, subject = check_membership_change(self._engine.state, request.voters, request.digest, now_ns)
         if code:
             return _make_refusal(code, subject)
-        if not self._find_removed_groups(request):  # otherwise `decide` refuses the request
-            self.ready_digest, self._deadline_ns = request.digest, now_ns + PEER_READY_TIMEOUT_NS
+        self.ready_digest = request.digest
+        self._deadline_ns = now_ns + PEER_READY_TIMEOUT_NS
         return None
 
     def _find_unready_peers(self, request: HandoverRequest, now_ns: int) -> list[str]:
@@ -119,13 +112,7 @@ class HandoverCoordinator:
             if name in request.voters.nodes and peer.report.config_digest != request.digest and not peer.is_late(now_ns)
         ]
 
-    def _find_removed_groups(self, request: HandoverRequest) -> set[str]:
-        """Return the groups that may be running here but are missing from the new configuration."""
-        return set(dict(find_orphaned_resources(self._engine.state.groups.values(), request.groups))) - {
-            g.name for g in request.groups
-        }
-
-    async def decide(
+    def decide(
         self, request: HandoverRequest, active_operations: Callable[[], int], refusal: LogEvent | None = None
     ) -> bool | None:
         """Decide whether to accept a hot restart request from `take_due`, and log the reason for a refusal.
@@ -141,47 +128,12 @@ class HandoverCoordinator:
         """
         if refusal is not None:
             self._log(refusal)
-        accepted = False if refusal is not None else await self._resolve_orphans(request, active_operations)
-        if accepted is False:
             self.ready_digest = 0
-        return accepted
-
-    async def _resolve_orphans(self, request: HandoverRequest, active_operations: Callable[[], int]) -> bool | None:
-        """Decide on a hot restart whose new configuration may lack resources that are running here.
-
-        If their group still exists, the new daemon keeps its old definition until the group next starts. A group that
-        was removed entirely must be stopped first.
-
-        Returns:
-            True to accept, False to refuse, or None if an operation began meanwhile and the request is pending again.
-        """
-        new_names = {group.name for group in request.groups}
-        orphans = dict(find_orphaned_resources(self._engine.state.groups.values(), request.groups))
-        if orphans and new_names.issuperset(orphans) and await self._persist_definitions(orphans):
-            for name in orphans:
-                self._log(LogEvent("reload-deferred", (("group", name),), "info", "config", name))
-            orphans = {}
+            return False
         if active_operations():
-            self.request = request if self.request is None else self.request  # a newer request takes precedence
+            self.request = self.request or request  # a newer request takes precedence
             return None
-        for name, resources in orphans.items():
-            args = (("group", name), ("resources", abbreviate_names(resources)))
-            self._log(LogEvent("reload-orphaned-resources", args, "error", "failure", name))
-        return not orphans
-
-    async def _persist_definitions(self, names: Collection[str]) -> bool:
-        """Save these groups' definitions so that the next daemon keeps using them. Return False on a write error."""
-        groups = self._engine.state.groups
-        while True:
-            stored = self._engine.state.to_stored()
-            updated = tuple(
-                replace(g, active_definition=groups[g.name].definition) if g.name in names else g for g in stored.groups
-            )
-            stored = replace(stored, groups=updated)
-            if await self._disk.save(stored):
-                return False
-            if self._disk.latest is stored:  # otherwise the engine has saved a newer state over it
-                return True
+        return True
 
 
 def _make_refusal(code: str, subject: str) -> LogEvent:

@@ -266,7 +266,7 @@ class DaemonLoop:
             config_dir=hello.config_dir,
         )
         self._server = ApiServer(self._backend, self._runtime / "hbcore.sock")
-        self._handover = HandoverCoordinator(self._engine, self._disk, Path(hello.config_dir), self._event_log.write)
+        self._handover = HandoverCoordinator(self._engine, Path(hello.config_dir), self._event_log.write)
         self._timer: asyncio.TimerHandle | None = None
         self._last_published = (-1, 0)
         self._alarms_evaluated = (-1, 0.0)  # the engine's generation, and the loop's time
@@ -736,7 +736,7 @@ class DaemonLoop:
             self._tasks.spawn(self._answer_handover(*due))
 
     async def _answer_handover(self, request: protocol.HandoverRequest, refusal: LogEvent | None) -> None:
-        accepted = await self._handover.decide(request, lambda: self._executor.active_operations, refusal)
+        accepted = self._handover.decide(request, lambda: self._executor.active_operations, refusal)
         if accepted is None:
             return
         if accepted:

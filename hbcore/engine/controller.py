@@ -3,14 +3,14 @@
     Startup:       PROBING -> IDLE, FOUND if resources are running, or STOPPING if a probe has failed
     Stray copy:    IDLE -> PROBING -> STOPPING
     Start:         IDLE or FOUND -> CLAIMING (unless ownership is handed over) -> STARTING -> RUNNING
-    Recovery:      RUNNING -> RECOVERING -> STARTING, after a failure or for an operator's restart
+    Recovery:      RUNNING -> RECOVERING -> STARTING, after a failure or an edit, or for an operator's restart
                    STARTING -> RECOVERING -> STARTING, if a resource runs before its predecessors
     Lease expiry:  any active phase -> SUSPENDED -> STARTING, or STOPPING after a deadtime
     Stop:          any active phase -> STOPPING -> IDLE, or BLOCKED if a resource does not stop
     Maintenance:   IDLE, FOUND or RUNNING -> MAINTENANCE -> FOUND or PROBING
 
-The controller probes and adopts resources, applies changed definitions, and starts, recovers, moves and stops the
-group. An `OwnershipPolicy` decides whether this node owns the group, `placement` decides where it should run, and
+The controller probes and adopts resources, and starts, recovers, moves and stops the group. `reconcile` applies edits,
+an `OwnershipPolicy` decides whether this node owns the group, `placement` decides where it should run, and
 `GroupLifecycle` runs the operations of each phase in order. No resource starts unless `can_start_resources` allows it.
 """
 
@@ -18,6 +18,7 @@ from __future__ import annotations
 
 from typing import assert_never
 
+from hbcore.engine import reconcile
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import (
@@ -30,7 +31,7 @@ from hbcore.engine.groups.lifecycle import (
 )
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.operator import pins, restart
-from hbcore.engine.policy import delayed_takeover, health, maintenance, majority, reconfiguration, two_node
+from hbcore.engine.policy import delayed_takeover, health, maintenance, majority, two_node
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, OwnershipPolicy, Wait, Yield
 from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement
 from hbcore.engine.state import ABSENT_PEER_BLOCKERS, EngineState
@@ -40,7 +41,7 @@ from hbcore.model.heartbeat import CheckHealth, NodeMode
 from hbcore.model.replication import DiskState
 
 STOPPABLE_PHASES = (*ACTIVE_PHASES, GroupPhase.SUSPENDED)
-INACTIVE_PHASES = (GroupPhase.PROBING, GroupPhase.IDLE, GroupPhase.CLAIMING)
+RESUMABLE_PHASES = (GroupPhase.RUNNING, GroupPhase.FOUND)
 PASS_ON_INTERVAL_DEADTIMES = 2  # limits the rate at which nodes that disagree pass a stopped group back and forth
 
 
@@ -61,14 +62,13 @@ def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
 def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
     policy = select_policy(state)
     group.ownership.verified = False
+    if group.is_reconciling:
+        reconcile.advance(state, group, policy, now_ns)
     if group.sharing_groups:
         _mark_shared_services(state, group)
     if maintenance.update(state, group, policy, now_ns):
         return
     delayed_takeover.update_reservation(state, group, now_ns)
-    if group.phase in INACTIVE_PHASES and not group.lifecycle.has_instance and state.find_resource_holder(group):
-        _await_resource_holder(state, group, now_ns)
-        return
     if group.stray_address:
         _probe_stray_resources(state, group, now_ns)
     if group.phase is GroupPhase.PROBING:
@@ -86,10 +86,8 @@ def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
     if state.membership.leaving:
         _shut_down(state, group, now_ns)
         return
-    if group.phase is GroupPhase.IDLE and group.lifecycle.stopped:
-        _switch_definition(state, group, now_ns)
-    if group.phase is GroupPhase.PROBING:
-        return
+    if group.is_removed and group.phase in STOPPABLE_PHASES and not reconcile.is_frozen(state, group, now_ns):
+        group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, "group-removed")
     match verdict := policy.decide(state, group, now_ns):
         case Keep():
             group.ownership.verified = verdict.verified
@@ -131,12 +129,12 @@ def can_start_resources(state: EngineState, group: Group, now_ns: int) -> bool:
         and not state.is_being_fenced(state.node_name)
         and not health.find_stop_reason(group)
         and not find_exclusion_blocker(state, group, now_ns)
-        and state.find_resource_holder(group, active_only=True) is None
+        and group.environment.problem != Blocker.HOST_NOT_INSPECTED
     )
 
 
 def find_exclusion_blocker(state: EngineState, group: Group, now_ns: int) -> str:
-    """Return the code of the reason why the group's resources may be in exclusive use on a live peer, or "".
+    """Return the code of the reason why the group's resources may be in use by a live peer or another group, or "".
 
     Silent peers are the policy's concern: it does not grant ownership before it has accounted for them. A peer that
     starts probing later, because its daemon restarted, does not interrupt a start that is under way.
@@ -147,15 +145,14 @@ def find_exclusion_blocker(state: EngineState, group: Group, now_ns: int) -> str
             return Blocker.ACTIVE_ELSEWHERE
         if group.phase in UNSTARTED_PHASES and any(node in live_peers for node in state.unprobed_nodes(group, now_ns)):
             return Blocker.UNPROBED
-    if any(state.may_run_in_another_group(state.peers[node], group) for node in live_peers):
-        return Blocker.RESOURCE_MOVED
+    if group.phase in UNSTARTED_PHASES and (not group.is_applied or not group.is_cleared):
+        return Blocker.CHANGE_PENDING
     return ""
 
 
 def _start(state: EngineState, group: Group, now_ns: int) -> None:
     """Begin starting a group that is stopped or was found running, if that is allowed now."""
-    if group.phase is GroupPhase.FOUND and not group.lifecycle.fully_running and not group.is_current:
-        group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, "definition-changed")  # it then starts as configured
+    if group.lifecycle.has_obsolete or (group.lifecycle.has_deferred and not group.lifecycle.fully_running):
         return
     if group.phase is GroupPhase.FOUND and group.lifecycle.failed:  # a failure expires only while the group is stopped
         group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, Blocker.FAILED_HERE)
@@ -207,6 +204,10 @@ def _follow_placement(state: EngineState, group: Group, now_ns: int) -> None:
     """Start, recover, move or stop a group that this node owns."""
     if group.phase in UNSTARTED_PHASES and _must_wait_for_maintenance(state, group, now_ns):
         return
+    if group.is_removed and group.phase in ACTIVE_PHASES:  # its maintenance has begun
+        return
+    if group.lifecycle.has_deferred and group.phase in RESUMABLE_PHASES and can_start_resources(state, group, now_ns):
+        reconcile.resume(state, group, now_ns)
     placement = choose_placement(state, group, now_ns)
     if placement.node is None:
         if group.phase in ACTIVE_PHASES:
@@ -222,7 +223,7 @@ def _follow_placement(state: EngineState, group: Group, now_ns: int) -> None:
         _release(state, group, now_ns)
 
 
-# -- Probing and definitions -------------------------------------------------------------------------------------------
+# -- Probing -----------------------------------------------------------------------------------------------------------
 
 
 def _mark_shared_services(state: EngineState, group: Group) -> None:
@@ -290,39 +291,6 @@ def _probe_stray_resources(state: EngineState, group: Group, now_ns: int) -> Non
             group.lifecycle.probe_again(now_ns)
 
 
-def _await_resource_holder(state: EngineState, group: Group, now_ns: int) -> None:
-    """Hold the group in PROBING while one of its resources may still be running as part of another local group.
-
-    That happens after a configuration edit has moved a resource between groups. Meanwhile, this node reports the
-    group's state as unknown.
-    """
-    was_idle = group.lifecycle.since_ns > 0  # in the initial probe, resources may be running under this definition
-    if not group.is_owner and group.phase is GroupPhase.CLAIMING:
-        select_policy(state).withdraw_claim(state, group, now_ns)
-    if was_idle and not group.lifecycle.busy:
-        _switch_definition(state, group, now_ns)  # the conflict may end with an outdated definition
-    group.lifecycle.enter_phase(GroupPhase.PROBING, now_ns)
-
-
-def _switch_definition(state: EngineState, group: Group, now_ns: int) -> None:
-    """Apply a pending configuration change to a group that is stopped on this node.
-
-    The group uses this node's configuration or, while another node's differs, the last definition shared with a peer.
-    Added resources are probed first.
-    """
-    definition = (group.last_shared if state.has_definition_mismatch(group) else None) or group.configured
-    if reconfiguration.would_lose_exclusion(state, group, definition):
-        definition = group.configured
-    if definition == group.definition:
-        return
-    group.use_definition(definition)
-    group.checks.start_timer(now_ns)
-    if state.is_witness:
-        group.lifecycle.skip_probe()
-    elif not group.lifecycle.fully_probed:
-        group.lifecycle.enter_phase(GroupPhase.PROBING, now_ns)
-
-
 # -- Stopping and releasing --------------------------------------------------------------------------------------------
 
 
@@ -371,7 +339,7 @@ def _conclude_move(state: EngineState, group: Group, now_ns: int) -> None:
 
 def _stop_if_unwanted(state: EngineState, group: Group, now_ns: int) -> None:
     """Stop resources that were found running, without waiting for ownership, if this node must not run the group."""
-    if group.phase is not GroupPhase.FOUND or group.is_owner:
+    if group.phase is not GroupPhase.FOUND or group.is_owner or group.is_removed:
         return
     if not state.is_enabled(group.name):
         _stop_unowned(state, group, Blocker.STOPPED, now_ns)
@@ -406,7 +374,7 @@ def _escalate_failed_stop(state: EngineState, group: Group, now_ns: int) -> None
 
     This applies after the grace period, and only if this node has a fence device.
     """
-    if not group.exclusive or group.phase not in (GroupPhase.STOPPING, GroupPhase.RECOVERING):
+    if not group.exclusive or group.phase not in (GroupPhase.STOPPING, GroupPhase.RECOVERING, GroupPhase.FOUND):
         return
     if state.node_name in state.config.fenceable_nodes:
         group.lifecycle.block_if_stop_fails_since(now_ns - state.lease.grace_ns, now_ns)

@@ -12,7 +12,7 @@ from copy import deepcopy
 
 from msgspec.structs import replace
 
-from hbcore.engine import controller, event_handlers, idle_groups, node_report
+from hbcore.engine import controller, event_handlers, idle_groups, node_report, reconcile
 from hbcore.engine.checkpoint import Checkpoint
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
@@ -20,7 +20,7 @@ from hbcore.engine.membership import grace
 from hbcore.engine.membership.peer import PeerLink, PeerView
 from hbcore.engine.operator import planner, postconditions
 from hbcore.engine.operator.overrides import OverrideSet
-from hbcore.engine.policy import fencing, forced_quorum, health, ownership_transfer, replication
+from hbcore.engine.policy import clearance, fencing, forced_quorum, health, ownership_transfer, replication
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ConfigSync, EngineState, LocalMembership, PulseStatus
@@ -112,8 +112,7 @@ class Engine:
             now_ns: The current time.
             pulse_started_ns: When pulse started listening; 0 means `now_ns`.
             snapshot: What pulse knows about this node and its peers; None if nothing.
-            resumed: Only the daemon restarted, while pulse kept running. Start failures then remain in force, and
-                running groups keep the definition with which they were started.
+            resumed: Only the daemon restarted, while pulse kept running. Start failures then remain in force.
             version: The product version to report in heartbeats.
             incarnation: The number that identifies this run of hbcored in heartbeats.
             records: The latest `WriteRecord` of each group since the machine booted.
@@ -142,27 +141,6 @@ class Engine:
             same_run = off is not None and resumed and (off.node, off.local_incarnation) == (peer.name, incarnation)
             if off is not None and same_run and max(pulse_started_ns, peer.heard_ns) < off.at_ns:
                 peer.confirm_off(off.at_ns, by_device=off.by_device)
-        stored_groups = {stored_group.name: stored_group for stored_group in stored.groups}
-        records_by_group = {record.definition.name: record for record in records}
-        services = {definition.name: definition.services for definition in config.groups}
-        groups = {}
-        for definition in config.groups:
-            group = Group.from_definition(definition, lease.deadtime_ns)
-            stored_group = stored_groups.get(group.name, StoredGroup(group.name))
-            group.restore(stored_group, records_by_group.get(group.name), resumed=resumed)
-            group.sharing_groups = tuple(
-                name for name in services if name != group.name and services[name] & services[group.name]
-            )
-            group.checks.start_timer(now_ns)
-            group.cleared_version = max(
-                (
-                    override.version
-                    for override in stored.overrides
-                    if (override.kind, override.subject) == ("clear", group.name)
-                ),
-                default=0,
-            )
-            groups[definition.name] = group
         # A node that was confirmed off may have returned, and forced quorum, while this one was down.
         overrides = (override for override in stored.overrides if resumed or override.kind != "off")
         self.state = EngineState(
@@ -170,7 +148,7 @@ class Engine:
             config,
             lease,
             peers,
-            groups,
+            {},
             OverrideSet(overrides),
             ConfigSync(config.digest()),
             ConstraintIndex.from_groups(config.groups),
@@ -178,7 +156,9 @@ class Engine:
             LocalMembership(incarnation=incarnation),
             former_macs=stored.own_macs,
             version=version,
+            exclusive_keys=stored.exclusive_keys,
         )
+        self._restore_groups(stored, records, now_ns, resumed=resumed)
         for name in config.pings:
             self.state.add_connectivity_check(name, now_ns)
         self.pending_commands: dict[int, postconditions.PendingCommand] = {}
@@ -191,7 +171,7 @@ class Engine:
         self._last_report_ns = 0
         self._last_leases = SetLeases(())
         self._shutdown_emitted = False
-        for group in groups.values():
+        for group in self.state.groups.values():
             group.election.withdraw_if_unlisted(config.nodes)
         for peer in peers.values():
             self.state.overrides.merge(peer.report.overrides)
@@ -201,6 +181,33 @@ class Engine:
         else:
             ownership_transfer.inherit_ownership(self.state, snapshot)
         self._deadline_ns = now_ns
+        self._reset_caches()
+
+    def _restore_groups(
+        self, stored: StoredState, records: Iterable[GroupRecord], now_ns: int, *, resumed: bool
+    ) -> None:
+        """Create the groups with the definitions that started their resources, and then apply the configuration."""
+        state = self.state
+        stored_groups = {group.name: group for group in stored.groups}
+        records_by_group = {record.definition.name: record for record in records}
+        configured = {definition.name: definition for definition in state.config.groups}
+        recorded = {name: record.definition for name, record in records_by_group.items()}
+        has_history = bool(stored.groups) or state.config.version.number > 1
+        for name, definition in (configured | recorded).items():
+            group = state.groups[name] = reconcile.create_group(state, definition)
+            stored_group = stored_groups.get(name) or StoredGroup(name, cleared_ids=() if has_history else None)
+            hooks = configured.get(name, definition).hooks
+            group.restore(stored_group, records_by_group.get(name), hooks, resumed=resumed)
+        reconcile.configure_groups(state, now_ns)
+
+    def load_config(self, config: ClusterConfig, now_ns: int) -> None:
+        """Switch to a configuration with the same nodes, links and timing. The following steps reconcile the groups.
+
+        This is not an event, because a recording has only hashes of the resources' arguments and could not replay it.
+        """
+        self.state.config = config
+        self.state.config_sync.digest = config.digest()
+        reconcile.configure_groups(self.state, now_ns)
         self._reset_caches()
 
     def _reset_caches(self) -> None:
@@ -290,6 +297,10 @@ class Engine:
         for event in events:
             affected |= self._affected_groups(event)
             self._apply_event(now_ns, event, effects)
+        if reconcile.drop_removed_groups(self.state, now_ns):
+            self._reset_caches()
+        if self.state.former_exclusive_keys:
+            clearance.forget_former_resources(self.state)
         forced_quorum.update(self.state, now_ns)
         grace.update_timers(self.state, now_ns)
         effects += replication.advance(self.state, now_ns)
@@ -377,7 +388,8 @@ class Engine:
     @property
     def definitions(self) -> tuple[GroupDef, ...]:
         """The group definitions in effect, which determine what is monitored and guarded. Empty on a witness."""
-        return () if self.state.is_witness else tuple(group.definition for group in self.state.groups.values())
+        groups = () if self.state.is_witness else self.state.groups.values()
+        return tuple(group.definition for group in groups if not (group.is_removed and group.phase is GroupPhase.IDLE))
 
     def next_deadline(self) -> int:
         """Return the time in nanoseconds by which `step` must be called again, with a Tick if nothing happens."""
@@ -417,7 +429,8 @@ class Engine:
         state, stored = self.state, self.state.to_stored()
         ownerships = [group.ownership for group in state.groups.values()]
         awaited_seqs = [max(ownership.start_after_seq, ownership.release_after_seq) for ownership in ownerships] + [
-            max(group.election.after_seq, group.maintenance_seq) for group in state.groups.values()
+            max(group.election.after_seq, group.maintenance_seq, group.definition_seq)
+            for group in state.groups.values()
         ]
         # Maintenance, and votes for exclusive groups, need a working disk, so each report repeats a failed write.
         retry = (
@@ -445,7 +458,7 @@ class Engine:
                 and group.ownership.is_persisted(self._completed_persist_seq, now_ns)
                 and controller.can_start_resources(self.state, group, now_ns)
             )
-            may_probe = group.phase is GroupPhase.PROBING and self.state.find_resource_holder(group) is None
+            may_probe = not group.donors
             operations = group.lifecycle.advance(
                 now_ns, self._operation_seq + 1, may_start=may_start, not_after_ns=not_after_ns, may_probe=may_probe
             )
@@ -464,7 +477,7 @@ class Engine:
             controller.queue_hooks(self.state, group)  # an event may have changed the phase without an evaluation
             if not group.hooks.pending:
                 continue
-            is_running = group.phase is GroupPhase.RUNNING and not stalled
+            is_running = group.phase is GroupPhase.RUNNING and not group.lifecycle.has_deferred and not stalled
             if effect := group.hooks.advance(
                 group.name,
                 group.configured.hooks,
@@ -634,7 +647,7 @@ class Engine:
             return
         if any(group.hooks.pending for group in state.groups.values()):
             return
-        groups = [group for group in state.groups.values() if not _is_blocked(state, group)]
+        groups = [group for group in state.groups.values() if group.phase is not GroupPhase.BLOCKED]
         if any(
             group.phase not in (GroupPhase.IDLE, GroupPhase.MAINTENANCE)
             or group.lifecycle.busy
@@ -725,12 +738,6 @@ class Engine:
         return max(min(at_ns for at_ns in deadlines if at_ns > now_ns), now_ns + 1_000_000)
 
 
-def _is_blocked(state: EngineState, group: Group) -> bool:
-    """True if the group cannot become idle because a stop failed, in this group or in one that it is waiting for."""
-    holder = state.find_resource_holder(group) if group.phase is GroupPhase.PROBING else None
-    return (holder or group).phase is GroupPhase.BLOCKED
-
-
 def _infer_logged_state(state: EngineState, name: str, snapshot: PulseSnapshot) -> PeerState:
     """Return the peer's state at the previous daemon's last report, so that only later changes are logged."""
     peer = state.peers[name]
@@ -755,6 +762,7 @@ def _progress_fingerprint(groups: list[Group]) -> object:
             group.ownership.released,
             group.election.vote,
             group.election.since_ns,
+            group.is_applied,
             [(resource.op, resource.state) for resource in group.lifecycle.resources],
         )
         for group in groups

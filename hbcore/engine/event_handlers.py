@@ -11,7 +11,7 @@ from typing import assert_never
 from hbcore.engine import controller
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.policy import fencing, replication, two_node
+from hbcore.engine.policy import clearance, fencing, replication, two_node
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.effects import Effect, LogEvent, ReportEvidence
@@ -164,14 +164,13 @@ def _on_heartbeat(state: EngineState, event: HeartbeatReceived, now_ns: int) -> 
         state.config_sync.mismatch = mismatch
         code = "config-mismatch" if mismatch else "config-in-sync"
         state.log.append(LogEvent(code, (("node", peer.name),), "info", "config"))
+    clearance.note_newer_version(state, peer)
     ages_ms = dict(
         zip((peer_report.group for peer_report in report.groups), event.heartbeat.ping_ages_ms, strict=False)
     )
     for group in state.groups.values():
         peer_report = peer.group_report(group.wire_id)
         check = state.connectivity.get(group.environment.ping_target)
-        if peer_report is not None and peer_report.digest == group.digest and group.last_shared != group.configured:
-            group.last_shared = group.configured
         age_ms = ages_ms.get(group.wire_id, AGE_MAX_MS)
         peer.group_history(group.wire_id).record_heartbeat(peer_report, age_ms, event.at_ns, check, state.lease)
 

@@ -33,7 +33,6 @@ def shared_inputs(state: EngineState, now_ns: int) -> object:
     return (
         peers,
         running_nodes,
-        [name for name, group in state.groups.items() if not group.is_current and not group.lifecycle.stopped],
         state.overrides.digest(),
         state.membership.leaving,
         state.membership.refused,
@@ -52,6 +51,7 @@ def idle_until_ns(state: EngineState, group: Group, now_ns: int, probe_due_ns: i
     if (
         group.carrier_lost_ns
         or group.restart
+        or group.is_reconciling
         or any(replica.request or replica.confirmed_until_ns for replica in group.replicas)
         or health.is_settling(state, group, now_ns)
         or not _is_idle(state, group, now_ns)

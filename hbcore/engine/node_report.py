@@ -18,7 +18,7 @@ from hbcore.engine.policy import replication
 from hbcore.engine.policy.maintenance import ADOPTED
 from hbcore.engine.state import EngineState
 from hbcore.model.effects import HeldLease, PublishReport, SetLeases
-from hbcore.model.heartbeat import CheckHealth, Connectivity, GroupReport, NodeReport
+from hbcore.model.heartbeat import NOT_APPLIED, CheckHealth, Connectivity, GroupReport, NodeReport, max_groups
 
 READY_PHASES = (
     GroupPhase.IDLE,
@@ -78,7 +78,8 @@ def build_report(state: EngineState, snapshots: Iterable[GroupSnapshot], now_ns:
 
     Overrides are included only while a peer's digest of them differs from this node's.
     """
-    snapshots = tuple(snapshots)
+    # Removed groups come last, and are left out if they do not fit.
+    snapshots = tuple(snapshots)[: max(len(state.config.groups), max_groups(len(state.config.nodes)))]
     overrides_differ = any(peer.report.overrides_digest != state.overrides.digest() for peer in state.peers.values())
     report = NodeReport(
         mode=state.mode(),
@@ -112,6 +113,7 @@ def urgent_fields(report: NodeReport) -> object:
     groups = [
         (
             entry.group,
+            entry.digest,
             entry.ownership,
             entry.epoch,
             entry.failed,
@@ -137,7 +139,7 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         group=group.wire_id,
         ownership=group.ownership_state,
         epoch=group.ownership.advertised_epoch,
-        digest=group.digest,
+        digest=group.digest if group.is_applied else NOT_APPLIED,
         failed=group.lifecycle.failed or (group.lifecycle.failed_earlier and group.phase is GroupPhase.IDLE),
         state=group.lifecycle.run_state,
         # A node without carrier or a usable disk may try as a last resort, but is never the target of a move.

@@ -36,6 +36,7 @@ from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef
 from hbcore.model.effects import LogEvent, StoredConfirmation, StoredState
 from hbcore.model.events import SteadyStateBegan, SteadyStateEnded
 from hbcore.model.heartbeat import (
+    NOT_APPLIED,
     AlarmFlag,
     Connectivity,
     GroupReport,
@@ -172,6 +173,8 @@ class EngineState:
         durable_seq: Sequence number of the last state write that succeeded.
         failed_seq: Sequence number of the last state write that failed.
         alarm_flags: The summary of this node's alarms to report in heartbeats.
+        exclusive_keys: The `list_resource_keys` of the exclusive groups.
+        former_exclusive_keys: Those of older versions, until every node has applied this one.
     """
 
     node_name: str
@@ -195,6 +198,8 @@ class EngineState:
     durable_seq: int = 0
     failed_seq: int = 0
     alarm_flags: int = 0
+    exclusive_keys: tuple[int, ...] = ()
+    former_exclusive_keys: tuple[int, ...] = ()
 
     @property
     def peer(self) -> PeerView:
@@ -380,67 +385,18 @@ class EngineState:
             return False
         if report is not None and report.digest == group.digest:
             return False
-        # Two nodes that disagree both use their last shared definition. A majority moves on without the others.
-        if report is not None and not self.uses_majority:
-            has_added_service = not group.definition.services <= (group.last_shared or group.definition).services
-            return has_added_service and peer.state(now_ns) in REACHABLE_STATES
-        return peer.state(now_ns) in REACHABLE_STATES or not group.is_located(group.definition)
+        if report is not None and report.digest == NOT_APPLIED:
+            return True
+        return peer.state(now_ns) in REACHABLE_STATES or not group.is_located
 
     def can_report_located(self, group: Group, now_ns: int) -> bool:
         """True if this node knows that no other node runs the exclusive group's resources.
 
         The node that it votes for is not considered. Heartbeats carry the result as `GroupReport.located`.
         """
-        return group.is_located(group.configured) and set(self.nodes_not_stopped(group, now_ns)) <= {
-            group.election.vote
-        }
-
-    def find_resource_holder(self, group: Group, *, active_only: bool = False) -> Group | None:
-        """Return another local group that may still run one of `group`'s resources after a configuration edit.
-
-        The result is None if no resource has moved to or from such a group.
-
-        A running group keeps its old definition until it stops. Until then `group` must not probe, or it would adopt
-        the resource as well. It reports an unknown state instead, which also keeps the other nodes from starting it.
-        This applies only if `group` is exclusive. With `active_only`, resources that only its pending definition
-        contains are ignored.
-        """
-        if not group.exclusive:
-            return None
-        for other in self.groups.values():
-            if other is group or (other.is_current and group.is_current) or other.lifecycle.stopped:
-                continue
-            # Of two groups that are both probing, the one on an old definition started the resource.
-            if other.phase is GroupPhase.PROBING and (other.is_current or not group.is_current):
-                continue
-            keys = group.definition.resource_keys if active_only else group.resource_keys
-            moved = keys & other.definition.resource_keys
-            if moved - (group.configured.resource_keys & other.configured.resource_keys):
-                return other
-        return None
-
-    def may_run_in_another_group(self, peer: PeerView, group: Group) -> bool:
-        """True if, after a configuration edit, the peer may be running a resource of `group` in a different group.
-
-        This is the remote counterpart of `find_resource_holder`. The peer can have started such a group while this node
-        was off. The resources of a group are unknown unless both nodes have the same definition of it. Resources that
-        have been running here all along are not in doubt, because the peer would have waited for them.
-        """
-        if group.lifecycle.has_started or (group.is_current and not definition_differs(peer, group)):
+        if not group.is_located or not group.is_cleared:
             return False
-        dropped = group.definition.resource_keys - group.configured.resource_keys
-        known = {(other.wire_id, other.digest): other.configured for other in self.groups.values()}
-        harmless = {
-            other.wire_id
-            for other in self.groups.values()
-            if other is group or (not group.exclusive and not other.exclusive)
-        }
-        for report in peer.report.groups:
-            if report.group not in harmless and (report.state in ACTIVE_STATES or report.frozen):
-                definition = known.get((report.group, report.digest))
-                if definition is None or not dropped.isdisjoint(definition.resource_keys):
-                    return True
-        return False
+        return set(self.nodes_not_stopped(group, now_ns)) <= {group.election.vote}
 
     def nodes_not_stopped(self, group: Group, now_ns: int) -> list[str]:
         """Return the other nodes on which an exclusive group is not known to be stopped; none for other groups."""
@@ -576,7 +532,8 @@ class EngineState:
             return NodeMode.BYE
         if self.membership.leaving:
             return NodeMode.LEAVING
-        if self.groups and all(group.phase is GroupPhase.PROBING for group in self.groups.values()):
+        lifecycles = (group.lifecycle for group in self.groups.values())
+        if self.groups and all(item.phase is GroupPhase.PROBING and not item.since_ns for item in lifecycles):
             return NodeMode.JOINING  # after this, an unknown state is reported per group
         return NodeMode.STANDBY if self.is_standby(self.node_name) else NodeMode.ONLINE
 
@@ -608,7 +565,9 @@ class EngineState:
         )
 
     def is_enabled(self, group: str) -> bool:
-        """True unless an operator has stopped the group."""
+        """True unless an operator has stopped the group, or it has been removed from the configuration."""
+        if group in self.groups and self.groups[group].is_removed:
+            return False
         return self.overrides.value("run", group) != "stopped"
 
     def pinned_node(self, group: str) -> str:
@@ -647,6 +606,18 @@ class EngineState:
     def has_definition_mismatch(self, group: Group) -> bool:
         """True if any peer defines the group differently or not at all."""
         return any(definition_differs(peer, group) for peer in self.peers.values())
+
+    def is_outdated(self, group: Group) -> bool:
+        """True if the group is known to differ in a newer version, or in another one with the same number."""
+        number = self.config.version.number
+        if group.superseded_by > number:
+            return True
+        return any(
+            peer.report.config_digest != self.config_sync.digest
+            and peer.report.config_version.number == number
+            and definition_differs(peer, group)
+            for peer in self.peers.values()
+        )
 
     # -- Eligibility to run a group ------------------------------------------------------------------------------------
 
@@ -789,7 +760,8 @@ class EngineState:
             yield Blocker.STOPPED
         if self.is_standby(self.node_name) and not replication.has_only_current_copy(group):
             yield Blocker.STANDBY_HERE
-        if code := replication.find_local_blocker(self, group, now_ns):
+        code = replication.find_local_blocker(self, group, now_ns)
+        if code and not (code == Blocker.REPLICA_UNKNOWN and group.lifecycle.has_deferred):  # it has just been added
             yield code
         if group.lifecycle.failed:
             yield Blocker.FAILED_HERE
@@ -801,7 +773,7 @@ class EngineState:
             yield Blocker.TAKEOVER_DELAYED
         if group.election.unlisted_node:
             yield Blocker.UNLISTED
-        if self.has_definition_mismatch(group) and group.last_shared is None:
+        if self.is_outdated(group) and not (group.lifecycle.is_managed or group.lifecycle.fully_running):
             yield Blocker.CONFIG_DIFFERS
         if self.uses_majority and self._is_cut_off(group, now_ns):
             yield Blocker.CUT_OFF
@@ -815,6 +787,10 @@ class EngineState:
                 yield Blocker.ACTIVE_ELSEWHERE
             if self._is_confirmation_disproved(group, now_ns):
                 yield Blocker.STILL_ANSWERS
+        # In two-node mode, the claim is what accounts for a silent peer.
+        is_pending = not group.is_applied or (self.uses_majority and not group.is_cleared)
+        if is_pending and group.lifecycle.stopped:
+            yield Blocker.CHANGE_PENDING
 
     def _is_confirmation_disproved(self, group: Group, now_ns: int) -> bool:
         """True if an operator confirmed that the group's lost owner is off, but it still answers for the address.
@@ -890,7 +866,8 @@ class EngineState:
             yield Blocker.PEER_STANDBY
         elif mode is not NodeMode.ONLINE:
             yield Blocker.PEER_NOT_READY
-        if peer_report is None or definition_differs(peer, group):
+        may_start_newer = peer.report.config_version.number > self.config.version.number and group.lifecycle.stopped
+        if peer_report is None or (definition_differs(peer, group) and not may_start_newer):
             yield Blocker.CONFIG_DIFFERS
         if peer_report is None:
             return
@@ -1028,11 +1005,12 @@ class EngineState:
         peer_off = None
         if not self.uses_majority and (peer := self.peer).fenced:  # a majority replicates this as an override
             peer_off = StoredConfirmation(peer.name, self.membership.incarnation, peer.fenced_ns, peer.fenced_by_device)
-        return StoredState(groups, self.overrides.all(), self.peer_macs, self.peer_base_ips, macs, peer_off)
+        keys = self.exclusive_keys + self.former_exclusive_keys
+        return StoredState(groups, self.overrides.all(), self.peer_macs, self.peer_base_ips, macs, peer_off, keys)
 
 
 def definition_differs(peer: PeerView, group: Group) -> bool:
-    """True if the peer defines the group differently or not at all. False until it has sent a report."""
+    """True if the peer has not applied this node's definition of the group. False until it has sent a report."""
     if not peer.report.groups and not peer.report.config_digest:
         return False
     peer_report = peer.group_report(group.wire_id)

@@ -15,7 +15,6 @@ GROUP_ARGUMENTS_BY_CODE: Mapping[str, tuple[str, ...]] = {
     "no-such-group": ("known",),
     "reload-group-in-maintenance": ("name",),
     "reload-owner-disputed": ("name",),
-    "reload-exclusive-resource-moved": ("name",),
     "constraint-cycle": ("group", "other"),
     "script-shared": ("group", "other"),
     "service-shared": ("group", "other"),

@@ -336,9 +336,9 @@ class Resource(Struct, frozen=True):
 
     @property
     def identity(self) -> tuple[str, ...]:
-        """What an edit must change to make this another resource: not its policy, or an address's prefix or device."""
+        """What an edit must change to make this another resource: not its name, policy, check or secret files."""
         if self.address is not None:
-            return ("address", self.address.ip)
+            return ("address", self.address.spec)
         return (self.agent, self.kind, *self.args)
 
     @property

@@ -101,12 +101,12 @@ class StoredGroup(Struct, frozen=True):
     failed: bool = False  # see GroupLifecycle.failed
     failbacks: tuple[int, ...] = ()  # Unix times, in seconds, of failbacks after an unplanned loss
     manual_failback: bool = False  # failback was too frequent and now requires the operator
-    last_shared: GroupDef | None = None  # the last definition that both nodes agreed on
-    active_definition: GroupDef | None = None  # the definition in use; None if it is the configured one
+    cleared_ids: tuple[int, ...] | None = None  # see Group.cleared_ids; None stands for all resources
+    superseded_by: int = 0  # see Group.superseded_by
     vote: str = ""  # the node voted for; stored for exclusive groups, whose votes must survive a restart
     vote_incarnation: int = 0  # the incarnation of that node which received the vote
     failed_earlier: bool = False  # see GroupLifecycle.failed_earlier
-    located_resources: tuple[str, ...] = ()  # see Group.located_resources; ignored after a restart of hbcored
+    is_located: bool = False  # see Group.is_located; ignored after a restart of hbcored
     hook_state: str = ""  # see GroupHooks.state; ignored after a restart of hbcored, like the next field
     failed_hooks: tuple[HookEvent, ...] = ()
     frozen: bool = False  # see Group.frozen
@@ -136,6 +136,7 @@ class StoredState(Struct, frozen=True):
     peer_base_ips: tuple[str, ...] = ()
     own_macs: tuple[bytes, ...] = ()  # newest first; includes interfaces that no longer exist
     peer_off: StoredConfirmation | None = None
+    exclusive_keys: tuple[int, ...] = ()  # see EngineState.exclusive_keys; includes the former ones
 
 
 class PersistState(Struct, frozen=True, tag="persist-state"):

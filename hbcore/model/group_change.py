@@ -5,7 +5,8 @@ The engine acts on these results, and previews show them.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import zlib
+from collections.abc import Iterable, Sequence
 from itertools import takewhile
 
 from hbcore.model.config import GroupDef, Resource
@@ -17,7 +18,7 @@ def subtract(resources: Sequence[Resource], others: Sequence[Resource]) -> list[
     return [resource for resource in resources if resource.identity not in known]
 
 
-def list_obsolete(running: Sequence[Resource], wanted: Sequence[Resource]) -> list[Resource]:
+def _list_obsolete(running: Sequence[Resource], wanted: Sequence[Resource]) -> list[Resource]:
     """Return the `running` resources that must stop before the group can consist of `wanted`, in start order.
 
     These were removed, changed or reordered, or follow such a resource or an inserted service. An unchanged address
@@ -54,16 +55,43 @@ def must_replace_addresses(old: GroupDef, new: GroupDef) -> bool:
     return old.exclusive or (old.guard, old.is_director) != (new.guard, new.is_director)
 
 
-def list_stops(old: GroupDef, new: GroupDef | None) -> list[Resource]:
-    """Return the resources that stop if a running group's definition changes, or the group is removed (None)."""
+def list_stops(old: GroupDef, new: GroupDef | None, running: Sequence[Resource] | None = None) -> list[Resource]:
+    """Return the resources that stop if a group's definition changes, in start order.
+
+    Args:
+        old: The definition with which the group was started.
+        new: The new definition, or None if the group is removed.
+        running: The resources of `old` that may be running; by default, all.
+    """
+    running = old.resources if running is None else running
     if new is None:
-        return list(old.resources)
-    obsolete = list_obsolete(old.resources, new.resources)
+        return list(running)
+    obsolete = _list_obsolete(running, new.resources)
     replaces_addresses = must_replace_addresses(old, new)
-    return [resource for resource in old.resources if resource in obsolete or (replaces_addresses and resource.address)]
+    return [resource for resource in running if resource in obsolete or (replaces_addresses and resource.address)]
 
 
 def has_same_resources(old: GroupDef, new: GroupDef) -> bool:
     """True if the change stops and starts nothing, and leaves `exclusive` as it is."""
     identities = [[resource.identity for resource in definition.resources] for definition in (old, new)]
     return identities[0] == identities[1] and old.exclusive == new.exclusive and not must_replace_addresses(old, new)
+
+
+def list_resource_ids(group: GroupDef) -> tuple[int, ...]:
+    """Return a number for each resource, which changes with its identity and with the group's `exclusive`."""
+    return tuple(_hash((resource.identity, group.exclusive)) for resource in group.resources)
+
+
+def list_resource_keys(resources: Iterable[Resource]) -> set[int]:
+    """Return numbers for the addresses, devices and services that the resources use, to compare them across groups."""
+    keys = set()
+    for resource in resources:
+        if resource.address is not None:
+            keys.add(_hash(resource.address.ip))
+        elif resource.is_service:
+            keys |= {_hash(resource.key), _hash(resource.service_id)}
+    return keys
+
+
+def _hash(value: object) -> int:
+    return zlib.crc32(ascii(value).encode())

@@ -24,6 +24,7 @@ MAX_MACS = 8
 MAX_NAME = 64
 MAX_REASON = 120
 AGE_MAX_MS = 65535
+NOT_APPLIED = 0  # replaces a group's digest while its resources may still run under an older definition
 MAX_BYTES = 1400  # fits in one Ethernet frame with room for the signature
 
 
@@ -140,7 +141,7 @@ class GroupReport(Struct, frozen=True):
     Attributes:
         group: The group's ID, which is the CRC-32 of its name.
         epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 39 bits of it.
-        digest: `GroupDef.digest()`, by which nodes compare definitions.
+        digest: `GroupDef.digest()`, by which nodes compare definitions, or NOT_APPLIED.
         failed: A start failed on the sender, and that has not expired. See also `failed_earlier`.
         ready: The sender has probed the group and is allowed and able to run it, apart from its health checks.
         connectivity: The sender's connectivity check for the network of the group's address.

@@ -23,6 +23,7 @@ from hbcore.engine.engine import Engine
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.resource_state import STANDBY_PROBE_NS
 from hbcore.engine.policy.maintenance import DUPLICATE, find_exit_obstacle, find_unfrozen_nodes
+from hbcore.engine.policy.reconfiguration import find_frozen_change
 from hbcore.model.config import (
     MS,
     SECOND,
@@ -31,6 +32,7 @@ from hbcore.model.config import (
     CheckDef,
     CheckKind,
     ClusterConfig,
+    ConfigVersion,
     GroupDef,
     Resource,
     ResourcePolicy,
@@ -57,12 +59,18 @@ from hbcore.sim.run import boot_machine
 
 TOPOLOGIES = {(2, 0): 5.0, (3, 1): 3.5, (3, 0): 3.5, (5, 0): 1.0}  # (nodes, witnesses): weight
 DATABASE, PROXY = ("first", "mysqld"), ("first", "proxy")  # keys in `SimKernel.services`
-# Each layout maps group names to services. An edit switches between them, which splits, merges or renames groups.
+# Each layout maps group names to services. An edit switches between them, which splits, merges or renames groups,
+# or adds, removes, reorders or changes services. A group without the database is exclusive in some versions only.
 LAYOUTS: tuple[dict[str, tuple[str, ...]], ...] = (
     {"first": ("mysqld", "proxy")},
     {"first": ("proxy",), "second": ("mysqld",)},
     {"renamed": ("mysqld", "proxy")},
     {"first": ("proxy",)},
+    {"first": ("mysqld",)},
+    {"first": ("proxy", "mysqld")},
+    {"first": ("mysqld::moved", "proxy")},
+    {"first": ("mysqld",), "second": ("proxy",)},
+    {"second": ("proxy",), "renamed": ("mysqld::moved",)},
 )
 GROUPS = ("first", "second", "renamed")
 FRONT_GROUP, FRONT_IP = "front", "192.168.100.110"  # the non-exclusive group, which has only an address
@@ -70,7 +78,7 @@ GROUP_CHECK = CheckDef("backend", CheckKind.TCP, "backend:80", 300 * MS, 300 * M
 PROXY_CHECK = CheckDef("proxy", CheckKind.TCP, "127.0.0.1:80", SECOND, SECOND)
 # Short enough for operations to time out while other faults are still occurring.
 POLICY = ResourcePolicy(monitor_ns=3 * SECOND, stop_ns=4 * SECOND, status_ns=3 * SECOND, settle_ns=2 * SECOND)
-FAULT_PHASE_MS, SETTLE_TIMEOUT_S, RELOAD_INTERVAL_NS = 25_000, 40, SECOND // 2
+FAULT_PHASE_MS, SETTLE_TIMEOUT_S, FETCH_INTERVAL_NS = 25_000, 40, SECOND // 2
 
 
 class ResourceExclusionChecker(MajorityChecker):
@@ -135,9 +143,12 @@ class LifecycleScenario:
             self.checker.watch_health_checks()
         self.world.shared_services = {"mysqld": DATABASE, "proxy": PROXY}
         self.servers = [machine for machine in self.world.machines if machine.name not in self._base.witnesses]
+        self._fetch_rng = RandomStream(seed, "fetches")
         self.stray_copy_due_ns = 0  # by when the last stray copy must have been probed, in world time
 
-    def build_config(self, layout: dict[str, tuple[str, ...]]) -> ClusterConfig:
+    def build_config(self, layout: dict[str, tuple[str, ...]], number: int = 1) -> ClusterConfig:
+        """Return a version of the configuration. Its number also determines `exclusive` and the monitor interval."""
+        policy = replace(POLICY, monitor_ns=POLICY.monitor_ns - number % 3 * 100 * MS)
         servers, groups = self._base.resource_nodes, []
         for name, services in layout.items():
             index = GROUPS.index(name)
@@ -148,29 +159,48 @@ class LifecycleScenario:
                     service,
                     "script",
                     service,
-                    policy=POLICY,
+                    tuple(args),
+                    policy=policy,
                     check=PROXY_CHECK if self.checks and service == "proxy" else None,
                 )
-                for service in services
+                for service, *args in (spec.split("::") for spec in services)
             )
-            groups.append(GroupDef(name, servers[first:] + servers[:first], (address, *scripts)))
+            exclusive = services != ("proxy",) or number % 2 == 1
+            groups.append(GroupDef(name, servers[first:] + servers[:first], (address, *scripts), exclusive))
         if self.checks:
             address = Resource(FRONT_IP, "address", FRONT_IP, (), Address(FRONT_IP, 24, DEVICE))
             groups.append(GroupDef(FRONT_GROUP, servers, (address,), exclusive=False))
         checked = (replace(group, checks=self.checks, all_fail=self._all_fail) for group in groups)
-        return with_hooks(replace(self._base, groups=tuple(checked)))
+        config = with_hooks(replace(self._base, groups=tuple(checked)))
+        return replace(config, version=ConfigVersion(number, config.digest()))
 
     def roll_out(self, machine: SimMachine) -> None:
-        """Keep reloading the machine until it has the desired configuration.
-
-        As in hbcored, the reload waits while it would remove a running group.
-        """
-        self.world.schedule(RELOAD_INTERVAL_NS + machine.index, partial(self.roll_out, machine))
+        """Keep fetching newer versions from the servers that the machine hears. Some need a hot restart."""
+        self.world.schedule(
+            self._fetch_rng.duration_ns(5, 2 * FETCH_INTERVAL_NS // MS), partial(self.roll_out, machine)
+        )
         if machine.config is self.desired_config or machine.engine is None:
             return
-        names = {group.name for group in self.desired_config.groups}
-        if all(group.lifecycle.stopped for name, group in machine.engine.state.groups.items() if name not in names):
-            machine.hot_restart(self.desired_config)
+        live_peers = machine.engine.state.live_peers(machine.now)
+        configs = [machine.config, *(server.config for server in self.servers if server.name in live_peers)]
+        newest = max(configs, key=lambda config: config.version.number)
+        if newest is machine.config:
+            return
+        if self._fetch_rng.chance(0.2):
+            machine.hot_restart(newest)
+        else:
+            machine.load_config(newest)
+
+    def commit(self, server: SimMachine, layout: dict[str, tuple[str, ...]]) -> None:
+        """Commit a new version on one server, as a command does that is interrupted after its first write."""
+        config = self.build_config(layout, self.desired_config.version.number + 1)
+        if server.config is not self.desired_config or server.engine is None:
+            return
+        if not find_frozen_change(server.engine.state, config.groups, config.voters, server.now) and server.load_config(
+            config
+        ):
+            self.desired_config = config
+            self.checker.count("edits")
 
     def run_group_command(self, machine: SimMachine, verb: str, node: str = "") -> None:
         for group in machine.config.groups:
@@ -193,6 +223,18 @@ class LifecycleScenario:
             for resource in group.resources
             if resource.address is None and allowed
         )
+        wanted_ips = sorted(
+            address.ip for group in self.desired_config.groups for address in group.addresses if allowed
+        )
+        if sorted(ip for server in self.servers for ip in server.kernel.addresses) != wanted_ips:
+            return False
+        digests = {group.digest() for group in self.desired_config.groups}
+        if any(
+            record.definition.digest() not in digests
+            for server in self.servers
+            for record in server.kernel.records.values()
+        ):
+            return False
         running = sorted(name for machine in self.world.machines for _, name in machine.kernel.services)
         return running == expected and all(machine.config is self.desired_config for machine in self.world.machines)
 
@@ -206,7 +248,10 @@ def _common(scenario: LifecycleScenario, rng: RandomStream) -> None:
 
 
 def _edit(scenario: LifecycleScenario, rng: RandomStream) -> None:
-    scenario.desired_config = scenario.build_config(rng.choice(list(LAYOUTS)))
+    """Commit an edit, often with a fault or another edit while it is being applied."""
+    scenario.commit(rng.choice(scenario.servers), rng.choice(list(LAYOUTS)))
+    if rng.chance(0.6):
+        scenario.world.schedule(rng.duration_ns(0, 1_500), partial(rng.choice([_common, _edit]), scenario, rng))
 
 
 def _command(scenario: LifecycleScenario, rng: RandomStream) -> None:
@@ -431,7 +476,7 @@ def _is_maintenance_in_effect(scenario: LifecycleScenario, console: SimMachine) 
     return all(machine.config is scenario.desired_config for machine in scenario.world.machines) and all(
         (override := engine.state.maintenance_of(name)) is not None
         and not override.ending
-        and group.is_current
+        and not group.is_reconciling
         and not find_unfrozen_nodes(engine.state, group, console.now)
         for name, group in engine.state.groups.items()
     )
@@ -457,7 +502,7 @@ def _work_by_hand(scenario: LifecycleScenario, rng: RandomStream) -> None:
 
 FAULTS: dict[Callable[[LifecycleScenario, RandomStream], None], float] = {
     _common: 6.0,
-    _edit: 3.0,
+    _edit: 4.0,
     _command: 3.0,
     _autostart: 1.5,
     _rollback: 1.0,
@@ -523,11 +568,7 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
 
 
 def _end_maintenance(scenario: LifecycleScenario) -> bool:
-    """Turn off any maintenance, and remove what prevents its end. Return True if a group is still in it.
-
-    The obstacles are duplicates, and another group that still runs one of its resources after an edit, so that it
-    cannot be probed (safety.md 14, rule 7).
-    """
+    """Turn off any maintenance, and remove what prevents its end. Return True if a group is still in it."""
     found = False
     for machine in scenario.world.machines:
         if machine.engine is None:
@@ -536,12 +577,10 @@ def _end_maintenance(scenario: LifecycleScenario) -> bool:
         overrides = {name: override for name in state.groups if (override := state.maintenance_of(name))}
         if any(not override.ending for override in overrides.values()) or state.is_in_maintenance(machine.name):
             machine.run_command("maintenance-off")
-        for name in overrides:
-            found, group = True, state.groups[name]
+        for group in [state.groups[name] for name in overrides if name in state.groups]:
+            found = True
             if group.phase is GroupPhase.BLOCKED:
-                machine.run_command("group-clear", "", name)
-            if group.phase is GroupPhase.PROBING and (holder := state.find_resource_holder(group)):
-                machine.run_command("group-stop", "", holder.name)
+                machine.run_command("group-clear", "", group.name)
             if group.frozen and find_exit_obstacle(state, group, machine.now)[0] == DUPLICATE:
                 machine.kernel.services -= {
                     scenario.world.shared_services.get(r.name) for r in group.definition.resources
@@ -552,7 +591,7 @@ def _end_maintenance(scenario: LifecycleScenario) -> bool:
 def _settle(scenario: LifecycleScenario) -> bool:
     """Repair all faults but failing checks, run the commands that an operator would, and return `is_serving`.
 
-    An edit takes effect when its group has stopped, and a failed stop must be cleared. Nothing else may need a command.
+    A failed stop must be cleared, and an operator's stop ended. Nothing else may need a command.
     The time limit is suspended while the result of a fence is unknown: if the fencer has restarted, its target starts
     nothing for the device's timeout (safety.md 12, rule 6). It is also suspended until a stray copy has been probed.
     """
@@ -572,13 +611,10 @@ def _settle(scenario: LifecycleScenario) -> bool:
             if scenario.is_serving():
                 return True
         for machine in world.machines:
-            groups = machine.engine.state.groups.values() if machine.engine is not None else ()
-            outdated = machine.config is not scenario.desired_config
+            groups = list(machine.engine.state.groups.values()) if machine.engine is not None else []
             for group in groups:
                 if group.phase is GroupPhase.BLOCKED:
                     machine.run_command("group-clear", "", group.name)
-                elif second % 5 == 4 and (outdated or not group.is_current) and not group.lifecycle.stopped:
-                    machine.run_command("group-stop", "", group.name)
                 elif second % 5 == 3:
                     machine.run_command("group-start", "", group.name)
     return False

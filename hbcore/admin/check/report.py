@@ -7,8 +7,7 @@ from pathlib import Path
 
 from hbcore.admin.check import drbd
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
-from hbcore.admin.check.preflight import get_local_node_name, has_errors, location_sort_key, run_preflight
-from hbcore.admin.check.removed_groups import check_removed_groups
+from hbcore.admin.check.preflight import get_local_node_name, location_sort_key, run_preflight
 from hbcore.api.errors import ControlError
 from hbcore.config.load import CONFIG_FILES
 from hbcore.model.config import Problem, Severity
@@ -37,11 +36,8 @@ def check_path(path: Path, node: str = "") -> list[Problem]:
     checked = run_preflight(config_dir, node or (get_local_node_name() if in_use else None), check_host=is_local)
     problems = list(checked.problems)
     if is_local and checked.draft is not None:
-        # If haresources has errors, a group that seems to have been removed may only be misspelled.
-        haresources_ok = not has_errors(problem for problem in problems if problem.location.file == "haresources")
         problems += validate_ocf_resources(checked.draft, config_dir)
         problems += drbd.find_problems(checked.draft, config_dir, node or get_local_node_name())
-        problems += check_removed_groups(checked.draft) if in_use and haresources_ok else ()
         if checked.draft.alerts:
             from hbcore.alerts.delivery import check_alert_targets  # slow to load
 

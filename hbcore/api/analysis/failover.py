@@ -42,7 +42,7 @@ StepKind = Literal[
 FAILURE_EVENTS = ("resource-failed", "start-failed", "stop-failed", "stop-blocked")
 PLANNED_STOP_CAUSES = ("stopped-by-operator", "pinned", "standby-here", "leaving", "failback")
 # A move for one of these causes is not the group's own failure either.
-INDIRECT_STOP_CAUSES = ("follows-group", "waits-for-group", "keeps-apart", "definition-changed")
+INDIRECT_STOP_CAUSES = ("follows-group", "waits-for-group", "keeps-apart", "group-removed")
 MAX_OBSERVED_STEPS = 8000  # a few for each of 2,000 resources
 MAX_FAILOVERS = 500
 MAX_REACTION_S = 120.0  # a failure or a loss that ended longer ago than this is not the cause of a move

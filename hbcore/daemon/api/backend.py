@@ -37,7 +37,7 @@ from hbcore.messages.coded_text import coded, split_first_sentence
 from hbcore.messages.group_names import name_groups
 from hbcore.messages.time_format import format_duration
 from hbcore.model import events
-from hbcore.model.commands import PREVIEW_ONLY, Command, CommandPlan, CommandVerb, PlanStep
+from hbcore.model.commands import PREVIEW_ONLY, Command, CommandPlan, CommandRefusedError, CommandVerb, PlanStep
 from hbcore.model.effects import LogEvent
 
 if TYPE_CHECKING:
@@ -297,7 +297,10 @@ class DaemonBackend:
         names = state.config.display_names | {group.name: group.display_name for group in proposed.groups}
         if params.moves is None:
             return self._to_api_effects(config_forecast.forecast_local_moves(state, proposed, now_ns), names)
-        return self._to_api_effects(config_forecast.forecast_change(state, proposed, params.moves, now_ns), names)
+        try:
+            return self._to_api_effects(config_forecast.forecast_change(state, proposed, params.moves, now_ns), names)
+        except CommandRefusedError as refusal:
+            raise ControlError(refusal.code, **name_groups(refusal.code, refusal.message_args, names)) from None
 
     # -- Conversion between API and engine types -----------------------------------------------------------------------
 
@@ -381,7 +384,7 @@ class DaemonBackend:
             fields = {
                 "kind": step.kind,
                 "subject": step.subject,
-                "group": stopped_group if step.kind == "stop" else "",
+                "group": step.group or (stopped_group if step.kind == "stop" else ""),
                 "node": step.node or None,
                 "to": step.to or None,
                 "outage_ms": step.outage_ns / 1e6 if step.outage_ns >= 0 else None,

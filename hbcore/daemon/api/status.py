@@ -28,7 +28,7 @@ from hbcore.daemon.monitors.link_state import find_silent_links, find_unrelated_
 from hbcore.daemon.monitors.units import UnitWarning
 from hbcore.daemon.uptime import Uptimes
 from hbcore.drbd.details import ReplicaDetails
-from hbcore.engine import controller
+from hbcore.engine import controller, reconcile
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, FOLLOWER_BLOCKERS, Blocker
 from hbcore.engine.groups.group import CONFLICT_EXPIRY_NS, Group
@@ -39,11 +39,11 @@ from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.operator.planner import locate_group
-from hbcore.engine.policy import delayed_takeover, health, maintenance, replication
+from hbcore.engine.policy import clearance, delayed_takeover, health, maintenance, replication
 from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.policy.protection_gaps import find_protection_gaps, protection_level
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
+from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState, definition_differs
 from hbcore.host.storage.atomic_file import QuarantinedFile
 from hbcore.messages.coded_text import coded, get_argument, join_reasons
 from hbcore.messages.time_format import format_duration, format_time
@@ -356,10 +356,12 @@ def _build_group(
         for member, resource in zip(group.lifecycle.resources, resources, strict=True):
             if (resource["state"], resource["node"]) == ("started", state.node_name):
                 resource["since"] = uptime.resources.get(member.resource.name, resource["since"])
-    # Heartbeats do not list resources. A holder that still runs a disabled one has a group alarm.
-    is_doubtful = holder in state.peers and AlarmFlag.GROUP_WARNING in _peer_flags(state.peers[holder], now_ns)
+    is_doubtful = holder in state.peers and definition_differs(state.peers[holder], group)
+    active_names = {resource.name for resource in definition.resources}
     resources += (
-        _build_disabled_resource(item, "unknown" if is_doubtful else "stopped") for item in definition.disabled
+        _build_disabled_resource(item, "unknown" if is_doubtful else "stopped")
+        for item in definition.disabled
+        if item.name not in active_names
     )
     fields: dict[str, object] = {
         "name": group.name,
@@ -382,7 +384,7 @@ def _build_group(
     }
     if stage := _maintenance_stage(state, group, now_ns):
         code, _, args = _describe_maintenance(state, group, now_ns)
-        reasons = [make_message(code, **args), *_explain_resource_holder(state, group)]
+        reasons = [make_message(code, **args), *_explain_pending_change(state, group, now_ns)]
         fields |= {"maintenance": stage, "reasons": reasons, "failover_blocker": None}
         if group.frozen and stage != "pending":
             fields |= {"state": "maintenance", "node": holder or None}
@@ -598,10 +600,17 @@ def _explain_missing_replica(state: EngineState, group: Group, inputs: StatusInp
     return make_message(f"why-{code}", **group_message_args(state, group, inputs.failures, now_ns, peer))
 
 
-def _explain_resource_holder(state: EngineState, group: Group) -> list[Message]:
-    """Return the message that names another group which keeps this one from being probed here, if there is one."""
-    if group.phase is GroupPhase.PROBING and (holder := state.find_resource_holder(group)):
-        return [make_message("why-resource-held", holder=holder.definition.display_name, node=state.node_name)]
+def _explain_pending_change(state: EngineState, group: Group, now_ns: int) -> list[Message]:
+    """Return the message that says what a change of the group is waiting for, if it waits."""
+    if group.donors:
+        holder = state.groups.get(group.donors[0], group).definition.display_name
+        return [make_message("why-resource-held", holder=holder, node=state.node_name)]
+    if (group.is_removed or not group.is_current) and reconcile.is_frozen(state, group, now_ns):
+        return [make_message("why-change-frozen")]
+    if group.is_removed:
+        return [make_message("why-group-removed")]
+    if not group.is_cleared and (nodes := clearance.list_awaited_nodes(state, group, now_ns)):
+        return [make_message("why-change-awaits-nodes", nodes=abbreviate_names(nodes))]
     return []
 
 
@@ -618,12 +627,9 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
             *stop_errors,
             make_message("stopping-because", reason=coded(f"why-{group.lifecycle.stop_reason[0]}", **args), **args),
         ]
-    if held := _explain_resource_holder(state, group):
-        return held
-    configured = next((g for g in state.config.groups if g.name == group.name), group.definition)
-    deferred = (
-        [make_message("why-change-deferred", **args)] if configured.resources != group.definition.resources else []
-    )
+    pending = _explain_pending_change(state, group, now_ns)
+    if group.donors or group.is_removed:
+        return pending
     displaced = location and state.pinned_node(group.name) not in ("", location) and not state.is_move_pending(group)
     pin = [make_message("why-pinned-elsewhere", **args)] if displaced else []
     if group.is_owner:
@@ -633,7 +639,7 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
         )
         if waits and state.is_enabled(group.name):
             code = controller.find_exclusion_blocker(state, group, now_ns) or code
-        reasons = [*deferred, *([make_message(f"why-{code}", **args)] if code else []), *pin]
+        reasons = [*pending, *([make_message(f"why-{code}", **args)] if code else []), *pin]
         if group.decision == "O7":
             reasons.append(make_message("why-alone-no-ping-target", **args))
         return reasons
@@ -643,7 +649,7 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
     codes = [code] if code and code != Blocker.NOT_LEADER else []  # `_explain_leader_checks` covers that
     if any(_refuses_start(peer, group) for name, peer in state.peers.items() if name != location):
         codes.append("start-failed-peer")
-    return [*(make_message(f"why-{code}", **args) for code in dict.fromkeys(codes)), *pin]
+    return [*(make_message(f"why-{code}", **args) for code in dict.fromkeys(codes)), *pending, *pin]
 
 
 def _explain_leader_checks(group: Group) -> list[Message]:
@@ -930,20 +936,12 @@ def _add_peer_alarms(
         alarm("alarm-link", name, "warning", peer.links[name].heard_ns, node=peer.name, link=name, left=remaining)
 
 
-def _list_disabled_but_running(group: Group) -> str:
-    """Return the names of the resources that were disabled by a reload, which stops nothing, while they ran here."""
-    disabled = {resource.name for resource in group.configured.disabled}
-    return abbreviate_names([e.resource.name for e in group.lifecycle.running if e.resource.name in disabled])
-
-
 def _add_group_alarms(
     state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: Callable[..., None]
 ) -> None:
     name, display_name = group.name, group.definition.display_name
     if events := ", ".join(group.hooks.failed):
         alarm("alarm-hook-failed", name, "warning", group=display_name, events=events, node=state.node_name)
-    if not group.is_current and (running := _list_disabled_but_running(group)):
-        alarm("alarm-disabled-running", name, "warning", group=display_name, resources=running, node=state.node_name)
     if state.maintenance_of(name) is not None:
         code, severity, args = _describe_maintenance(state, group, now_ns)
         alarm(code, name, severity, **args)

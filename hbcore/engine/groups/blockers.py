@@ -44,11 +44,11 @@ class Blocker(StrEnum):
     UNLISTED = "unlisted"  # a node that was removed from the node list may still run the group
     UNPROBED = "unprobed"  # another server has not established that the exclusive group is stopped there
     ACTIVE_ELSEWHERE = "active-elsewhere"  # a node other than the owner has not stopped the exclusive group
-    RESOURCE_MOVED = "resource-moved"  # an edit may have moved a resource to a group that is active on a peer
+    CHANGE_PENDING = "change-pending"  # its new resources may still be running under an older configuration
     FENCING = "being-fenced"  # a fence command for the node may have been sent, and its result is not known yet
     STILL_ANSWERS = "still-answers"  # a node that an operator confirmed off answers for the group's address
     HOST_NOT_INSPECTED = "host-unseen"  # this host has not been inspected for the active definition yet
-    CONFIG_DIFFERS = "config-differs"
+    CONFIG_DIFFERS = "config-differs"  # the node's definition of the group is outdated or disputed
     UNFENCED = "unfenced"  # quorum is forced, and an absent node is neither fenced nor confirmed off
     PEER_LEFT = "peer-left"
     PEER_LOST = "peer-lost"
@@ -70,11 +70,12 @@ SCRIPT_MISSING = "script-missing-here"  # the script may be in the middle of an 
 SECRET_MISSING = "secret-missing-here"  # the daemon remembers the last value for a running group
 
 # An exclusive group may still be running on another node.
-NOT_STOPPED_BLOCKERS = frozenset({Blocker.UNPROBED, Blocker.ACTIVE_ELSEWHERE, Blocker.UNFENCED})
+NOT_STOPPED_BLOCKERS = frozenset({Blocker.UNPROBED, Blocker.ACTIVE_ELSEWHERE, Blocker.UNFENCED, Blocker.CHANGE_PENDING})
 # These prevent a start, but do not stop a running group.
 START_ONLY_BLOCKERS = frozenset(
     {
         Blocker.HOST_NOT_INSPECTED,
+        Blocker.CONFIG_DIFFERS,
         Blocker.MAINTENANCE,
         Blocker.NODE_MAINTENANCE,
         Blocker.DUPLICATE_NAME,

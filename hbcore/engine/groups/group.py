@@ -17,11 +17,12 @@ from hbcore.engine.groups.lifecycle import GroupLifecycle, GroupPhase
 from hbcore.engine.groups.log_buffer import GroupLog, abbreviate_names
 from hbcore.engine.groups.ownership import Ownership, TakeoverClaim
 from hbcore.engine.groups.replicas import Replica
-from hbcore.engine.groups.resource_state import NOT_RUNNING_OUTCOMES, Operation
+from hbcore.engine.groups.resource_state import NOT_RUNNING_OUTCOMES, Operation, ResourceState
 from hbcore.engine.groups.vote import ElectionState
-from hbcore.model.config import RELATIONS, SECOND, GroupDef
+from hbcore.model.config import SECOND, CheckDef, GroupDef, Hook, Resource, SourceLocation
 from hbcore.model.effects import GroupRecord, StoredGroup
 from hbcore.model.events import RUNNING_OUTCOMES, CheckChanged, GroupEnvironment, OperationFinished, OperationOutcome
+from hbcore.model.group_change import has_same_resources, list_resource_ids, must_replace_addresses
 from hbcore.model.heartbeat import GroupRunState, OwnershipState
 
 CONFLICT_EXPIRY_NS = 10 * SECOND  # a conflict ends when the foreign host has not been seen for this long
@@ -48,9 +49,9 @@ class AcceptedRestart(Struct):
 class Group:
     """All state of one resource group on this node. It is changed by `hbcore.engine.controller`."""
 
-    definition: GroupDef  # the active definition, which may lag behind `configured`
+    definition: GroupDef  # `configured`, but with the old resources until the obsolete ones have stopped
     deadtime_ns: int
-    configured: GroupDef  # the definition in this node's configuration
+    configured: GroupDef  # the definition in the committed configuration, or the last one if the group is removed
     wire_id: int  # identifies the group in heartbeats: the CRC-32 of its name
     digest: int  # digest of `configured`
     log: GroupLog
@@ -60,14 +61,13 @@ class Group:
     failback: FailbackLimiter = field(default_factory=FailbackLimiter)
     checks: GroupChecks = field(default_factory=GroupChecks)
     replicas: tuple[Replica, ...] = ()  # one for each DRBD resource of `definition`
-    hooks: GroupHooks = field(default_factory=GroupHooks)  # always those of `configured`
+    hooks: GroupHooks = field(default_factory=GroupHooks)
     claim: TakeoverClaim = field(default_factory=TakeoverClaim)
     election: ElectionState = field(default_factory=ElectionState)  # used only where a majority decides ownership
     conflict: AddressConflict = field(default_factory=AddressConflict)
     environment: GroupEnvironment = field(
         default_factory=lambda: GroupEnvironment("", problem=Blocker.HOST_NOT_INSPECTED)
     )
-    last_shared: GroupDef | None = None  # the last definition that both nodes had in common
     restart: AcceptedRestart | None = None
     cleared_version: int = 0  # version of the last `hbctl group cleanup` that was applied
     decision: str = ""  # the last matching row of the two-node decision table, or the state of the vote
@@ -80,74 +80,131 @@ class Group:
     stray_address: bool = False  # one of its addresses was seen on this host while the group was stopped here
     slow_stop_ns: int = 0  # duration of the last stop if it exceeded the stop allowance, otherwise 0
     idle_until_ns: int = 0  # until then only new input can change a decision (hbcore/engine/idle_groups.py)
-    # Majority mode: names of the resources whose location is known for every server (hbcore.engine.policy.majority).
-    located_resources: tuple[str, ...] = ()
+    # Majority mode: it is known on which servers the resources may be running (hbcore.engine.policy.majority).
+    is_located: bool = False
     maintenance_version: int = 0  # while frozen, the version of the maintenance override that has been applied
     maintenance_seq: int = 0  # the state write that records the latest change of `frozen`
     written_record: GroupRecord | None = None  # the last `WriteRecord`, unless that erased the record
     sharing_groups: tuple[str, ...] = ()  # the other groups that are configured with one of its services
+    # Changes of the configuration (hbcore.engine.reconcile and hbcore.engine.policy.clearance).
+    configured_ns: int = 0  # when the configuration was last loaded
+    is_removed: bool = False  # the configuration no longer has the group
+    donors: tuple[str, ...] = ()  # the local groups that must stop resources before this one's new ones are probed
+    resource_ids: tuple[int, ...] = ()  # `list_resource_ids` of `configured`
+    cleared_ids: tuple[int, ...] = ()  # those of them that no node can be running under an older configuration
+    needs_all_servers: bool = False  # the others are or were exclusive, so a silent server keeps them from starting
+    definition_seq: int = 0  # the pending state write that stores the vote of a group that has become exclusive
+    superseded_by: int = 0  # the number of the newest known version, if that changes the group
 
     @classmethod
     def from_definition(cls, definition: GroupDef, deadtime_ns: int) -> Group:
-        """Create a group whose resources have not been probed yet."""
-        log, wire_id = GroupLog(definition.name), zlib.crc32(definition.name.encode())
+        """Create a group whose resources are cleared, and have not been probed yet."""
+        log = GroupLog(definition.name)
         group = cls(
             definition,
             deadtime_ns,
             definition,
-            wire_id,
+            zlib.crc32(definition.name.encode()),
             definition.digest(),
             log,
-            GroupLifecycle(log),
+            GroupLifecycle(log, resources=[ResourceState(resource) for resource in definition.resources]),
             AddressProbe((), deadtime_ns),
         )
-        group.use_definition(definition)
+        group.configure(definition, 0)
+        group.clear_resources()
         return group
 
-    def use_definition(self, definition: GroupDef) -> None:
-        """Make `definition` the active one. Unchanged resources keep their state.
+    # -- Definitions ---------------------------------------------------------------------------------------------------
 
-        The host environment was inspected for the previous definition, so starts are blocked until it is inspected
-        again. This ensures that the addresses known to pulse and to the nftables guard always match what is running.
+    def configure(self, definition: GroupDef, now_ns: int) -> None:
+        """Note a committed definition, and apply all of it that needs no operation."""
+        self.configured = strip_check_locations(definition)
+        self.digest = definition.digest()
+        self.configured_ns = now_ns
+        self.is_removed = False
+        self.resource_ids = list_resource_ids(definition)
+        cleared_ids = set(self.cleared_ids)
+        self.cleared_ids = tuple(number for number in self.resource_ids if number in cleared_ids)
+        self.is_located = self.is_located and self.is_cleared
+        self.hooks.use_definitions(definition.hooks)
+        if has_same_resources(self.definition, definition):
+            self._use_definition(self.configured, now_ns)
+        else:
+            self._use_definition(_keep_resources(self.definition, self.configured), now_ns)
+
+    def mark_removed(self, servers: tuple[str, ...], now_ns: int) -> None:
+        """Note that the configuration no longer has the group, and drop its references to other groups and nodes."""
+        self.configured = replace(self.definition, prefer=servers, together=(), apart=(), after=(), checks=())
+        self._use_definition(self.configured, now_ns)
+        self.is_removed = True
+        self.sharing_groups = self.donors = ()
+        self.resource_ids = self.cleared_ids = ()
+
+    def switch_definition(self, now_ns: int, *, keeps_lease: bool) -> None:
+        """Use the configured resources. With `keeps_lease`, the group stays non-exclusive for now."""
+        definition = self.configured
+        if keeps_lease:
+            definition = replace(definition, exclusive=False, guard=self.definition.guard)
+        if not keeps_lease and must_replace_addresses(self.definition, definition) and self.lifecycle.opened_ns:
+            self.lifecycle.opened_ns = now_ns  # a new lease, with new gates and without a grace period
+        self._use_definition(definition, now_ns)
+
+    def _use_definition(self, definition: GroupDef, now_ns: int) -> None:
+        """Make `definition` the active one. Unchanged resources, checks and replicas keep their state.
+
+        Other resources start only after the host has been inspected for them. This ensures that the addresses known to
+        pulse and to the nftables guard always match what is running.
         """
+        if not has_same_resources(self.definition, definition):
+            self.environment = replace(self.environment, problem=Blocker.HOST_NOT_INSPECTED)
         self.definition = definition
         self.lifecycle.exclusive = definition.exclusive
-        self.lifecycle.use_resources(definition.resources)
+        self.lifecycle.use_resources(definition.resources, now_ns)
         self.checks.use_definitions(definition.checks)
+        self.checks.start_timer(now_ns)
         known = {replica.name: replica for replica in self.replicas}
         self.replicas = tuple(known.get(name) or Replica(name) for name in definition.drbd_resources)
-        self.address_probe = AddressProbe(tuple(address.ip for address in definition.addresses), self.deadtime_ns)
-        self.environment = replace(self.environment, problem=Blocker.HOST_NOT_INSPECTED)
+        ips = tuple(address.ip for address in definition.addresses)
+        if ips != self.address_probe.ips:
+            self.address_probe = AddressProbe(ips, self.deadtime_ns)
+
+    def clear_resources(self) -> None:
+        self.cleared_ids = self.resource_ids
+
+    @property
+    def is_cleared(self) -> bool:
+        return self.cleared_ids == self.resource_ids
+
+    @property
+    def uncleared_resources(self) -> list[Resource]:
+        pairs = zip(self.configured.resources, self.resource_ids, strict=False)
+        return [resource for resource, number in pairs if number not in self.cleared_ids]
 
     @property
     def definitions(self) -> tuple[GroupDef, ...]:
-        """All definitions under which the group may run on this node, the active one first."""
-        return tuple(
-            definition for definition in (self.definition, self.configured, self.last_shared) if definition is not None
-        )
+        """The definitions under which the group may run on this node, the active one first."""
+        return self.definition, self.configured
 
-    def is_located(self, definition: GroupDef) -> bool:
-        """True if, for every resource of `definition`, it is known on which nodes it may be running.
+    @property
+    def is_current(self) -> bool:
+        """True if the active definition is the configured one."""
+        return self.definition is self.configured or self.definition == self.configured
 
-        Only majority mode tracks this, in `located_resources`.
-        """
-        return all(resource.name in self.located_resources for resource in definition.resources)
+    @property
+    def is_applied(self) -> bool:
+        """True if no older definition, of this group or another, can affect its resources on this node."""
+        return self.is_current and not (self.is_removed or self.donors or self.definition_seq)
+
+    @property
+    def is_reconciling(self) -> bool:
+        """True until nothing remains of a change but ordinary probes and starts."""
+        return not self.is_applied or not self.is_cleared or self.lifecycle.has_deferred
 
     # -- Properties ----------------------------------------------------------------------------------------------------
 
     @property
     def name(self) -> str:
         return self.definition.name
-
-    @property
-    def is_current(self) -> bool:
-        """True if the definition in use is the one in this node's configuration, so that no edit is pending."""
-        return self.definition is self.configured or self.definition == self.configured
-
-    @property
-    def resource_keys(self) -> frozenset[str]:
-        """The keys of the resources in the active and in the configured definition."""
-        return self.definition.resource_keys | self.configured.resource_keys
 
     @property
     def phase(self) -> GroupPhase:
@@ -206,7 +263,6 @@ class Group:
 
     def to_stored(self) -> StoredGroup:
         """Return the state that must survive a restart of the daemon. Only exclusive groups store their vote."""
-        active_definition = None if self.is_current else self.definition
         ownership, failback = self.ownership, self.failback
         return StoredGroup(
             self.name,
@@ -215,12 +271,12 @@ class Group:
             self.lifecycle.failed,
             failback.history_s,
             failback.manual,
-            self.last_shared,
-            active_definition,
+            self.cleared_ids,
+            self.superseded_by,
             (self.election.vote or self.election.unlisted_node) if self.exclusive else "",
             self.election.incarnation if self.exclusive else 0,
             self.lifecycle.failed_earlier,
-            self.located_resources,
+            self.is_located,
             hook_state=self.hooks.stored_state,
             failed_hooks=self.hooks.failed,
             frozen=self.frozen,
@@ -238,28 +294,32 @@ class Group:
         self.written_record = current
         return record
 
-    def restore(self, stored: StoredGroup, record: GroupRecord | None, *, resumed: bool) -> None:
+    def restore(
+        self, stored: StoredGroup, record: GroupRecord | None, hooks: tuple[Hook, ...], *, resumed: bool
+    ) -> None:
         """Restore the state saved by `to_stored`. Restored ownership is unconfirmed.
 
         Args:
             stored: The saved state.
-            record: What earlier daemons have left running since the machine booted, if anything.
+            record: What earlier daemons have left running since the machine booted, if anything. The group must have
+                been created from its definition.
+            hooks: The configured hooks.
             resumed: This daemon directly replaces one that just exited.
         """
         self.ownership = Ownership(stored.epoch, stored.assigned)
         self.failback = FailbackLimiter(stored.failbacks, stored.manual_failback)
-        self.last_shared = stored.last_shared and self.adapt_definition(stored.last_shared, self.configured)
+        self.superseded_by = stored.superseded_by
+        if stored.cleared_ids is not None:
+            self.cleared_ids = stored.cleared_ids
         if self.exclusive:
             self.election.vote, self.election.incarnation = stored.vote, stored.vote_incarnation
         self.lifecycle.failed_before_restart = stored.failed_before_restart if resumed else stored.failed
         self.lifecycle.failed_earlier = stored.failed_earlier or (stored.failed and not resumed)
-        if self.configured.hooks:
-            self.hooks.restore(stored, self.configured.hooks, self.log, resumed=resumed)
-        # Running resources must be monitored and stopped with the definition that started them.
-        if (resumed or stored.frozen) and stored.active_definition is not None:
-            self.use_definition(self.adapt_definition(stored.active_definition, self.configured))
+        if hooks:
+            self.hooks.restore(stored, hooks, self.log, resumed=resumed)
         if record is not None:
-            self._restore_record(record)
+            self.written_record = record
+            self.lifecycle.restore_records(record.resources)
         for replica in self.replicas:
             replica.unverified = replica.name in stored.unverified_replicas
         if stored.frozen:
@@ -268,38 +328,7 @@ class Group:
             self.lifecycle.failed = stored.failed
             for replica in self.replicas:  # the peer may have failed just before this daemon started
                 replica.peer_protected = stored.peer_protected
-            names = {resource.name for resource in (*self.definition.resources, *self.configured.resources)}
-            self.located_resources = tuple(name for name in stored.located_resources if name in names)
-
-    def _restore_record(self, record: GroupRecord) -> None:
-        """Restore the resources' records, and the definition that started them if the active one lacks any of them."""
-        self.written_record = record
-        identities = {resource.name: resource.identity for resource in record.definition.resources}
-        unmatched = list(self.definition.resources)
-        renamed = []  # a name can depend on the resource's position
-        for entry in record.resources:
-            match = next((resource for resource in unmatched if resource.identity == identities[entry.name]), None)
-            if match is None:
-                self.use_definition(self.adapt_definition(record.definition, self.configured))
-                self.lifecycle.restore_records(record.resources)
-                return
-            unmatched.remove(match)
-            renamed.append(replace(entry, name=match.name))
-        self.lifecycle.restore_records(renamed)
-
-    @staticmethod
-    def adapt_definition(stored: GroupDef, configured: GroupDef) -> GroupDef:
-        """Return a stored definition without the nodes and constraints that the configuration no longer has.
-
-        If the set of nodes has changed, the configured preference order replaces the stored one. The group's health
-        checks and `all_fail` are always the configured ones, because stopping a resource does not depend on them.
-        """
-        prefer = stored.prefer if set(stored.prefer) == set(configured.prefer) else configured.prefer
-        constraints = {
-            kind: tuple(name for name in getattr(stored, kind) if name in getattr(configured, kind))
-            for kind in RELATIONS
-        }
-        return replace(stored, prefer=prefer, checks=configured.checks, all_fail=configured.all_fail, **constraints)
+            self.is_located = stored.is_located
 
     # -- Events --------------------------------------------------------------------------------------------------------
 
@@ -364,3 +393,20 @@ class Group:
         if not self.definition.is_director:
             return "vip-conflict", {"ip": abbreviate_names(ips)}
         return "vip-conflict-director", {"ip": abbreviate_names(ips), "address": next(iter(ips), "")}
+
+
+def _keep_resources(active: GroupDef, configured: GroupDef) -> GroupDef:
+    """Return `configured` with the resources and the protection of `active`. Those in both get their new settings."""
+    successors = {resource.identity: resource for resource in configured.resources}
+    resources = (replace(successors.get(old.identity, old), name=old.name) for old in active.resources)
+    return replace(configured, resources=tuple(resources), exclusive=active.exclusive, guard=active.guard)
+
+
+def strip_check_locations(definition: GroupDef) -> GroupDef:
+    """Return the definition without the line numbers of its checks, so that moving one does not discard its result."""
+
+    def strip(check: CheckDef) -> CheckDef:
+        return replace(check, location=SourceLocation(""))
+
+    resources = (replace(item, check=strip(item.check)) if item.check else item for item in definition.resources)
+    return replace(definition, checks=tuple(map(strip, definition.checks)), resources=tuple(resources))

@@ -19,7 +19,7 @@ from hbcore.model.events import OperationFinished, OperationOutcome
 MAX_WAITING_EVENTS = 4  # the oldest is dropped, so the hooks always end with the current state
 
 # The values of `GroupHooks.state` other than a `HookEvent`.
-UNTRACKED = ""  # the group has no hooks, or a reload has just added them: its current state is no transition
+UNTRACKED = ""  # the group has no hooks, or an edit has just added them: its current state is no transition
 COLD_START = "cold-start"  # hbcored has just started: finding the group running is no transition
 CHANGING = "changing"  # whichever state comes next is a transition
 INTERRUPTED = "interrupted"  # only stored: some hooks have not finished
@@ -65,6 +65,19 @@ class GroupHooks(Struct):
         if self.state == INTERRUPTED:
             self.state = CHANGING
             log.add("hooks-interrupted", "warning", "failure")
+
+    def expect_first_state(self) -> None:
+        """Treat the first state of a new group as after a start of hbcored."""
+        self.state = COLD_START
+
+    def use_definitions(self, hooks: Sequence[Hook]) -> None:
+        """Forget the events that no longer have a hook. The commands of an event in progress still run."""
+        events = {hook.event for hook in hooks}
+        self.failed = tuple(event for event in self.failed if event in events)
+        self.waiting = [event for event in self.waiting if event in events]
+        if not hooks:
+            self.state = UNTRACKED
+            del self.remaining[1 if self.op else 0 :]
 
     def follow(self, lifecycle: GroupLifecycle, hooks: Sequence[Hook], *, fault: bool | None, leaving: bool) -> None:
         """Queue the hooks for the group's current phase, if that is a transition.

@@ -7,7 +7,7 @@ decided in `hbcore.engine.controller`. A stop that keeps failing blocks the grou
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from enum import StrEnum
 from itertools import dropwhile, takewhile
@@ -67,7 +67,7 @@ class GroupPhase(StrEnum):
     CLAIMING = "claiming"  # trying to acquire ownership
     STARTING = "starting"
     RUNNING = "running"
-    RECOVERING = "recovering"  # restarting a resource and all after it, after a failure or on request
+    RECOVERING = "recovering"  # restarting a resource and all after it, after a failure, an edit or a request
     SUSPENDED = "suspended"  # the lease expired: addresses are removed until ownership is confirmed or deadtime ends
     STOPPING = "stopping"
     BLOCKED = "blocked"  # a resource could not be stopped
@@ -131,14 +131,31 @@ class GroupLifecycle:
     stray_since_ns: int = 0  # when they were found
     seeks_stray_copies: bool = False  # whatever the current probe finds is stopped, not adopted
 
-    def use_resources(self, resources: Iterable[Resource]) -> None:
-        """Replace the resource list. Unchanged resources keep their state."""
-        previous = {(entry.resource.name, entry.resource.identity): entry for entry in self.resources}
-        self.resources = []
+    def use_resources(self, resources: Iterable[Resource], now_ns: int) -> None:
+        """Replace the resource list, none of whose dropped members may be running. The others keep their state.
+
+        The new resources are deferred, and so are the stopped ones after them.
+        """
+        previous, self.resources = self.resources, []
+        follows_new = False
         for resource in resources:
-            entry = previous.get((resource.name, resource.identity)) or ResourceState(resource)
-            entry.resource = resource
+            entry = next((entry for entry in previous if entry.resource.identity == resource.identity), None)
+            if entry is None:
+                entry = ResourceState(resource)
+                entry.postpone_probe(now_ns)
+                follows_new = True
+            else:
+                previous.remove(entry)
+                has_new_action = entry.resource.policy.on_fail is not resource.policy.on_fail
+                entry.redefine(resource, now_ns)
+                entry.is_deferred |= follows_new and not entry.may_run
+                if has_new_action:
+                    self._count_check_failure(now_ns, entry)
+            entry.is_obsolete = False
             self.resources.append(entry)
+        if any(entry.failures for entry in previous):  # as in Pacemaker, new parameters get a new chance
+            self.failed = self.failed_earlier = False
+            self.failure_streak = 0
 
     def restore_records(self, records: Iterable[ResourceRecord]) -> None:
         """Take over the records of an earlier daemon. Each must name one of the resources."""
@@ -151,11 +168,77 @@ class GroupLifecycle:
             entry.is_settling = record.is_settling
 
     def skip_probe(self) -> None:
-        """Mark all resources as stopped without probing them. Only for a witness, which never runs any."""
+        """Mark all resources as stopped, and never probe them. Only for a witness, or a stopped and removed group."""
         for entry in self.resources:
             entry.state = ResourcePhase.STOPPED
             entry.record = None
+            entry.op = 0
             entry.next_monitor_ns = NEVER
+
+    # -- Changes of the configuration (hbcore.engine.reconcile) --------------------------------------------------------
+
+    @property
+    def has_obsolete(self) -> bool:
+        return any(entry.is_obsolete for entry in self.resources)
+
+    @property
+    def has_deferred(self) -> bool:
+        return any(entry.is_deferred for entry in self.resources)
+
+    @property
+    def has_unprobed(self) -> bool:
+        return any(entry.is_unprobed for entry in self.resources)
+
+    @property
+    def _startable(self) -> list[ResourceState]:
+        """The resources that neither are deferred nor depend on a deferred one."""
+        if not self.has_deferred:
+            return self.resources
+        reachable = takewhile(lambda entry: not (entry.is_deferred and entry.resource.is_service), self.resources)
+        return [entry for entry in reachable if not entry.is_deferred]
+
+    def mark_obsolete(self, resources: Collection[Resource], now_ns: int) -> None:
+        """Have these resources stopped, without stopping the group. Nothing starts until `use_resources`."""
+        for entry in self.resources:
+            if entry.resource in resources:
+                entry.is_obsolete = True
+                if entry.state is ResourcePhase.STOPPED and entry.record is not None:  # see `_require_stops`
+                    entry.set_state(ResourcePhase.FAILED, now_ns)
+        if resources and self.phase in (GroupPhase.STARTING, GroupPhase.RUNNING):
+            self.begin_recovery(now_ns)
+
+    def postpone_probes(self, now_ns: int) -> None:
+        """Defer the resources that await their first probe, which could find another group's instance."""
+        for entry in self.resources:
+            if entry.state is ResourcePhase.UNKNOWN and entry.record is None:
+                entry.postpone_probe(now_ns)
+
+    def defer_stopped_resources(self) -> None:
+        for entry in self._stopped_resources:
+            entry.is_deferred = True
+
+    def probe_deferred(self, now_ns: int) -> None:
+        """End the deferral in a group that this node does not run, and probe the new resources."""
+        for entry in self.resources:
+            if entry.is_unprobed:
+                entry.set_state(ResourcePhase.UNKNOWN, now_ns)
+                entry.op = 0
+            entry.is_deferred = entry.is_unprobed = False
+        if self.phase is GroupPhase.IDLE and not self.fully_probed:
+            self.enter_phase(GroupPhase.PROBING, now_ns)
+
+    def start_deferred(self, now_ns: int) -> None:
+        """End the deferral in a group that this node owns. A running group adopts or starts those resources."""
+        for entry in self.resources:
+            entry.is_deferred = False
+        if self.phase is GroupPhase.RUNNING:
+            self._prepare_start(now_ns)
+            self.enter_phase(GroupPhase.STARTING, now_ns)
+
+    def _next_deferred_probes(self, now_ns: int, next_op: int) -> list[RunOperation]:
+        """Probe the new resources of an active group. They run as monitors, so that they delay no stop."""
+        due = [entry for entry in self.resources if entry.is_unprobed and not entry.op and now_ns >= entry.retry_ns]
+        return self._probe(due, Operation.MONITOR, now_ns, next_op)
 
     # -- Properties ----------------------------------------------------------------------------------------------------
 
@@ -181,8 +264,9 @@ class GroupLifecycle:
 
     @property
     def fully_running(self) -> bool:
-        """True if every resource is known to run, so that starting the group would start nothing."""
-        return all(entry.is_started for entry in self.resources)
+        """True if all but the deferred resources are known to run, so that starting the group would start nothing."""
+        startable = self._startable
+        return bool(startable) and all(entry.is_started for entry in startable)
 
     @property
     def records(self) -> tuple[ResourceRecord, ...]:
@@ -199,6 +283,11 @@ class GroupLifecycle:
     def has_instance(self) -> bool:
         """True if a resource is running, or has failed and has not been stopped yet."""
         return any(entry.state in (ResourcePhase.STARTED, ResourcePhase.FAILED) for entry in self.resources)
+
+    @property
+    def is_managed(self) -> bool:
+        """True if a resource that the cluster has started or adopted may be running."""
+        return any(entry.record not in (None, RecordStage.SUSPECTED, RecordStage.FOUND) for entry in self.resources)
 
     @property
     def is_stray(self) -> bool:
@@ -223,7 +312,11 @@ class GroupLifecycle:
     @property
     def is_serving(self) -> bool:
         """True if the group is running, and the status of each monitored resource has confirmed its start."""
-        return self.phase is GroupPhase.RUNNING and not any(entry.is_settling for entry in self.resources)
+        return self.phase is GroupPhase.RUNNING and not self._is_incomplete
+
+    @property
+    def _is_incomplete(self) -> bool:
+        return any(entry.is_settling or entry.is_deferred for entry in self.resources)
 
     @property
     def needs_recovery(self) -> bool:
@@ -235,9 +328,9 @@ class GroupLifecycle:
         """The group's state as reported in heartbeats and by the control API."""
         if self.phase is GroupPhase.MAINTENANCE:
             return self._observed_state
-        if self.is_precautionary_stop:
+        if self.is_precautionary_stop or (self.phase is GroupPhase.IDLE and self.has_unprobed):
             return GroupRunState.UNKNOWN
-        if self.phase in ACTIVE_PHASES and any(entry.is_settling for entry in self.resources):
+        if self.phase in ACTIVE_PHASES and self._is_incomplete:
             return GroupRunState.STARTING
         if self.needs_recovery or (self.phase is GroupPhase.FOUND and len(self.running) < len(self.resources)):
             return GroupRunState.STARTING
@@ -308,17 +401,20 @@ class GroupLifecycle:
         Running resources are adopted, unless they follow a service that is not running. Those that are only presumed to
         be running are started too; starting a running service has no effect (LSB 5.0, "Init Script Actions").
         """
+        self._prepare_start(now_ns)
+        self.opened_ns = now_ns
+        self.expired_ns = self.failed_since_ns = 0
+        self.removing_addresses = self.has_started = self.found_complete = False
+        self.restart_from = ""
+        self.enter_phase(GroupPhase.STARTING, now_ns)
+
+    def _prepare_start(self, now_ns: int) -> None:
         for entry in self.running:
             if entry.presumed_running:
                 self.log.add("status-unconfirmed", "warning", resource=entry.resource.name)
             else:
                 entry.record = RecordStage.STARTED
         self._schedule_rechecks(now_ns)
-        self.opened_ns = now_ns
-        self.expired_ns = self.failed_since_ns = 0
-        self.removing_addresses = self.has_started = self.found_complete = False
-        self.restart_from = ""
-        self.enter_phase(GroupPhase.STARTING, now_ns)
 
     def _schedule_rechecks(self, now_ns: int) -> None:
         """Probe each stopped service of an exclusive group once more, if a predecessor must start first.
@@ -326,7 +422,7 @@ class GroupLifecycle:
         The last probe may be a minute old. If a database has been started since, its disk must not be mounted over it.
         A service whose last probe did not say "stopped" is probed too, because a failed probe requires a stop.
         """
-        missing = [entry for entry in self.resources if entry.resource.is_service and not entry.is_started]
+        missing = [entry for entry in self._startable if entry.resource.is_service and not entry.is_started]
         for position, entry in enumerate(missing):
             entry.next_monitor_ns = 0
             can_be_probed = entry.resource.policy.has_status and not entry.is_used_by_other_group
@@ -395,6 +491,8 @@ class GroupLifecycle:
     def forget_states(self) -> None:
         """Discard all results, including those of monitors in progress, so that the resources are probed again."""
         for entry in self.resources:
+            if entry.is_unprobed:
+                continue
             entry.state = ResourcePhase.UNKNOWN
             entry.retry_ns = entry.next_monitor_ns = 0
             entry.finding = None
@@ -499,7 +597,7 @@ class GroupLifecycle:
             next_op: The first unused operation ID. The operations are numbered consecutively from it.
             may_start: If False, no resource is started.
             not_after_ns: The deadline after which the returned start operations must not begin.
-            may_probe: If False, the initial probe is postponed.
+            may_probe: If False, the new resources of an active group are not probed yet.
         """
         failed_stops = [
             entry
@@ -508,13 +606,17 @@ class GroupLifecycle:
         ]
         if failed_stops:
             return self._query_statuses(failed_stops, Operation.VERIFY_STOP, next_op)
-        if self.phase is GroupPhase.PROBING and may_probe:
+        if self.phase is GroupPhase.PROBING:
             unknown = (entry for entry in self.resources if entry.state is ResourcePhase.UNKNOWN)
             due = [entry for entry in unknown if not entry.op and now_ns >= entry.retry_ns]
             return self._probe(due, Operation.PROBE, now_ns, next_op) or self._next_standby_probes(now_ns, next_op)
         if self.phase is GroupPhase.MAINTENANCE:
             due = [entry for entry in self.resources if not entry.op and now_ns >= entry.next_monitor_ns]
-            return self._probe(due, Operation.MONITOR, now_ns, next_op)
+            return self._probe([entry for entry in due if not entry.is_unprobed], Operation.MONITOR, now_ns, next_op)
+        if self.phase in ACTIVE_PHASES and self.has_obsolete:
+            return self._next_obsolete_stop(now_ns, next_op)
+        if self.phase in ACTIVE_PHASES and may_probe and (probes := self._next_deferred_probes(now_ns, next_op)):
+            return probes
         if self.phase is GroupPhase.STARTING:
             return self._next_start(now_ns, next_op, not_after_ns) if may_start or self.fully_running else []
         if self.phase is GroupPhase.RUNNING:
@@ -557,7 +659,7 @@ class GroupLifecycle:
 
         Before a service starts, it is stopped if it has failed, and so is everything that runs after it.
         """
-        due = _next_batch(self.resources, lambda entry: entry.is_started)
+        due = _next_batch(self._startable, lambda entry: entry.is_started)
         if not due:
             self._finish_start(now_ns)
             return []
@@ -579,8 +681,9 @@ class GroupLifecycle:
         self.enter_phase(GroupPhase.RUNNING, now_ns)
         self.failed = self.failed_earlier = self.failed_before_restart = False
         self.has_started = True
-        self.log.add("group-started", kind="start")
-        for entry in self.resources:
+        if not self.has_deferred:
+            self.log.add("group-started", kind="start")
+        for entry in self.running:
             if entry.is_settling:
                 entry.schedule_monitor(now_ns, 0)
             else:
@@ -625,6 +728,11 @@ class GroupLifecycle:
             return [self._run(entry, Operation.BEFORE_STOP, timeout_ns, next_op)]
         return [self._stop(entry, now_ns, next_op)]
 
+    def _next_obsolete_stop(self, now_ns: int, next_op: int) -> list[RunOperation]:
+        if self.busy:
+            return []
+        return self._stop_next_batch([entry for entry in self.resources if entry.is_obsolete], now_ns, next_op)
+
     def _needs_status_before_stop(self, entry: ResourceState) -> bool:
         """True if the service of a script may have died since its last monitor; see `_may_restart_unstopped`."""
         resource = entry.resource
@@ -652,7 +760,10 @@ class GroupLifecycle:
     def _next_stop(self, now_ns: int, next_op: int) -> list[RunOperation]:
         if self.busy or not (self.phase is GroupPhase.STOPPING or self.is_precautionary_stop):
             return []
-        batch = _next_batch(reversed(self.resources), lambda entry: entry.state is ResourcePhase.STOPPED)
+        return self._stop_next_batch(self.resources, now_ns, next_op)
+
+    def _stop_next_batch(self, entries: list[ResourceState], now_ns: int, next_op: int) -> list[RunOperation]:
+        batch = _next_batch(reversed(entries), lambda entry: entry.state is ResourcePhase.STOPPED)
         due = [entry for entry in batch if now_ns >= entry.retry_ns]
         return [self._stop(entry, now_ns, next_op + offset) for offset, entry in enumerate(due)]
 
@@ -709,9 +820,15 @@ class GroupLifecycle:
         elif entry.state is ResourcePhase.FAILED:
             entry.failures += 1
             self._warn("probe-failed", entry)
+        if entry.is_unprobed and entry.state is ResourcePhase.UNKNOWN:
+            entry.state = ResourcePhase.STOPPED  # until the probe is repeated
+        else:
+            entry.is_unprobed = False
 
     def _monitor_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
-        if self.phase is GroupPhase.MAINTENANCE:
+        if entry.is_unprobed and self.phase not in ACTIVE_PHASES:  # it is probed again after the stop
+            return
+        if self.phase is GroupPhase.MAINTENANCE or entry.is_unprobed:
             self._probe_done(now_ns, entry, event)
             return
         outcome = entry.interpret(now_ns, event.outcome)
@@ -832,7 +949,7 @@ class GroupLifecycle:
 
     def _may_restart_unstopped(self, entry: ResourceState) -> bool:
         """True for the recovery of a service that had died. Many init scripts then fail to stop it."""
-        return entry.is_dead and self.phase is GroupPhase.RECOVERING
+        return entry.is_dead and self.phase is GroupPhase.RECOVERING and not entry.is_obsolete
 
     def _stop_verified(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
         """Decide by the status whether a failed stop is tolerated."""
@@ -880,7 +997,7 @@ class GroupLifecycle:
     def _block(self, entry: ResourceState, now_ns: int) -> None:
         if self.phase is GroupPhase.BLOCKED:
             return
-        if self.phase is GroupPhase.RECOVERING:  # applies if an attempt that is still running succeeds
+        if self.phase in ACTIVE_PHASES:  # applies if an attempt that is still running succeeds
             self.after_stop, self.stop_reason = AfterStop.RELEASE, ("stop-fails", ())
             self.failed |= entry.has_run
             self._require_stops(now_ns)

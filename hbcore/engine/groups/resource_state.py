@@ -79,6 +79,9 @@ class ResourceState(Struct):
     is_stop_confirmed: bool = False  # an operator has confirmed that it is stopped, and the probe is pending
     is_used_by_other_group: bool = False  # another group that is active on this node contains the same service
     is_settling: bool = False  # its start has succeeded, and its status has not shown that yet
+    is_obsolete: bool = False  # a change of the configuration requires its stop
+    is_deferred: bool = False  # it is new, or follows a new resource, and must not start yet
+    is_unprobed: bool = False  # it is deferred, and counts as stopped only because this group has not started it
     finding: MonitorFinding | None = None
     has_timed_out: bool = False  # the last status action had no result, and is repeated once
     verified_ns: int = 0  # when the status last said "running"
@@ -104,6 +107,26 @@ class ResourceState(Struct):
         self.is_settling = self.has_timed_out = self.is_stop_confirmed = False
         self.next_monitor_ns = 0
 
+    def redefine(self, resource: Resource, now_ns: int) -> None:
+        """Apply a new name, policy, check or secret file."""
+        previous, self.resource = self.resource, resource
+        if (previous.name, previous.check) != (resource.name, resource.check):
+            self.check_passing = None
+            self.check_output = ""
+        if previous.policy == resource.policy or self.state is not ResourcePhase.STARTED:
+            return
+        self.schedule_monitor(now_ns, 0)
+        if not resource.is_monitored:
+            self.finding = None
+            self.is_settling = False
+            if self.operation is Operation.MONITOR:
+                self.op = 0
+
+    def postpone_probe(self, now_ns: int) -> None:
+        self.mark_stopped(now_ns)
+        self.op = self.retry_ns = 0
+        self.is_deferred = self.is_unprobed = True
+
     def mark_stopped(self, now_ns: int) -> None:
         """Enter STOPPED and erase the record."""
         self.set_state(ResourcePhase.STOPPED, now_ns)
@@ -121,6 +144,11 @@ class ResourceState(Struct):
         return self.state is ResourcePhase.STARTED and not self.presumed_running
 
     @property
+    def may_run(self) -> bool:
+        """True if the resource has a record, or an operation in progress that may give it one."""
+        return self.record is not None or (self.op > 0 and self.operation is not Operation.MONITOR)
+
+    @property
     def has_run(self) -> bool:
         """True if the resource was started or seen running on this node, and has not been stopped since."""
         if self.record is RecordStage.FOUND:
@@ -132,7 +160,7 @@ class ResourceState(Struct):
         """True if the resource is stopped, or awaits a stop only because its probe has failed."""
         if self.state is ResourcePhase.FAILED:
             return self.record is RecordStage.SUSPECTED
-        return self.state is ResourcePhase.STOPPED
+        return self.state is ResourcePhase.STOPPED and not self.is_unprobed
 
     @property
     def is_shared(self) -> bool:
@@ -191,6 +219,9 @@ class ResourceState(Struct):
         A probe that hangs then remains UNKNOWN, because no stop may settle the question.
         """
         resource = self.resource
+        if self.is_obsolete and self.is_stop_confirmed and outcome is not OperationOutcome.RUNNING:
+            self.mark_stopped(now_ns)  # its old parameters may be the reason why every operation fails
+            return
         is_inconclusive = self._excuse_result(outcome) or (frozen and outcome is OperationOutcome.UNKNOWN)
         if is_inconclusive and not resource.is_notifier:
             self.state = ResourcePhase.UNKNOWN

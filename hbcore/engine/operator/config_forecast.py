@@ -18,17 +18,19 @@ from msgspec.structs import replace
 
 from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
 from hbcore.engine.groups.checks import GroupChecks
-from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.group import Group, strip_check_locations
+from hbcore.engine.groups.lifecycle import ACTIVE_PHASES
 from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
 from hbcore.engine.operator import planner
 from hbcore.engine.operator.overrides import OverrideSet
-from hbcore.engine.policy import constraints, reconfiguration
+from hbcore.engine.policy import clearance, constraints, reconfiguration
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.state import EngineState
-from hbcore.model.commands import Command, CommandVerb, PlanStep
+from hbcore.model.commands import Command, CommandRefusedError, CommandVerb, PlanStep
 from hbcore.model.config import NEVER, GroupDef
 from hbcore.model.events import GroupEnvironment
+from hbcore.model.group_change import list_resource_keys, list_stops, subtract
 from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
 
 LONG_AGO_NS = -NEVER // 2  # makes every wait for a stable peer count as over
@@ -74,16 +76,22 @@ def forecast_local_moves(state: EngineState, proposed: ProposedGroups, now_ns: i
 def forecast_change(
     state: EngineState, proposed: ProposedGroups, moves: Mapping[str, str], now_ns: int
 ) -> list[PlanStep]:
-    """Return the stops of removed groups, the moves due to constraints, and the starts of new groups and resources.
+    """Return the stops, restarts and starts of groups and resources, and the moves due to constraints.
 
-    `moves` has the destination of each group in the results of `forecast_local_moves`. Those are not repeated.
+    `moves` has the destination of each group in the results of `forecast_local_moves`. Those are not repeated. A restart
+    is a move within one node.
+
+    Raises:
+        CommandRefusedError: The change affects a group in maintenance, or would stop what could not start again.
     """
+    if name := reconfiguration.find_frozen_change(state, proposed.groups, state.config.voters, now_ns):
+        raise CommandRefusedError("group-in-maintenance", group=name)
     future = _assume_loaded(state, proposed, now_ns)
 
     def can_run(name: str, node: str) -> bool:
         return not future.find_blocker(node, future.groups[name], now_ns, CONSTRAINT_BLOCKERS)
 
-    current = {name: state.running_node(name, now_ns) for name in state.groups}
+    current = {group.name: _find_active_node(state, group.name, now_ns) for group in state.config.groups}
     new_groups = {
         name: group for name, group in future.groups.items() if name not in current and future.is_enabled(name)
     }
@@ -106,13 +114,70 @@ def forecast_change(
             if node != locations[name]:
                 outage_ns = planner.estimate_outage_ns(future.groups[name])
                 steps.append(PlanStep("move", name, current[name], node, outage_ns, "plan-moves-by-constraint"))
-            steps += _start_added_resources(state.groups[name].definition, future.groups[name].definition, node)
+    for name, node in predicted.items():
+        if name in new_groups or current.get(name):
+            steps += _forecast_resources(state, future.groups[name].definition, proposed, current, node, now_ns)
     return steps
 
 
-def _start_added_resources(before: GroupDef, after: GroupDef, node: str) -> Iterator[PlanStep]:
-    for resource in reconfiguration.find_added_resources(before, after):
-        yield PlanStep("start", resource.name, node)
+def _find_active_node(state: EngineState, name: str, now_ns: int) -> str:
+    """Like `EngineState.running_node`, but also for a group that runs only in part."""
+    group = state.groups[name]
+    if group.phase in ACTIVE_PHASES:
+        return state.node_name
+    starting = {node for node, report in state.peer_reports(group).items() if report.state is GroupRunState.STARTING}
+    return state.running_node(name, now_ns) or min(starting & state.live_peers(now_ns), default="")
+
+
+def _forecast_resources(
+    state: EngineState, new: GroupDef, proposed: ProposedGroups, current: Mapping[str, str], node: str, now_ns: int
+) -> Iterator[PlanStep]:
+    """Yield the steps for the resources of a new or running group, which will run on `node`, or nowhere if that is ""."""
+    old = state.groups[new.name].configured if new.name in current else None
+    stops = list_stops(old, new) if old else []
+    added = subtract(new.resources, old.resources if old else ())
+    sources = _find_sources(state, proposed, current)
+    moved = [resource for resource in added if list_resource_keys([resource]) & sources.keys()]
+    is_interrupted = bool(moved or (stops and added) or current.get(proposed.renamed.get(new.name, "")))
+    exclusive_keys = {*state.exclusive_keys, *state.former_exclusive_keys}
+    if added and (new.exclusive or list_resource_keys(added) & exclusive_keys):
+        nodes = ", ".join(_list_unaccounted_servers(state, now_ns))
+        if nodes and is_interrupted:
+            raise CommandRefusedError("change-needs-nodes", group=new.name, nodes=nodes)
+        if nodes:
+            yield PlanStep("blocked", new.name, code="change-awaits-nodes", args=(("nodes", nodes),))
+    if is_interrupted and not node:
+        raise CommandRefusedError("change-cannot-start", group=new.name)
+    owner = current.get(new.name, "")
+    for resource in reversed(subtract(stops, new.resources)):
+        if list_resource_keys([resource]).isdisjoint(list_resource_keys(added)):
+            yield PlanStep("stop", resource.name, owner, group=new.name)
+    for resource in new.resources:
+        if resource in moved:
+            source = sources[min(list_resource_keys([resource]) & sources.keys())]
+            yield PlanStep("move", resource.name, source, node, group=new.name)
+        elif resource.identity in {stopped.identity for stopped in stops}:
+            yield PlanStep("move", resource.name, owner, owner, group=new.name)
+        elif old and node and resource in added:
+            yield PlanStep("start", resource.name, node, group=new.name)
+
+
+def _find_sources(state: EngineState, proposed: ProposedGroups, current: Mapping[str, str]) -> dict[int, str]:
+    """Return, by resource key, the node of each running resource that the change alters or takes from its group."""
+    wanted = {group.name: group.resources for group in proposed.groups}
+    return {
+        key: current[group.name]
+        for group in state.config.groups
+        if current[group.name]
+        for key in list_resource_keys(subtract(group.resources, wanted.get(group.name, ())))
+    }
+
+
+def _list_unaccounted_servers(state: EngineState, now_ns: int) -> list[str]:
+    """Return the servers that could neither probe a new resource nor are known to run nothing."""
+    absent = (state.peers[node] for node in state.absent_nodes(now_ns) if node not in state.config.witnesses)
+    unaccounted = {peer.name for peer in absent if not clearance.runs_nothing(state, peer, now_ns)}
+    return sorted(unaccounted.union(state.unfenced_nodes(now_ns)))
 
 
 def _assume_loaded(state: EngineState, proposed: ProposedGroups, now_ns: int) -> EngineState:
@@ -135,19 +200,14 @@ def _assume_loaded(state: EngineState, proposed: ProposedGroups, now_ns: int) ->
 
 def _assume_definition(state: EngineState, definition: GroupDef, now_ns: int) -> Group:
     group = state.groups.get(definition.name)
-    if group is None:
+    if group is None or group.is_removed:
         group = Group.from_definition(definition, state.lease.deadtime_ns)
         group.lifecycle.skip_probe()
         group.environment = GroupEnvironment(definition.name)
-        return dataclasses.replace(group, last_shared=definition, checks=GroupChecks(), replicas=())
-    # A running group that would lose a resource keeps its definition until it next starts (docs/decisions/0010).
-    deferred = not group.is_current or reconfiguration.find_added_resources(definition, group.definition)
-    if deferred and state.running_node(group.name, now_ns):
-        definition = group.adapt_definition(group.definition, definition)
-    checks = group.checks if definition.checks == group.definition.checks else GroupChecks()
-    return dataclasses.replace(
-        group, definition=definition, configured=definition, last_shared=definition, checks=checks
-    )
+        return dataclasses.replace(group, checks=GroupChecks(), replicas=())
+    has_same_checks = strip_check_locations(definition).checks == group.definition.checks
+    checks = group.checks if has_same_checks else GroupChecks()
+    return dataclasses.replace(group, definition=definition, configured=definition, checks=checks)
 
 
 def _assume_agreement(peer: PeerView, groups: Mapping[str, Group]) -> PeerView:

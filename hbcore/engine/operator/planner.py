@@ -26,7 +26,7 @@ from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership import quorum
 from hbcore.engine.operator import maintenance_plans, pins, restart
 from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES, OverrideSet
-from hbcore.engine.operator.postconditions import PendingCommand, is_started_on
+from hbcore.engine.operator.postconditions import VERBS_THAT_END_A_REMOVAL, PendingCommand, is_started_on
 from hbcore.engine.operator.what_if import forecast_node_loss, list_targets, warn_of_unhealthy_targets
 from hbcore.engine.policy import constraints, forced_quorum, health, replication
 from hbcore.engine.policy.placement import FAILBACK_DELAYED, FAILBACK_FAILED_EARLIER
@@ -531,8 +531,9 @@ def _build_pin_restore(state: EngineState, group: str, now_ns: int) -> Command:
 
 def _require_group(state: EngineState, command: Command) -> Group:
     group = state.groups.get(command.group)
-    if group is None:
-        raise CommandRefusedError("no-such-group", group=command.group, known=", ".join(state.groups))
+    if group is None or (group.is_removed and command.verb not in VERBS_THAT_END_A_REMOVAL):
+        known = ", ".join(definition.name for definition in state.config.groups)
+        raise CommandRefusedError("no-such-group", group=command.group, known=known)
     return group
 
 

@@ -25,6 +25,8 @@ from hbcore.model.commands import CommandPlan, CommandVerb, MessageArgs
 from hbcore.model.heartbeat import GroupRunState
 
 STOPPED_STATES = (GroupRunState.STOPPED, GroupRunState.FAILED)
+# A removed group is forgotten once it has stopped, which is a success for these commands.
+VERBS_THAT_END_A_REMOVAL = (CommandVerb.STOP, CommandVerb.CLEAR, CommandVerb.MAINTENANCE_OFF)
 
 
 class Unmet(Struct, frozen=True):
@@ -75,12 +77,25 @@ def update_pending_commands(state: EngineState, commands: Iterable[PendingComman
     for pending in commands:
         if pending.finished_ns:
             continue
-        checks = (*COMMON_CHECKS, *POSTCONDITIONS[pending.plan.command.verb])
-        pending.unmet = list(dict.fromkeys(unmet for check in checks for unmet in check(state, pending, now_ns)))
+        pending.unmet = list(dict.fromkeys(_find_unmet(state, pending, now_ns)))
         if not pending.unmet:
             pending.done_ns = now_ns
         elif any(unmet.final for unmet in pending.unmet):
             pending.failed_ns = now_ns
+
+
+def _find_unmet(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
+    plan = pending.plan
+    names = {name for name, _ in plan.expected}
+    names.update(subject for kind, subject, _, _ in plan.overrides if kind == FROZEN_OVERRIDE)
+    if plan.command.group and plan.command.verb is not CommandVerb.INHERIT:
+        names.add(plan.command.group)
+    if removed := names - state.groups.keys():
+        if plan.command.verb not in VERBS_THAT_END_A_REMOVAL:
+            yield _unmet("command-superseded", final=True, subject=min(removed))
+        return
+    for check in (*COMMON_CHECKS, *POSTCONDITIONS[plan.command.verb]):
+        yield from check(state, pending, now_ns)
 
 
 def _unmet(code: str, *, final: bool = False, **args: str) -> Unmet:

@@ -19,7 +19,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES, GroupPhase
 from hbcore.engine.membership import grace, quorum
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import replication
+from hbcore.engine.policy import clearance, replication
 from hbcore.engine.policy.two_node_table import PeerState, has_stable_connectivity
 from hbcore.engine.state import ACTIVE_STATES, FENCING_OVERRIDE, EngineState, definition_differs
 from hbcore.model.config import SECOND
@@ -206,14 +206,15 @@ def _find_causes(state: EngineState, peer: PeerView, now_ns: int) -> list[tuple[
 
 def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> FenceCause | None:
     """Return why the peer keeps an exclusive group from running, provided that this node could run it."""
-    if not group.exclusive or state.maintenance_of(group.name) is not None:
+    is_exclusive = group.exclusive or (group.needs_all_servers and not group.is_cleared)
+    if not is_exclusive or state.maintenance_of(group.name) is not None:
         return None
     if replication.needs_fencing(state, group, peer, now_ns):
         return FenceCause.REPLICA
     if peer.state(now_ns) is PeerState.LOST and replication.is_peer_booting(state, group, peer, now_ns):
         return None
     cause = None
-    if _is_blocked_on(state, peer, group, now_ns):
+    if group.exclusive and _is_blocked_on(state, peer, group, now_ns):
         cause = FenceCause.STOP_FAILED if _is_expendable(state, peer, now_ns) else None
     elif grace.has_expired(state, peer, group, now_ns) and _may_be_running_on(state, peer, group, now_ns):
         cause = FenceCause.SILENT if peer.state(now_ns) is PeerState.LOST else FenceCause.DEAF
@@ -282,7 +283,9 @@ def _is_expendable(state: EngineState, peer: PeerView, now_ns: int) -> bool:
 def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
     """True if the group may be running on the unreachable peer, and fencing it would let this node take over."""
     contact = peer.state(now_ns)
-    if group.is_owner or contact is PeerState.NEVER_SEEN or state.is_known_off(peer):
+    if contact is PeerState.LOST and peer.name in clearance.list_nodes_to_fence(state, group, now_ns):
+        return True
+    if not group.exclusive or group.is_owner or contact is PeerState.NEVER_SEEN or state.is_known_off(peer):
         return False
     report = peer.group_report(group.wire_id)
     if contact is not PeerState.LOST and (report is None or report.state not in ACTIVE_STATES):

@@ -93,7 +93,7 @@ def _can_freeze(state: EngineState, group: Group, override: MaintenanceOverride,
     """True if no operation is under way and, if the group runs here, no other node can take it over anymore.
 
     While the maintenance ends, only resources without an owner are frozen, so that they can be adopted. An ordinary
-    election may wait for nodes with another definition of the group, which cannot reload before the end.
+    election may wait for nodes with another definition of the group, which they keep until the end.
     """
     if group.phase is GroupPhase.IDLE:
         return group.lifecycle.stopped
@@ -101,6 +101,7 @@ def _can_freeze(state: EngineState, group: Group, override: MaintenanceOverride,
         group.phase in SETTLED_PHASES
         and not (override.ending and group.is_owner)
         and not group.lifecycle.busy
+        and not group.lifecycle.has_obsolete
         and not group.hooks.pending
         and not state.is_being_fenced(state.node_name)
         and not find_unfrozen_peers(state, group, now_ns)
@@ -115,7 +116,8 @@ def _freeze(state: EngineState, group: Group, override: MaintenanceOverride, now
     group.ownership.lose(group.ownership.epoch)
     group.ownership.record_release_taken()
     group.ownership.set_contested(False)
-    group.located_resources, group.takeover_delayed, group.isolated_since_ns = (), False, 0
+    group.is_located = group.takeover_delayed = False
+    group.isolated_since_ns = 0
     group.maintenance_seq = state.next_persist_seq
     group.lifecycle.begin_maintenance(now_ns)
     group.log.add("maintenance-began", "warning")

@@ -35,7 +35,7 @@ DURABLE_CLAIM_TIMEOUT_NS = 30 * SECOND  # the same for votes that must first be 
 PREFERENCE_DELAY_HEARTBEATS = 3  # head start that a node gives to higher-ranked nodes
 HOLD_OFF_DEADTIMES = 2  # a node that gave up a group does not claim it again for this long
 # While a new group waits for these, the nodes are still loading, inspecting or probing its definition.
-ROLLOUT_BLOCKERS = (Blocker.HOST_NOT_INSPECTED, Blocker.CONFIG_DIFFERS, Blocker.UNPROBED)
+ROLLOUT_BLOCKERS = (Blocker.HOST_NOT_INSPECTED, Blocker.CONFIG_DIFFERS, Blocker.UNPROBED, Blocker.CHANGE_PENDING)
 
 
 def observe(state: EngineState, group: Group, now_ns: int) -> None:
@@ -124,7 +124,7 @@ def forfeit(state: EngineState, group: Group, epoch: int, now_ns: int) -> None:
 def _update_located_resources(state: EngineState, group: Group, now_ns: int) -> None:
     """Track whether this node knows on which nodes an exclusive group's resources may be running.
 
-    The result goes into `group.located_resources`. Every non-witness node must be accounted for, by this node or by a
+    The result goes into `group.is_located`. Every non-witness node must be accounted for, by this node or by a
     live peer: a silent one may be running those resources, possibly in a group that has since been renamed, split or
     deleted. A non-owner forgets the result when it loses quorum, because the others may then elect an owner unnoticed.
     """
@@ -133,8 +133,8 @@ def _update_located_resources(state: EngineState, group: Group, now_ns: int) -> 
     live_peers = state.live_peers(now_ns)
     if not quorum.is_quorate(state, live_peers):
         if not group.is_owner:
-            group.located_resources = ()
-    elif not group.is_located(group.configured):
+            group.is_located = False
+    elif not group.is_located:
         reports = _live_reports(state, group, now_ns).values()
         heard_votes = {state.encode_vote(node) for node in (NOBODY, state.node_name, *live_peers)}
         located_by_peer = any(
@@ -142,7 +142,7 @@ def _update_located_resources(state: EngineState, group: Group, now_ns: int) -> 
         )
         servers = (peer for name, peer in state.peers.items() if name not in state.config.witnesses)
         if located_by_peer or all(_is_accounted_for(state, group, peer, now_ns) for peer in servers):
-            group.located_resources = tuple(resource.name for resource in group.configured.resources)
+            group.is_located = True
 
 
 def _is_accounted_for(state: EngineState, group: Group, peer: PeerView, now_ns: int) -> bool:
@@ -382,9 +382,10 @@ def _is_new(state: EngineState, group: Group) -> bool:
 
 def _awaits_start(state: EngineState, node: str, group: Group, now_ns: int) -> bool:
     """True if the peer `node` may be unready only because the group is new, or `hbctl group start` is on its way."""
-    return (
-        state.peers[node].report.overrides_digest != state.overrides.digest() or _is_new(state, group)
-    ) and state.find_blocker(node, group, now_ns) == Blocker.PEER_NOT_READY
+    blocker = state.find_blocker(node, group, now_ns)
+    if _is_new(state, group):
+        return blocker in (Blocker.PEER_NOT_READY, Blocker.CONFIG_DIFFERS)
+    return blocker == Blocker.PEER_NOT_READY and state.peers[node].report.overrides_digest != state.overrides.digest()
 
 
 def _cast_vote(state: EngineState, group: Group, node: str, now_ns: int) -> None:

@@ -1,4 +1,4 @@
-"""Decide whether a running node may load a new configuration (docs/decisions/0022 and 0030).
+"""Decide whether a running node may load a new configuration (docs/decisions/0022 and 0034).
 
 Each node checks its pending configuration for itself. Two node lists that are in use at the same time differ by at most
 one added, removed or replaced node, so their majorities share a live node. `hbcore.engine.pulse.renumbering` carries
@@ -9,41 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.maintenance import find_instances
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
-from hbcore.model.config import GroupDef, Resource, Voters
-from hbcore.model.heartbeat import GroupRunState
-
-
-def find_lost_exclusion(state: EngineState, definitions: Iterable[GroupDef], digest: int, now_ns: int) -> str:
-    """Find an exclusive group with a possibly running resource that `definitions` move to a non-exclusive group.
-
-    A non-exclusive group does not wait until its resources have stopped elsewhere, so it would start a second instance.
-    Peers that already report `digest`, the digest of the new configuration, have made this check for themselves.
-
-    Returns:
-        The name of the group, or "" if the definitions may be loaded.
-    """
-    outdated = {name for name, peer in state.peers.items() if peer.report.config_digest != digest}
-    for definition in definitions:
-        if definition.exclusive:
-            continue
-        previous = state.groups.get(definition.name)
-        gained = definition.resource_keys
-        if previous is not None and not previous.configured.exclusive:
-            gained -= previous.configured.resource_keys
-        elif previous is not None and outdated & _nodes_in_unknown_state(state, previous, now_ns):
-            return previous.name  # it may be waiting there for a resource that still runs under an old definition
-        for group in state.groups.values():
-            if group is previous or not group.exclusive or gained.isdisjoint(group.definition.resource_keys):
-                continue
-            if not group.lifecycle.stopped or outdated.intersection(state.active_nodes(group, now_ns)):
-                return group.name
-    return ""
+from hbcore.model.config import GroupDef, Voters
+from hbcore.model.group_change import has_same_resources
 
 
 def find_frozen_change(state: EngineState, definitions: Iterable[GroupDef], voters: Voters, now_ns: int) -> str:
@@ -53,13 +24,13 @@ def find_frozen_change(state: EngineState, definitions: Iterable[GroupDef], vote
     """
     new = {definition.name: definition for definition in definitions}
     for name, group in state.groups.items():
-        if (override := state.maintenance_of(name)) is None:
+        if (override := state.maintenance_of(name)) is None or group.is_removed:
             continue
         old, definition = group.configured, new.get(name)
         holders = {override.owner, *find_instances(state, group, now_ns)} - {""}
         if (
             definition is None
-            or (definition.resource_keys, definition.exclusive) != (old.resource_keys, old.exclusive)
+            or not has_same_resources(old, definition)
             or not holders <= {*voters.nodes} & {*definition.prefer}
         ):
             return name
@@ -77,47 +48,6 @@ def find_impatient_peers(state: EngineState, unaware: Iterable[int], now_ns: int
     if state.uses_majority and len(state.config.nodes) - len(peers) >= state.majority:
         peers = [peer for peer in peers if peer.state(now_ns) not in (PeerState.LOST, PeerState.NEVER_SEEN)]
     return [peer.name for peer in peers]
-
-
-def would_lose_exclusion(state: EngineState, group: Group, definition: GroupDef) -> bool:
-    """True if an earlier exclusive `definition` has a resource that this node's configuration has made non-exclusive.
-
-    The group must not return to that definition: `find_lost_exclusion` on the peer relies on this node's digest.
-    """
-    if definition is group.configured or not definition.exclusive:
-        return False
-    dropped = definition.resource_keys - group.configured.resource_keys
-    return any(
-        not other.configured.exclusive and not dropped.isdisjoint(other.configured.resource_keys)
-        for other in state.groups.values()
-    )
-
-
-def _nodes_in_unknown_state(state: EngineState, group: Group, now_ns: int) -> set[str]:
-    return {
-        name
-        for name, report in state.peer_reports(group).items()
-        if report.state is GroupRunState.UNKNOWN and not state.is_down(state.peers[name], group, now_ns)
-    }
-
-
-def find_orphaned_resources(
-    groups: Iterable[Group], definitions: Iterable[GroupDef]
-) -> list[tuple[str, tuple[str, ...]]]:
-    """Return each group's name with its resources that may be running, but that its new definition no longer has."""
-    known = {definition.name: {resource.identity for resource in definition.resources} for definition in definitions}
-    result = []
-    for group in groups:
-        active = (entry.resource for entry in group.lifecycle.resources if entry.state is not ResourcePhase.STOPPED)
-        if lost := tuple(resource.name for resource in active if resource.identity not in known.get(group.name, ())):
-            result.append((group.name, lost))
-    return result
-
-
-def find_added_resources(before: GroupDef, after: GroupDef) -> list[Resource]:
-    """Return the resources of `after` that `before` does not have."""
-    known = {resource.identity for resource in before.resources}
-    return [resource for resource in after.resources if resource.identity not in known]
 
 
 def check_membership_change(state: EngineState, new: Voters, digest: int, now_ns: int) -> tuple[str, str]:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-from collections.abc import Container
 from pathlib import Path
 
 import msgspec
@@ -16,7 +15,7 @@ from msgspec import Struct
 
 from hbcore.host.procfs import list_directory, read_text
 from hbcore.host.storage import atomic_file
-from hbcore.model.effects import GroupRecord, RecordStage
+from hbcore.model.effects import GroupRecord
 
 BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
@@ -50,17 +49,6 @@ class RecordStore:
                 if content.boot_id == self._boot_id and path == self.build_path(content.record):
                     records.append(content.record)
         return records
-
-    def find_orphan(self, groups: Container[str]) -> GroupRecord | None:
-        """Return the record of a group that is not among `groups`, and has a service that a probe might not find."""
-        for record in self.load():
-            services = {resource.name for resource in record.definition.resources if resource.is_service}
-            hidden = (
-                entry for entry in record.resources if not entry.has_said_running or entry.stage is RecordStage.STOPPING
-            )
-            if record.definition.name not in groups and any(entry.name in services for entry in hidden):
-                return record
-        return None
 
     def write(self, record: GroupRecord) -> None:
         """Replace a group's record, or erase it if it has no resources. A failure sets `error`."""

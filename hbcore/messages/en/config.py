@@ -324,10 +324,6 @@ HARESOURCES = {
     "too-many-groups-for-nodes": "{groups} groups exceed the maximum of {limit} for {count} nodes: merge related "
     "groups in haresources",
     "too-many-groups": "more than {limit} groups: merge related groups into one line",
-    "group-removed-while-running": "group {group} is running on this node but is no longer configured, so `hbctl "
-    "system reload` would fail: run `hbctl group stop {group}` first",
-    "group-renamed": "group {group} is running on this node, but its new first resource renames it to {new_name}, so "
-    "`hbctl system reload` would fail: put {group} first again, or run `hbctl group stop {group}` first",
     "group-exclusivity": "group {group} is {exclusivity}: {reason}",
     "group-exclusivity-assumed": "group {group} is {exclusivity}: {reason}. If a brief overlap is harmless, run "
     "`hbctl group edit {group} --no-exclusive`",

@@ -141,8 +141,8 @@ MESSAGES: dict[str, str] = {
     "cause-unlisted": "may still be running on a removed node",
     "cause-unprobed": "state unknown on another node",
     "cause-active-elsewhere": "still active on another node",
-    "cause-definition-changed": "configuration changed",
-    "cause-resource-moved": "a resource may be running in another group",
+    "cause-change-pending": "waiting for a configuration change",
+    "cause-group-removed": "removed from the configuration",
     "cause-disk-locked": "no write access to the shared disk",
     "cause-waits-for-group": "waiting for another group",
     "cause-follows-group": "colocated with another group",
@@ -195,8 +195,7 @@ MESSAGES: dict[str, str] = {
     "not, then run `hbctl group cleanup {group}` on {node}",
     "why-unprobed": "its state on {unprobed} is unknown, so it is not started elsewhere. Run `hbctl status` there, or "
     "`hbctl node fence NODE` if that node is down",
-    "why-resource-held": "one of its resources still runs on {node} as part of {holder}. Stop that group to apply the "
-    "change: `hbctl group stop {holder}`",
+    "why-resource-held": "waiting until {holder} has stopped its old resources on {node}",
     "why-active-elsewhere": "it has not stopped on {active} yet. Run `hbctl status` there, or `hbctl node fence NODE` "
     "if that node is down",
     "why-waits-for-group": "waiting for {after} to start",
@@ -218,10 +217,11 @@ MESSAGES: dict[str, str] = {
     ),
     "why-takeover-after-delay": "fails over after the `takeover` delay in hbcore.yaml, or now with `hbctl group start "
     "{group}`",
-    "why-definition-changed": "restarting with its new configuration, because only some of its resources were running",
-    "why-resource-moved": "its configuration has changed, and one of its resources may run in another group on {peer}. "
-    "Load the same configuration on all nodes, then stop and start the group",
-    "why-change-deferred": "its resources were reconfigured; the change takes effect at the next start or move",
+    "why-change-awaits-nodes": "its new resources wait until the change is applied and probed on {nodes}. A node "
+    "that stays unreachable is fenced, or needs `hbctl fence confirm NODE`",
+    "why-change-frozen": "its new configuration takes effect when the maintenance ends",
+    "why-change-pending": "its new resources may still be running under the previous configuration",
+    "why-group-removed": "it has been removed from the configuration",
     "why-peer-not-two-way": "no two-way heartbeat with {peer}",
     "why-peer-lost": "{peer} is unreachable",
     "why-peer-left": "{peer} has left the cluster",
@@ -441,8 +441,6 @@ MESSAGES: dict[str, str] = {
     "shows the cause. Fix it, then run `hbctl group cleanup {group}`",
     "alarm-hook-failed": "{group}: hook failed on {node} ({events}). `hbctl resource logs hooks --group {group}` "
     "shows the cause. Fix it, then run `hbctl group cleanup {group}`",
-    "alarm-disabled-running": "{group}: disabled, but still running on {node}: {resources}. To apply the change, run "
-    "`hbctl group stop {group}`, then `hbctl group start {group}`",
     "alarm-unmanaged": "hbcored on {node} died. Its services are still running but are unmanaged: start hbcored there",
     "config-settings-files": "ha.cf or hbcore.yaml",
     "alarm-config": "configuration of {node} differs ({differences}). Until it matches, failover uses each group's "
@@ -493,6 +491,9 @@ MESSAGES: dict[str, str] = {
     "plan-moves-with-other-group": "because another group moves",
     "by-failback": "fails back once its preferred node has been stable for two deadtimes",
     "why-cannot-start-yet": "no node can start it at present",
+    "change-cannot-start": "the change would interrupt {group}, and no node could start it again. See `hbctl status`",
+    "change-needs-nodes": "the change would interrupt {group}, which could not start again while {nodes} cannot be "
+    "reached. Bring that node back, or run `hbctl node fence NODE` first",
     "plan-moves-by-constraint": "to satisfy a constraint between groups",
     "plan-moves-to-preferred": "switches over to its preferred node automatically",
     "move-may-fail": "it failed on {node} recently, and may fail there again",
@@ -657,14 +658,8 @@ MESSAGES: dict[str, str] = {
     "reload-owner-disputed": "reload refused: the node list cannot change while the nodes disagree on the owner of "
     "{name}. Try again in a few seconds",
     "reload-timeout": "reload canceled: {name} did not load the new configuration within 60 s. See `hbctl events`",
-    "reload-exclusive-resource-moved": "reload refused: the new configuration moves a resource from the running "
-    "exclusive group {name} to a non-exclusive group, which would start it twice. Run `hbctl group stop {name}`, then "
-    "`hbctl system reload`",
     "reload-secret-unusable": "reload refused: a running group needs the secret file {name}, which is missing or "
     "unusable. See `hbctl check`, correct the file, then run `hbctl system reload`",
-    "reload-deferred": "the change to {group} takes effect at its next start or move",
-    "reload-orphaned-resources": "reload refused: the new configuration removes {resources} from {group}, which is "
-    "still running. Undo the removal or run `hbctl group stop {group}`; then run `hbctl system reload`",
     "pulse-died": "the heartbeat process of hbcored died; restarting it",
     "pulse-removes-vips": "hbcored: removing the virtual IPs of {groups}: the network is unreachable or hbcored is "
     "hung",

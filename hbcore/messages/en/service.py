@@ -57,8 +57,6 @@ MESSAGES: dict[str, str] = {
     "help-service-pacemaker": "on a Pacemaker node: install the service that sends alerts, records history and "
     "provides read-only access",
     "help-print": "print the unit and the logrotate file without installing them",
-    "hbcored-group-removed": "{group} may still be running on this host, but is no longer in haresources. Restore its "
-    "line, or stop its resources by hand and delete {path}",
     "hbcored-already-running": "hbcored is already running (PID {pid}, {path})",
     "help-by-systemd": "act only if systemd is restarting the unit",
     "help-stop-force": "stop without confirmation, even if groups go down",

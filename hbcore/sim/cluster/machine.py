@@ -12,15 +12,12 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from hbcore.engine.engine import Engine
 from hbcore.engine.policy.reconfiguration import (
     check_membership_change,
     find_frozen_change,
     find_impatient_peers,
-    find_lost_exclusion,
-    find_orphaned_resources,
 )
 from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.daemon_liveness import RestartThrottle
@@ -208,13 +205,10 @@ class SimMachine:
         if find_impatient_peers(engine.state, unaware, self.now):
             pulse.core.announce_timers(NO_TIMERS, self.now)
             return "reload-timing-unconfirmed"
-        if find_lost_exclusion(engine.state, config.groups, config.digest(), self.now):
-            return "reload-exclusive-resource-moved"
         if find_frozen_change(engine.state, config.groups, config.voters, self.now):
             return "reload-group-in-maintenance"
         if code := check_membership_change(engine.state, config.voters, config.digest(), self.now)[0]:
             return code
-        self._keep_running_definitions(engine, config)
         state = renumber_state(pulse.core.export_state(), self.name, self.config.voters, config.voters)
         self.kill_hbcored()
         self.restart_pending = True
@@ -232,21 +226,14 @@ class SimMachine:
         self.schedule_in_process(HOT_RESTART_NS, start_successor)
         return ""
 
-    def _keep_running_definitions(self, engine: Engine, config: ClusterConfig) -> None:
-        """Store the current definition of each group from which `config` removes a running resource.
-
-        The real daemon does the same before a reload, so that the resource stays managed.
-        """
-        groups_by_name = engine.state.groups
-        edited = {
-            name: groups_by_name[name].definition
-            for name, _ in find_orphaned_resources(groups_by_name.values(), config.groups)
-        }
-        groups = tuple(
-            replace(stored, active_definition=edited[stored.name]) if stored.name in edited else stored
-            for stored in self.kernel.stored.groups
-        )
-        self.kernel.stored = replace(self.kernel.stored, groups=groups)
+    def load_config(self, config: ClusterConfig) -> bool:
+        """Commit a configuration and load it into the running daemon. Return False if no daemon is responding."""
+        if self.engine is None or not self.awake or self.daemon_hung:
+            return False
+        self.config = config
+        self.engine.load_config(config, self.now)
+        self.send_event(Tick())
+        return True
 
     def kill_pulse(self) -> None:
         """Kill pulse. The daemon re-executes itself as the new pulse, which starts a new daemon."""

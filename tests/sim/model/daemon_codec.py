@@ -139,13 +139,12 @@ class DaemonCodec:
                     for resource in lifecycle.resources
                 ),
             ),
-            group.last_shared is not None,
             encode_age(group.isolated_since_ns, now, isolation_ticks),
             self._encode_probe(group.address_probe, now),
         )
 
     def _decode_group(self, code: Encoded, template_state: EngineState, state: EngineState) -> Group:
-        generic, ownership, failback, claim, lifecycle, shared, isolated, probe = code
+        generic, ownership, failback, claim, lifecycle, isolated, probe = code
         (template,) = template_state.groups.values()
         group: Group = decode_fields(Group, generic, template)
         group.log = decode_fields(GroupLog, (), template.log)
@@ -156,7 +155,6 @@ class DaemonCodec:
         group.claim = decode_fields(TakeoverClaim, (), template.claim)
         group.claim.started_ns, group.claim.backoff_until_ns = decode_time(claim[0]), decode_time(claim[1])
         group.lifecycle = self._decode_lifecycle(lifecycle, template.lifecycle, group.log)
-        group.last_shared = group.configured if shared else None
         group.isolated_since_ns = decode_time(isolated)
         group.address_probe = self._decode_probe(probe, template.address_probe)
         return group

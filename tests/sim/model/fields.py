@@ -161,7 +161,7 @@ FIELDS: dict[type, FieldSpec] = {
     ),
     EngineState: _field_spec(
         constant="node_name config lease overrides interfaces former_macs wall_offset_ns version constraint_index"
-        " alarm_flags",
+        " alarm_flags exclusive_keys former_exclusive_keys",
         custom="peers groups connectivity config_sync pulse membership",
         reset={"pending_announcements": set, "log": list, "persist_seq": int, "durable_seq": int, "failed_seq": int},
     ),
@@ -215,16 +215,17 @@ FIELDS: dict[type, FieldSpec] = {
     ),
     Group: _field_spec(
         constant="definition deadtime_ns environment configured wire_id digest election carrier_lost_ns checks"
-        " sharing_groups",
+        " sharing_groups is_removed donors resource_ids cleared_ids needs_all_servers definition_seq superseded_by",
         verbatim="settled",
-        custom="ownership failback claim lifecycle address_probe log last_shared isolated_since_ns",
+        custom="ownership failback claim lifecycle address_probe log isolated_since_ns",
         reset={
             "restart": lambda: None,
             "written_record": lambda: None,
             "hooks": GroupHooks,
             "replicas": tuple,
             "cleared_version": int,
-            "located_resources": tuple,
+            "is_located": bool,
+            "configured_ns": int,
             "maintenance_version": int,
             "maintenance_seq": int,
             "decision": str,
@@ -281,7 +282,7 @@ FIELDS: dict[type, FieldSpec] = {
         },
     ),
     ResourceState: _field_spec(
-        constant="resource",
+        constant="resource is_obsolete is_deferred is_unprobed",
         verbatim="state operation record",
         custom="op",
         reset={

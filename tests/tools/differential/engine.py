@@ -12,6 +12,7 @@ from hbcore.model.config import (
     SECOND,
     Address,
     ClusterConfig,
+    ConfigVersion,
     FenceDevice,
     GroupDef,
     LinkConfig,
@@ -56,6 +57,7 @@ _OUTCOMES_WITHOUT_EXIT = {
 class SimulatedHbcored(Subject):
     def __init__(self, case: Case) -> None:
         super().__init__(case)
+        self._version = ConfigVersion(1)
         checker = MajorityChecker() if case.node_count > 2 else InvariantChecker()
         self.world = SimWorld(self._build_config(), checker)
         self.world.create_daemon = partial(_Daemon, self.machines)
@@ -75,6 +77,7 @@ class SimulatedHbcored(Subject):
             TIMING,
             auto_failback=False,
             fencing=tuple(FenceDevice(node, "fence_sim") for node in case.nodes if case.fencing),
+            version=self._version,
         )
 
     def _build_resource(self, name: str) -> Resource:
@@ -143,14 +146,11 @@ class SimulatedHbcored(Subject):
         self._run_command("maintenance-off", group=GROUP)
 
     def reconfigure(self) -> None:
-        """Reload the owner first, so that it must wait for the others to probe an added resource.
-
-        A non-exclusive group does not wait. Its nodes reload together, as those of Pacemaker do.
-        """
+        """Update the owner first, so that it must wait for the others to probe an added resource."""
+        self._version = ConfigVersion(self._version.number + 1)
         for node in sorted(self.machines.powered, key=lambda node: node != self._owner):
-            self._nodes[node].hot_restart(self._build_config())
-            if self.case.exclusive:
-                self.world.run(1)
+            self._nodes[node].load_config(self._build_config())
+            self.world.run(1)
 
     def set_standby(self, node: str) -> None:
         self._run_command("standby", node)

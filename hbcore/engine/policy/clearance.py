@@ -1,0 +1,157 @@
+"""Decide when the other nodes permit a changed group to start (docs/decisions/0047, rule 4, and 0048, rules 7 to 11).
+
+Votes and leases belong to a group, so they say nothing about a resource that another version of the configuration had
+in another group. Such a resource is *cleared* once no node can be running it under that version.
+"""
+
+from __future__ import annotations
+
+from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES
+from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState, definition_differs
+from hbcore.model.group_change import list_resource_keys
+from hbcore.model.heartbeat import NOT_APPLIED, GroupReport, GroupRunState
+
+
+def note_newer_version(state: EngineState, peer: PeerView) -> None:
+    """If the peer has a newer version than this node, record which groups it defines differently."""
+    number = peer.report.config_version.number
+    if number <= state.config.version.number:
+        return
+    has_other_config = peer.report.config_digest != state.config_sync.digest
+    for group in state.groups.values():
+        if number >= group.superseded_by:
+            group.superseded_by = number if has_other_config and definition_differs(peer, group) else 0
+
+
+def note_exclusive_resources(state: EngineState) -> None:
+    """After a change of the configuration, update the resources that are or were exclusive."""
+    definitions = [definition for group in state.groups.values() for definition in group.definitions]
+    exclusive = list_resource_keys(r for group in state.config.groups if group.exclusive for r in group.resources)
+    known = list_resource_keys(r for definition in definitions if definition.exclusive for r in definition.resources)
+    known.update(state.exclusive_keys, state.former_exclusive_keys)
+    state.exclusive_keys = tuple(sorted(exclusive))
+    state.former_exclusive_keys = tuple(sorted(known - exclusive))
+    for group in state.groups.values():
+        was_exclusive = not list_resource_keys(group.uncleared_resources).isdisjoint(state.former_exclusive_keys)
+        group.needs_all_servers = group.configured.exclusive or was_exclusive
+
+
+def forget_former_resources(state: EngineState) -> None:
+    """Forget which resources used to be exclusive, once every node has applied the whole configuration."""
+    if any(group.is_reconciling for group in state.groups.values()):
+        return
+    reports = [peer.report for peer in state.peers.values()]
+    own = (state.config.version, state.config_sync.digest)
+    if any((report.config_version, report.config_digest) != own for report in reports):
+        return
+    if all(group.digest != NOT_APPLIED for report in reports for group in report.groups):
+        state.former_exclusive_keys = ()
+
+
+def update(state: EngineState, group: Group, now_ns: int) -> None:
+    """Clear the group's resources if no other node needs to be waited for."""
+    if group.is_cleared:
+        return
+    if _has_been_cleared(state, group, now_ns) or not list_awaited_nodes(state, group, now_ns):
+        group.clear_resources()
+
+
+def _has_been_cleared(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if this node or a live peer runs the whole new definition, or that peer has located its resources."""
+    if group.is_applied and group.lifecycle.is_serving:
+        return True
+    for node in state.live_peers(now_ns):
+        report = _find_applied_report(state, state.peers[node], group)
+        if report is not None and (report.located or _is_serving(report)):
+            return True
+    return False
+
+
+def _is_serving(report: GroupReport) -> bool:
+    return report.state is GroupRunState.STARTED and not report.stray and not report.frozen
+
+
+def _find_applied_report(state: EngineState, peer: PeerView, group: Group) -> GroupReport | None:
+    """Return the peer's report if it has applied this node's definition of the group.
+
+    An equal digest in an older version does not count: the peer may yet load a version in between.
+    """
+    report = peer.group_report(group.wire_id)
+    if report is None or report.digest != group.digest:
+        return None
+    return report if peer.report.config_version.number >= state.config.version.number else None
+
+
+def list_awaited_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
+    """Return the peers that keep the group's new resources from being cleared."""
+    if not group.needs_all_servers:
+        return [name for name in sorted(state.live_peers(now_ns)) if _may_overlap(state, name, group, now_ns)]
+    outdated = [name for name, peer in state.peers.items() if _find_applied_report(state, peer, group) is None]
+    if state.uses_majority and len(state.config.nodes) - len(outdated) < state.majority:
+        return outdated
+    servers = [peer for name, peer in state.peers.items() if name not in state.config.witnesses]
+    unfenced = state.unfenced_nodes(now_ns)
+    return [peer.name for peer in servers if peer.name in unfenced or not _is_accounted_for(state, peer, group, now_ns)]
+
+
+def _may_overlap(state: EngineState, node: str, group: Group, now_ns: int) -> bool:
+    """True if a live peer may be running new resources that tolerate an overlap.
+
+    Its probes of new services are awaited only for the grace period.
+    """
+    peer = state.peers[node]
+    has_new_service = any(resource.is_service for resource in group.uncleared_resources)
+    if has_new_service and now_ns - group.configured_ns < state.lease.grace_ns:
+        return node not in state.config.witnesses and not _is_accounted_for(state, peer, group, now_ns)
+    if _find_applied_report(state, peer, group) is not None:
+        return False
+    known = {(other.wire_id, other.digest) for other in state.groups.values() if not other.is_removed}
+    return any(
+        report.state in ACTIVE_STATES and report.group != group.wire_id and (report.group, report.digest) not in known
+        for report in peer.report.groups
+    )
+
+
+def _is_accounted_for(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if the server cannot be running the group's new resources, except as the group's owner."""
+    if runs_nothing(state, peer, now_ns):
+        return True
+    report = _find_applied_report(state, peer, group)
+    if report is None:
+        return False
+    return report.state is not GroupRunState.UNKNOWN and not (group.is_owner and report.state in ACTIVE_STATES)
+
+
+def runs_nothing(state: EngineState, peer: PeerView, now_ns: int) -> bool:
+    """True if the peer has left, is confirmed off, or has been reset by its watchdog."""
+    if peer.state(now_ns) in REACHABLE_STATES:
+        return False
+    if peer.left or state.is_known_off(peer):
+        return True
+    # `GroupReport.armed` refers to the watchdog only for a group that was already exclusive.
+    groups = (group for group in state.groups.values() if group.configured.exclusive and group.cleared_ids)
+    return any(state.is_down(peer, group, now_ns) for group in groups)
+
+
+def may_become_exclusive(state: EngineState, group: Group) -> bool:
+    """True if the running group no longer needs the lease that it had as a non-exclusive one."""
+    if not group.is_cleared or not group.is_owner:
+        return False
+    reports = (_find_applied_report(state, peer, group) for peer in state.peers.values())
+    votes = 1 + sum(report is not None and report.vote == state.encode_vote(state.node_name) for report in reports)
+    return not state.uses_majority or votes >= state.majority
+
+
+def list_nodes_to_fence(state: EngineState, group: Group, now_ns: int) -> list[str]:
+    """Return the unreachable nodes whose fencing would let this node start the group's new resources."""
+    if group.is_cleared or not group.needs_all_servers or group.donors:
+        return []
+    is_active_elsewhere = not state.live_peers(now_ns).isdisjoint(state.active_nodes(group, now_ns))
+    if is_active_elsewhere or not (group.phase in UNSTARTED_PHASES or group.lifecycle.has_deferred):
+        return []
+    peers = [state.peers[node] for node in list_awaited_nodes(state, group, now_ns)]
+    if not all(peer.name in state.config.fenceable_nodes and peer.unreachable_since_ns for peer in peers):
+        return []
+    return [peer.name for peer in peers if not state.is_known_off(peer)]

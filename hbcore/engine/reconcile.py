@@ -1,0 +1,189 @@
+"""Bring the groups on this node into line with the committed configuration (docs/decisions/0048).
+
+`configure_groups` notes the new definitions, and applies whatever needs no operation. `advance` then takes each changed
+group through these steps:
+
+    stop the obsolete resources -> switch the definition -> probe the new resources -> start what is missing
+
+The probes wait until no other local group has the resources, and the starts until `policy.clearance` allows them.
+"""
+
+from __future__ import annotations
+
+from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.policy import clearance, replication
+from hbcore.engine.policy.constraints import ConstraintIndex
+from hbcore.engine.policy.interface import OwnershipPolicy
+from hbcore.engine.state import ACTIVE_STATES, EngineState
+from hbcore.model.config import GroupDef
+from hbcore.model.group_change import list_resource_keys, list_stops, subtract
+
+# In these phases, new resources are probed in the same way as at startup.
+UNMANAGED_PHASES = (GroupPhase.PROBING, GroupPhase.IDLE, GroupPhase.MAINTENANCE)
+
+
+# -- A new configuration -----------------------------------------------------------------------------------------------
+
+
+def create_group(state: EngineState, definition: GroupDef) -> Group:
+    """Return a group that has not been probed yet, and to which no earlier cleanup applies."""
+    group = Group.from_definition(definition, state.lease.deadtime_ns)
+    if cleanup := state.overrides.get("clear", group.name):
+        group.cleared_version = cleanup.version
+    return group
+
+
+def configure_groups(state: EngineState, now_ns: int) -> None:
+    """Update `state.groups` from `state.config`. The groups that it no longer has come last, and are marked."""
+    previous = dict(state.groups)
+    state.groups.clear()
+    for definition in state.config.groups:
+        group = previous.pop(definition.name, None) or _create_added_group(state, definition, now_ns)
+        group.configure(definition, now_ns)
+        state.groups[group.name] = group
+    for group in previous.values():
+        group.mark_removed(state.config.resource_nodes, now_ns)
+        state.groups[group.name] = group
+    state.constraint_index = ConstraintIndex.from_groups(state.config.groups)
+    clearance.note_exclusive_resources(state)
+    _link_groups(state, now_ns)
+    for peer in state.peers.values():
+        clearance.note_newer_version(state, peer)
+
+
+def _create_added_group(state: EngineState, definition: GroupDef, now_ns: int) -> Group:
+    group = create_group(state, definition)
+    group.cleared_ids = ()
+    group.lifecycle.since_ns = now_ns
+    group.hooks.expect_first_state()
+    for peer in state.peers.values():  # an unchanged report is not processed again
+        report = peer.group_report(group.wire_id)
+        peer.group_history(group.wire_id).record_heartbeat(report, 0, now_ns, None, state.lease)
+    if state.is_witness:
+        group.lifecycle.skip_probe()
+    return group
+
+
+def _link_groups(state: EngineState, now_ns: int) -> None:
+    """Set each group's `sharing_groups` and `donors`."""
+    groups = [group for group in state.groups.values() if not group.is_removed]
+    services = {group.name: group.configured.services for group in groups}
+    leaving = {name: keys for name, group in state.groups.items() if (keys := _list_leaving_keys(group))}
+    for group in groups:
+        group.sharing_groups = tuple(
+            name for name in services if name != group.name and services[name] & services[group.name]
+        )
+        own_keys = list_resource_keys(group.configured.resources)
+        waits_for_all = group.configured.exclusive and not group.is_cleared
+        group.donors = tuple(
+            name
+            for name, keys in leaving.items()
+            if name != group.name and (keys & own_keys or (waits_for_all and state.groups[name].exclusive))
+        )
+        if group.donors:
+            group.lifecycle.postpone_probes(now_ns)
+
+
+def _list_leaving_keys(group: Group) -> set[int]:
+    wanted = () if group.is_removed else group.configured.resources
+    return list_resource_keys(subtract(group.definition.resources, wanted))
+
+
+def drop_removed_groups(state: EngineState, now_ns: int) -> bool:
+    """Forget the removed groups that have stopped here and on every live node. Return True if there were any.
+
+    Until then this node keeps voting, so that the owner's lease lasts for an orderly stop.
+    """
+    finished = [group for group in state.groups.values() if group.is_removed and _has_ended(state, group, now_ns)]
+    for group in finished:
+        del state.groups[group.name]
+        state.pending_announcements.discard(group.name)
+        for peer in state.peers.values():
+            peer.group_histories.pop(group.wire_id, None)
+    return bool(finished)
+
+
+def _has_ended(state: EngineState, group: Group, now_ns: int) -> bool:
+    if _holds_old_resources(state, group) or group.hooks.pending or group.written_record is not None:
+        return False
+    live_peers = state.live_peers(now_ns)
+    reports = state.peer_reports(group).items()
+    return not any(node in live_peers and report.state in ACTIVE_STATES for node, report in reports)
+
+
+def _holds_old_resources(state: EngineState, group: Group) -> bool:
+    """True if resources that the configuration has taken from the group may run, or be started, as part of it."""
+    if group.is_removed:
+        return group.phase is not GroupPhase.IDLE or state.maintenance_of(group.name) is not None
+    return bool(subtract(group.definition.resources, group.configured.resources))
+
+
+# -- One group ---------------------------------------------------------------------------------------------------------
+
+
+def advance(state: EngineState, group: Group, policy: OwnershipPolicy, now_ns: int) -> None:
+    """Take the steps that are due, up to the probes. The controller stops a removed group, and calls `resume`."""
+    lifecycle = group.lifecycle
+    if group.is_removed:
+        _wind_down(group, now_ns)
+        return
+    if group.definition_seq <= state.durable_seq:
+        group.definition_seq = 0
+    # A change that has begun is completed, so that the old resources do not start again.
+    if not group.is_current and (lifecycle.has_obsolete or not is_frozen(state, group, now_ns)):
+        _replace_resources(state, group, policy, now_ns)
+    donors = (state.groups[name] for name in group.donors if name in state.groups)
+    group.donors = tuple(donor.name for donor in donors if _holds_old_resources(state, donor))
+    clearance.update(state, group, now_ns)
+    if group.phase is GroupPhase.FOUND and lifecycle.is_managed and not group.is_cleared:
+        lifecycle.defer_stopped_resources()  # as the previous daemon did
+    if lifecycle.has_deferred and not group.donors and group.phase in UNMANAGED_PHASES:
+        lifecycle.probe_deferred(now_ns)
+        if state.is_witness and not lifecycle.is_managed:
+            lifecycle.skip_probe()
+
+
+def is_frozen(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if maintenance keeps the group's resources as they are."""
+    return group.frozen or state.is_held_for_maintenance(group, now_ns)
+
+
+def resume(state: EngineState, group: Group, now_ns: int) -> None:
+    """Let the deferred resources start if they are probed and cleared. The caller has verified the ownership."""
+    if not group.is_applied or not group.is_cleared or group.lifecycle.has_unprobed or is_frozen(state, group, now_ns):
+        return
+    if state.uses_majority and group.exclusive and state.active_nodes(group, now_ns):
+        return
+    if not replication.find_local_blocker(state, group, now_ns):
+        group.lifecycle.start_deferred(now_ns)
+
+
+def _wind_down(group: Group, now_ns: int) -> None:
+    lifecycle = group.lifecycle
+    group.stray_address = False
+    if group.phase is GroupPhase.PROBING:
+        lifecycle.abandon_inconclusive_probes(now_ns, leaving=False)
+    elif group.phase is GroupPhase.IDLE:
+        lifecycle.skip_probe()  # what it would find belongs to another group now
+    elif group.phase is GroupPhase.BLOCKED:
+        lifecycle.mark_obsolete(group.definition.resources, now_ns)
+
+
+def _replace_resources(state: EngineState, group: Group, policy: OwnershipPolicy, now_ns: int) -> None:
+    """Stop the obsolete resources, and switch to the configured definition once none remains."""
+    lifecycle = group.lifecycle
+    if group.phase is GroupPhase.CLAIMING and not lifecycle.has_instance:
+        policy.withdraw_claim(state, group, now_ns)
+    running = [entry.resource for entry in lifecycle.resources if entry.may_run]
+    lifecycle.mark_obsolete(list_stops(group.definition, group.configured, running), now_ns)
+    if any(entry.is_obsolete and entry.may_run for entry in lifecycle.resources):
+        return
+    becomes_exclusive = group.configured.exclusive and not group.exclusive
+    is_active = lifecycle.is_managed or (group.is_owner and group.phase not in UNMANAGED_PHASES)
+    keeps_lease = becomes_exclusive and is_active and not clearance.may_become_exclusive(state, group)
+    group.switch_definition(now_ns, keeps_lease=keeps_lease)
+    if becomes_exclusive and not keeps_lease and state.uses_majority:
+        group.definition_seq = state.next_persist_seq
+    if group.phase is GroupPhase.FOUND:
+        lifecycle.return_to_idle_or_found(now_ns)
