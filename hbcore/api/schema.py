@@ -877,7 +877,7 @@ class PlannedEffect(ApiStruct, frozen=True, kw_only=True):
             "mode": Its mode changes, as when a node enters standby or is fenced.
             "blocked": It should start or move, but cannot.
         subject: The name of a group, resource or node.
-        group: If `subject` is one resource of a group that is being stopped, that group; otherwise "".
+        group: If `subject` is one resource of a group that is being stopped or changed, that group; otherwise "".
         node: The node on which it happens; for a move, the source.
         to: The destination of a move. With Pacemaker, also the node of an "override" and the operation of a "mode".
         outage_ms: The estimated downtime; null if there is no estimate.
@@ -1727,7 +1727,6 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
         files: The lines of a unified diff, by file name.
         findings: The problems that validation found, by node.
         stops: The groups that are stopped before the change is made.
-        deferred: The groups that keep their old definition until their next start.
         down: The nodes that are down and will receive the change when they return.
         base: A digest of what the preview is based on, for `ApplyParams.base`.
         refusal: Why the change cannot be made; otherwise null.
@@ -1742,7 +1741,6 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
     files: dict[str, list[str]] = {}
     findings: dict[str, list[ConfigFinding]] = {}
     stops: list[str] = []
-    deferred: list[str] = []
     down: list[str] = []
     base: str = ""
     refusal: Message | None = None
@@ -1751,6 +1749,12 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
     settings: list[SettingChange] = []
     display_names: dict[str, str] = {}
     details: dict[str, Any] = {}
+
+    @property
+    def has_restarts(self) -> bool:
+        """True if the change restarts a running resource, on its node or as part of another group."""
+        moves = (effect for effect in self.effects if effect.kind == "move")
+        return any(effect.group or effect.in_place_operation for effect in moves)
 
     @property
     def changed(self) -> bool:

@@ -1,7 +1,7 @@
 """Preview a change request, ask for confirmation, apply it and print the result.
 
 On a terminal, nothing is changed until the user confirms, unless --yes or --json is given. Without a terminal, the
-command itself counts as confirmation, unless the change destroys data: that requires a typed name or --yes.
+command itself counts as confirmation, unless the change restarts a resource or destroys data: that requires --yes.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ def review_plan(invocation: Invocation, plan: ChangePlan, *, confirm_name: str =
     if not invocation.json and not preview.has_errors:
         print_lines(format_preview(preview))
     if preview.changed and not preview.has_errors and not invocation.dry_run:
-        _require_confirmation(invocation, confirm_name)
+        _require_confirmation(invocation, preview, confirm_name)
         result = plan.apply(lambda message: None if invocation.json else print_notice(message.text))
         if not result.changed:
             _raise_refusal(result.refusal)
@@ -70,10 +70,12 @@ def review_plan(invocation: Invocation, plan: ChangePlan, *, confirm_name: str =
     return EXIT_FAILURE if preview.has_errors or result.refusal else EXIT_OK
 
 
-def _require_confirmation(invocation: Invocation, name: str) -> None:
+def _require_confirmation(invocation: Invocation, preview: DraftResult, name: str) -> None:
     if not invocation.is_interactive:
         if name and not invocation.yes:
             raise ControlError("data-loss-unconfirmed")
+        if preview.has_restarts and not invocation.yes:
+            raise ControlError("restart-unconfirmed")
         return
     if name:
         is_confirmed = ask(format_message("action-type-name", name=name)) == name
@@ -123,7 +125,6 @@ def format_preview(preview: DraftResult) -> Iterator[str]:
     yield from format_findings(preview, ("warning", "note"))
     yield from (format_message("review-down", node=node) for node in preview.down)
     yield from (format_message("review-stops", group=names.get(group, group)) for group in preview.stops)
-    yield from (format_message("review-deferred", group=names.get(group, group)) for group in preview.deferred)
 
 
 def format_findings(preview: DraftResult, severities: tuple[str, ...]) -> list[str]:

@@ -71,6 +71,7 @@ class PlanStep(Struct, frozen=True):
     outage_ns: int = -1  # estimated downtime; -1 if unknown
     code: str = ""  # message code of an explanation, if any
     args: MessageArgs = ()
+    group: str = ""  # set if `subject` is a resource
 
 
 class CommandPlan(Struct, frozen=True):

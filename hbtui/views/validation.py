@@ -37,9 +37,6 @@ def list_messages(draft: DraftResult, display_names: Mapping[str, str]) -> list[
     messages = [
         (format_message("review-stops", group=display_names.get(group, group)), "warn") for group in draft.stops
     ]
-    messages += [
-        (format_message("review-deferred", group=display_names.get(group, group)), "warn") for group in draft.deferred
-    ]
     messages += [(format_message("review-down", node=node), "warn") for node in draft.down]
     nodes_by_message: dict[tuple[str, str], list[str]] = {}
     for severity in FINDING_TONES:

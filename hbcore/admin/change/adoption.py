@@ -31,13 +31,11 @@ class ClusterPlacement(Struct, frozen=True, kw_only=True):
     Attributes:
         owners: The node on which each group will run, by group ID. Nothing of a group without one is stopped.
         running: The groups that the cluster runs now, with their old definitions, by node.
-        deferred: The groups that keep their old definition until they next start.
         frozen_nodes: The nodes on which nothing may be stopped.
     """
 
     owners: Mapping[str, str]
     running: Mapping[str, Sequence[GroupDef]] = {}
-    deferred: Collection[str] = ()
     frozen_nodes: Collection[str] = ()
 
     @classmethod
@@ -193,7 +191,7 @@ class _AdoptionPlanner:
     def _announce_restart(self, group: GroupDef) -> Iterator[Message]:
         """Announce the engine's rule that a resource which runs before its predecessors is stopped first."""
         node = self._placement.owners.get(group.name, "")
-        if group.name in self._placement.deferred or node in self._placement.frozen_nodes:
+        if node in self._placement.frozen_nodes:
             return
         predecessor = ""
         for resource in _list_services(group):

@@ -104,11 +104,13 @@ def _predict_placement(status: ClusterStatus, preview: DraftResult, old_groups: 
     current = ClusterPlacement.from_status(status, old_groups)
     owners = dict(current.owners)
     for effect in preview.effects:
+        if effect.group:
+            continue
         if effect.kind == "start" and effect.node:
             owners.setdefault(effect.subject, effect.node)
         elif effect.kind == "move" and effect.to:
             owners[effect.subject] = effect.to
-    return replace(current, owners=owners, deferred=preview.deferred)
+    return replace(current, owners=owners)
 
 
 def _extend_preview(preview: DraftResult, planned: AdoptionPlan) -> DraftResult:

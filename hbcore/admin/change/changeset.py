@@ -25,7 +25,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.schema import ConfigFinding, ConfigVersionInfo, HaCfChange, PlannedEffect, ValidateConfigResult
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.load import parse_draft
-from hbcore.engine.operator.config_forecast import ProposedGroups
+from hbcore.engine.operator.config_forecast import REFUSAL_CODES, ProposedGroups
 from hbcore.host.storage.config_versions import (
     LDIRECTORD_CF,
     SHARED_FILES,
@@ -162,7 +162,11 @@ class Changeset(Struct, frozen=True):
         return self.rollout.down_nodes if self.rollout is not None else []
 
     def add_forecast(self) -> Changeset:
-        """Return this changeset with its `effects`, for a preview. If they are unavailable, a warning says so."""
+        """Return this changeset with its `effects`, for a preview. If they are unavailable, a warning says so.
+
+        Raises:
+            ControlError: The change affects a group in maintenance, or would stop what could not start again.
+        """
         rollout = self.rollout
         if rollout is None or self.has_errors:
             return self
@@ -170,6 +174,8 @@ class Changeset(Struct, frozen=True):
         try:
             effects = rollout.forecast(ProposedGroups(config.groups, config.auto_failback, self.renamed_groups))
         except ControlError as error:
+            if error.code in REFUSAL_CODES:
+                raise
             text = coded("forecast-failed", reason=error.message.coded)
             warning = ConfigFinding(severity="warning", code="forecast-failed", text=text, location="haresources")
             validations = {

@@ -95,7 +95,6 @@ def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:
         files=draft.diff_files(),
         findings={node: result.findings for node, result in draft.validations.items()},
         stops=[*draft.removed_groups, *draft.restarted_groups] if draft.rollout else [],
-        deferred=draft.deferred_groups,
         down=draft.down_nodes,
         effects=list(draft.effects),
         display_names=running_names | parse_draft(draft.after).display_names if draft.rollout else {},

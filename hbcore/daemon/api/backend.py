@@ -37,7 +37,7 @@ from hbcore.messages.coded_text import coded, split_first_sentence
 from hbcore.messages.group_names import name_groups
 from hbcore.messages.time_format import format_duration
 from hbcore.model import events
-from hbcore.model.commands import PREVIEW_ONLY, Command, CommandPlan, CommandRefusedError, CommandVerb, PlanStep
+from hbcore.model.commands import PREVIEW_ONLY, Command, CommandPlan, CommandVerb, PlanStep
 from hbcore.model.effects import LogEvent
 
 if TYPE_CHECKING:
@@ -299,7 +299,7 @@ class DaemonBackend:
             return self._to_api_effects(config_forecast.forecast_local_moves(state, proposed, now_ns), names)
         try:
             return self._to_api_effects(config_forecast.forecast_change(state, proposed, params.moves, now_ns), names)
-        except CommandRefusedError as refusal:
+        except planner.CommandRefusedError as refusal:
             raise ControlError(refusal.code, **name_groups(refusal.code, refusal.message_args, names)) from None
 
     # -- Conversion between API and engine types -----------------------------------------------------------------------
@@ -370,10 +370,7 @@ class DaemonBackend:
             return {"group": name, "peer": peer}
         return group_message_args(state, group, {}, clock.now_ns(), peer)
 
-    def _to_api_effects(
-        self, steps: Iterable[PlanStep], names: Mapping[str, str], stopped_group: str = ""
-    ) -> list[schema.PlannedEffect]:
-        """Convert the steps of a plan. In the plan that stops `stopped_group`, the stops list its resources."""
+    def _to_api_effects(self, steps: Iterable[PlanStep], names: Mapping[str, str]) -> list[schema.PlannedEffect]:
         effects = []
         for step in steps:
             args = _format_args(step.code, (("group", step.subject), *step.args), names)
@@ -384,7 +381,7 @@ class DaemonBackend:
             fields = {
                 "kind": step.kind,
                 "subject": step.subject,
-                "group": step.group or (stopped_group if step.kind == "stop" else ""),
+                "group": step.group,
                 "node": step.node or None,
                 "to": step.to or None,
                 "outage_ms": step.outage_ns / 1e6 if step.outage_ns >= 0 else None,
@@ -402,10 +399,9 @@ class DaemonBackend:
                 why_args = self._message_args(dict(plan.refused_args).get("group", ""), peer) | args | {"node": peer}
                 args["reason"] = coded(f"why-{args['reason']}", **why_args)  # the reason is about the target node
             return replace(self._make_empty_plan(action), refusal=make_message(plan.refused, **args))
-        stopped_group = plan.command.group if plan.command.verb is CommandVerb.STOP else ""
         return replace(
             self._make_empty_plan(action, plan.undo, level=plan.level),
-            effects=self._to_api_effects(plan.steps, names, stopped_group),
+            effects=self._to_api_effects(plan.steps, names),
             warnings=[self._make_message(code, args) for code, args in plan.warnings],
         )
 

@@ -23,17 +23,19 @@ from hbcore.engine.groups.lifecycle import ACTIVE_PHASES
 from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
 from hbcore.engine.operator import planner
 from hbcore.engine.operator.overrides import OverrideSet
+from hbcore.engine.operator.planner import CommandRefusedError
 from hbcore.engine.policy import clearance, constraints, reconfiguration
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.state import EngineState
-from hbcore.model.commands import Command, CommandRefusedError, CommandVerb, PlanStep
+from hbcore.model.commands import Command, CommandVerb, PlanStep
 from hbcore.model.config import NEVER, GroupDef
 from hbcore.model.events import GroupEnvironment
 from hbcore.model.group_change import list_resource_keys, list_stops, subtract
 from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
 
 LONG_AGO_NS = -NEVER // 2  # makes every wait for a stable peer count as over
+REFUSAL_CODES = ("group-in-maintenance", "change-needs-nodes", "change-cannot-start")  # see `forecast_change`
 
 
 class ProposedGroups(Struct, frozen=True):
@@ -78,8 +80,8 @@ def forecast_change(
 ) -> list[PlanStep]:
     """Return the stops, restarts and starts of groups and resources, and the moves due to constraints.
 
-    `moves` has the destination of each group in the results of `forecast_local_moves`. Those are not repeated. A restart
-    is a move within one node.
+    `moves` has the destination of each group in the results of `forecast_local_moves`. Those are not repeated.
+    A restart is a move within one node.
 
     Raises:
         CommandRefusedError: The change affects a group in maintenance, or would stop what could not start again.
@@ -110,11 +112,9 @@ def forecast_change(
             steps.append(PlanStep("start", name, code="plan-starts-on-leader"))  # its checks have not run yet
         elif name in new_groups:
             steps.append(PlanStep("start", name, node) if node else PlanStep("blocked", name, code="cannot-start-yet"))
-        elif current.get(name) and locations[name] and name not in frozen:
-            if node != locations[name]:
-                outage_ns = planner.estimate_outage_ns(future.groups[name])
-                steps.append(PlanStep("move", name, current[name], node, outage_ns, "plan-moves-by-constraint"))
-    for name, node in predicted.items():
+        elif current.get(name) and locations[name] not in ("", node) and name not in frozen:
+            outage_ns = planner.estimate_outage_ns(future.groups[name])
+            steps.append(PlanStep("move", name, current[name], node, outage_ns, "plan-moves-by-constraint"))
         if name in new_groups or current.get(name):
             steps += _forecast_resources(state, future.groups[name].definition, proposed, current, node, now_ns)
     return steps
@@ -132,7 +132,7 @@ def _find_active_node(state: EngineState, name: str, now_ns: int) -> str:
 def _forecast_resources(
     state: EngineState, new: GroupDef, proposed: ProposedGroups, current: Mapping[str, str], node: str, now_ns: int
 ) -> Iterator[PlanStep]:
-    """Yield the steps for the resources of a new or running group, which will run on `node`, or nowhere if that is ""."""
+    """Yield the steps for the resources of a new or running group, which will run on `node` ("" for nowhere)."""
     old = state.groups[new.name].configured if new.name in current else None
     stops = list_stops(old, new) if old else []
     added = subtract(new.resources, old.resources if old else ())

@@ -704,7 +704,10 @@ def _plan_group_stop(state: EngineState, command: Command, now_ns: int) -> Comma
         step = PlanStep("override", group.name, state.node_name, "", -1, "plan-stop-kept", (("group", group.name),))
         return CommandPlan(command, (step,), level=1, overrides=(("run", group.name, "stopped", 0),))
     location = locate_group(state, group, now_ns)
-    steps = [PlanStep("stop", tracker.resource.name, location, "") for tracker in reversed(group.lifecycle.resources)]
+    steps = [
+        PlanStep("stop", tracker.resource.name, location, group=group.name)
+        for tracker in reversed(group.lifecycle.resources)
+    ]
     expected: tuple[tuple[str, str], ...] = ((group.name, ""),)
     warnings: list[tuple[str, MessageArgs]] = [("service-down", (("group", group.name),))]
     unreachable = [name for name, peer in state.peers.items() if peer.state(now_ns) is not PeerState.TWO_WAY]

@@ -209,8 +209,6 @@ MESSAGES: dict[str, str] = {
     "the connection, or make sure that it is off and run `hbctl fence confirm {node}`",
     "review-down": "{node} is down. It will get the change when it rejoins; until then, new groups cannot fail over "
     "to it.",
-    "review-deferred": "{group} keeps its old settings until it next starts or moves. To apply them now, run `hbctl "
-    "group stop {group}`, then start it.",
     "config-newer-on-peer": "Nothing was written: {by} has just changed the configuration on {node} ({command}). "
     "{local_node} will receive it within a minute; review it and try again.",
     "config-differs-on-peer": "Nothing was written: the configuration differs between {node} and {local_node}. "

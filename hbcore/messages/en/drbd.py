@@ -198,6 +198,8 @@ MESSAGES: dict[str, str] = {
     "promote-may-split": "if the copies differ when {other} returns, DRBD reports a split brain, and one of them has "
     "to be discarded",
     "data-loss-unconfirmed": "this command can lose data and needs confirmation: run it in a terminal, or add --yes",
+    "restart-unconfirmed": "this change restarts running resources and needs confirmation: run it in a terminal, or "
+    "add --yes",
     "help-drbd-group": "the full name of the group",
     "help-drbd-promote": "Start a group here on a replica that may be stale. It may lack acknowledged writes, so use "
     "this only if the node with the current copy cannot be brought back.",

@@ -1,0 +1,262 @@
+"""Edits of running groups on every topology (docs/decisions/0047 and 0048).
+
+The real engine and pulse run in the simulator. The tests judge by the agents' operations and by what runs on the hosts.
+"""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.engine.engine import Engine
+from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
+from hbcore.engine.operator.planner import CommandRefusedError
+from hbcore.model.commands import PlanStep
+from hbcore.model.config import SECOND, Address, ClusterConfig, ConfigVersion, GroupDef, Resource, ResourcePolicy
+from hbcore.model.effects import Effect, RunOperation
+from hbcore.model.timing import PROFILES
+from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.sim.cluster.machine import SimMachine
+from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.invariants.majority import MajorityChecker
+from hbcore.sim.majority_scenario import DEVICE, build_cluster, with_fence_devices, with_ping_node
+
+IPS = {"ip": "192.168.100.100", "alias": "192.168.100.101", "ip2": "192.168.100.102"}
+SERVICES = ("fs", "db", "web", "MailTo")
+POLICY = ResourcePolicy(monitor_ns=2 * SECOND, stop_ns=8 * SECOND)
+
+
+class Cluster(MajorityChecker):
+    """A simulated cluster in which no service may start while it runs anywhere.
+
+    A layout is written as in haresources, with "|" between the groups. The group that begins with "ip2" prefers node2.
+    A group is exclusive if it has "db" or "fs", unless it ends with "~".
+
+    Attributes:
+        operations: The starts and stops since the last commit, such as "-db +db:new". Those on node2 end with "@2".
+    """
+
+    def __init__(self, base: ClusterConfig, layout: str) -> None:
+        super().__init__()
+        self.operations: list[str] = []
+        self.config = base
+        all_groups = self.build("ip alias | ip2")
+        self.config = self.build(layout)
+        world = SimWorld(all_groups, self, configs=(self.config,) * len(base.nodes))
+        world.shared_services = {name: ("ip", name) for name in SERVICES}
+        self.first, self.second, *_ = world.machines
+        for machine in world.machines:
+            machine.boot()
+        self.run(7)
+
+    def build(self, layout: str, policy: ResourcePolicy = POLICY) -> ClusterConfig:
+        groups = []
+        for line in layout.split("|"):
+            resources = tuple(build_resource(word, policy) for word in line.replace("~", "").split())
+            name = resources[0].name
+            prefer = sorted(self.config.resource_nodes, key=lambda node: name == "ip2" and node != "node2")
+            exclusive = ("db" in line or "fs" in line) and "~" not in line
+            groups.append(GroupDef(name, tuple(prefer), resources, exclusive))
+        return replace(self.config, groups=tuple(groups), version=ConfigVersion(self.config.version.number + 1))
+
+    def commit(self, layout: str, *, without: SimMachine | None = None, policy: ResourcePolicy = POLICY) -> None:
+        self.operations.clear()
+        self.config = self.build(layout, policy)
+        for machine in self.world.machines:
+            if machine is not without:
+                machine.load_config(self.config)
+
+    def forecast(self, layout: str) -> list[PlanStep]:
+        assert self.first.engine is not None
+        state = self.first.engine.state
+        state.extend_steady_state(self.first.now)
+        return forecast_change(state, ProposedGroups(self.build(layout).groups, False), {}, self.first.now)
+
+    def run(self, seconds: float) -> str:
+        """Advance the simulation, and return the operations."""
+        self.world.run(seconds)
+        assert self.violations == []
+        return " ".join(self.operations)
+
+    def isolate(self, machine: SimMachine) -> None:
+        self.world.network.interface_faults[machine.index, DEVICE] = "silent"
+
+    def hosts(self, service: str) -> list[str]:
+        return [machine.name for machine in self.world.machines if ("ip", service) in machine.kernel.services]
+
+    def check_single_owner(self, machine: SimMachine, group: str) -> None:
+        """Do nothing: services move between groups. `on_step` checks what the cluster starts."""
+
+    def on_step(self, machine: SimMachine, engine: Engine, effects: list[Effect]) -> None:
+        for run in effects:
+            if isinstance(run, RunOperation) and run.operation != "status":
+                sign = "+" if run.operation == "start" else "-"
+                suffix = "" if machine is self.first else f"@{machine.index + 1}"
+                self.operations.append(sign + ":".join((run.resource.name, *run.resource.args)) + suffix)
+                assert run.operation == "stop" or not self.hosts(run.resource.name)
+
+
+def build_resource(word: str, policy: ResourcePolicy) -> Resource:
+    name, *args = word.split(":")
+    if name in IPS:
+        return Resource(name, "address", "IPaddr", address=Address(IPS[name], int(args[0]) if args else 24, DEVICE))
+    return Resource(name, "script", name, tuple(args), policy=policy)
+
+
+@pytest.fixture(
+    params=[(2, 0), pytest.param((3, 1), marks=pytest.mark.system), pytest.param((3, 0), marks=pytest.mark.slow)],
+    ids=["pair", "witness", "three"],
+)
+def base(request: pytest.FixtureRequest) -> ClusterConfig:
+    nodes, witnesses = request.param
+    config = replace(build_cluster(nodes, witnesses=witnesses), timing=PROFILES["vm"], auto_failback=False)
+    return with_fence_devices(with_ping_node(config))
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [
+        ("ip db", "ip db web", "+web"),
+        ("ip db", "ip alias db", "+alias"),
+        ("ip db", "ip MailTo db", "+MailTo"),
+        ("ip MailTo db", "ip db", "-MailTo"),
+        ("ip db web", "ip db", "-web"),
+        ("ip db web", "ip fs db web", "-web -db +fs +db +web"),
+        ("ip fs db web", "ip db web", "-web -db -fs +db +web"),
+        ("ip fs db:old web alias", "ip fs db:new web alias", "-web -db:old +db:new +web"),
+        ("ip fs db web", "ip fs web db", "-web -db +web +db"),
+        ("ip db", "ip:25 db", "-db -ip +ip +db"),
+        ("ip web", "ip web db", "+db"),
+        ("ip web db", "ip web", "-db -ip +ip"),
+        ("ip db", "ip2 db", "-db -ip +ip2@2 +db@2"),
+        ("ip web", "ip2 web", "-web -ip +ip2@2 +web@2"),
+        ("ip fs db", "ip fs | ip2 db", "-db +ip2@2 +db@2"),
+        ("ip fs | ip2 db", "ip fs db", "-db@2 -ip2@2 +db"),
+        ("ip fs db | ip2 web", "ip fs | ip2 web db ~", "-db +db@2"),
+    ],
+)
+def test_edit_restarts_exactly_what_it_affects(base: ClusterConfig, before: str, after: str, expected: str) -> None:
+    cluster = Cluster(base, before)
+    restarts = {step.subject for step in cluster.forecast(after) if step.kind == "move"}
+    cluster.commit(after)
+    assert cluster.run(6) == expected
+    performed = {re.split("[:@]", operation)[0] for operation in cluster.operations}
+    assert restarts == {name for name in (*IPS, *SERVICES) if {f"-{name}", f"+{name}"} <= performed}
+    for machine in cluster.world.machines:
+        assert machine.engine is not None
+        assert not any(group.is_reconciling for group in machine.engine.state.groups.values())
+
+
+def test_two_groups_exchange_resources(base: ClusterConfig) -> None:
+    cluster = Cluster(base, "ip fs | ip2 db")
+    cluster.commit("ip db | ip2 fs")
+    assert sorted(cluster.run(4).split()) == ["+db", "+fs@2", "-db@2", "-fs"]
+
+
+def test_policy_applies_without_a_restart(base: ClusterConfig) -> None:
+    cluster = Cluster(base, "ip db")
+    cluster.commit("ip db", policy=replace(POLICY, monitor_ns=0))
+    cluster.first.kernel.services.clear()
+    assert cluster.run(4) == ""
+    cluster.commit("ip db")
+    assert cluster.run(1) == "-db +db"
+
+
+@pytest.mark.parametrize("after", ["ip db:new", "ip2 db:new"])
+def test_new_hbcored_stops_what_its_predecessor_started(base: ClusterConfig, after: str) -> None:
+    cluster = Cluster(base, "ip db:old")
+    cluster.first.kill_hbcored()
+    cluster.commit(after)
+    cluster.first.config = cluster.config
+    cluster.first.start_hbcored()
+    cluster.run(12)
+    assert [item.removesuffix("@2") for item in cluster.operations if "db" in item] == ["-db:old", "+db:new"]
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("ip db", "ip2 db"),
+        ("ip db", "ip db ~"),
+        ("ip fs db", "ip fs | ip2 db"),
+        ("ip db | ip2 fs", "ip2 fs db"),
+        ("ip db | ip2 web", "ip2 web db ~"),
+    ],
+)
+def test_unreachable_owner_is_fenced_before_its_resource_starts_under_a_new_definition(
+    base: ClusterConfig, before: str, after: str
+) -> None:
+    cluster = Cluster(base, before)
+    cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
+    cluster.isolate(cluster.first)
+    cluster.commit(after, without=cluster.first)
+    cluster.second.kill_daemon()
+    cluster.run(1)
+    cluster.first.can_boot = False
+    cluster.run(45)
+    assert cluster.hosts("db") == ["node2"]
+
+
+def test_owner_recovers_its_group_while_a_new_resource_waits(base: ClusterConfig) -> None:
+    cluster = Cluster(base, "ip db")
+    cluster.commit("ip db web", without=cluster.second)
+    assert cluster.run(1) == ""
+    cluster.first.kill_daemon()
+    cluster.run(4)
+    cluster.first.kernel.services.clear()
+    assert cluster.run(4) == "-db +db"
+    cluster.second.load_config(cluster.config)
+    assert cluster.run(2) == "-db +db +web"
+
+
+def test_outdated_node_takes_over_only_untouched_groups(base: ClusterConfig) -> None:
+    cluster = Cluster(base, "ip | ip2 db:old")
+    cluster.second.load_config(cluster.build("ip | ip2 db:new"))
+    cluster.first.run_command("group-move", "node2", "ip")
+    cluster.run(3)
+    for machine in cluster.world.machines:
+        machine.power_off()
+    cluster.second.can_boot = False
+    cluster.operations.clear()
+    for machine in cluster.second.peers:
+        machine.boot()
+    assert cluster.run(45) == "+ip"
+
+
+def test_change_is_refused_if_the_group_could_not_start_again(base: ClusterConfig) -> None:
+    cluster = Cluster(base, "ip db:old")
+    cluster.second.power_off()
+    cluster.run(5)
+    for layout in ("ip db:new", "ip2 db:old", "ip fs db:old"):
+        with pytest.raises(CommandRefusedError, match="change-needs-nodes"):
+            cluster.forecast(layout)
+    assert cluster.forecast("ip db:old web")[0].kind == "blocked"
+    assert cluster.first.run_command("fence", "node2") == ""
+    cluster.run(1)
+    assert [step.kind for step in cluster.forecast("ip db:new")] == ["move"]
+    cluster.commit("ip db:new")
+    assert cluster.run(3) == "-db:old +db:new"
+
+
+@pytest.mark.parametrize("after", ["ip db:new", "ip2 db:new"])
+def test_change_that_overlaps_with_maintenance_waits_for_its_end(base: ClusterConfig, after: str) -> None:
+    cluster = Cluster(base, "ip db:old")
+    assert cluster.first.run_command("maintenance-on") == ""
+    cluster.run(2)
+    with pytest.raises(CommandRefusedError, match="group-in-maintenance"):
+        cluster.forecast(after)
+    cluster.commit(after)
+    assert cluster.run(4) == ""
+    assert cluster.first.run_command("maintenance-off") == ""
+    cluster.run(8)
+    assert [item.removesuffix("@2") for item in cluster.operations if "db" in item] == ["-db:old", "+db:new"]
+
+
+def test_owner_that_cannot_stop_an_obsolete_resource_is_fenced(base: ClusterConfig) -> None:
+    cluster = Cluster(base, "ip db:old")
+    cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
+    cluster.first.can_boot = False
+    cluster.commit("ip db:new")
+    assert cluster.run(20).endswith("-db:old +ip@2 +db:new@2")
