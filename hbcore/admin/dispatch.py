@@ -43,6 +43,7 @@ class AdminContext(msgspec.Struct, frozen=True, kw_only=True):
         user: The user to record as the author of a change; "" for the user who started this process.
         reason: The operator's comment on a change.
         command: The equivalent command line of a change. This module fills it in.
+        is_confirmed: The plan is about to be applied, so nobody will read its warnings. This module sets it.
     """
 
     config_dir: Path
@@ -52,6 +53,7 @@ class AdminContext(msgspec.Struct, frozen=True, kw_only=True):
     user: str = ""
     reason: str = ""
     command: str = ""
+    is_confirmed: bool = False
 
     @property
     def store(self) -> VersionStore:
@@ -155,7 +157,7 @@ def apply_change(
         on_progress: Called before each step that may take long.
     """
     try:
-        plan = _plan(request, context)
+        plan = _plan(request, msgspec.structs.replace(context, is_confirmed=True))
         if plan.preview.refusal is not None:
             return ApplyResult(refusal=plan.preview.refusal)
         if plan.preview.has_errors:

@@ -629,6 +629,11 @@ class FenceDevice(Struct, frozen=True):
         return self.agent in STORAGE_FENCE_AGENTS
 
     @property
+    def reserved_disks(self) -> tuple[str, ...]:
+        """The disks on which its node registers a SCSI reservation key."""
+        return tuple(dict(self.options).get("devices", "").split(",")) if self.is_storage_fence else ()
+
+    @property
     def is_reset_only(self) -> bool:
         """True if the agent reboots the node and cannot keep it powered off."""
         return self.agent in RESET_ONLY_FENCE_AGENTS

@@ -6,6 +6,7 @@ which `hbcore_yaml.parse` finds no errors.
 
 from __future__ import annotations
 
+import functools
 import json
 import re
 from collections.abc import Mapping, Sequence
@@ -187,6 +188,7 @@ def _find_scalars(text: str, path: KeyPath) -> list[yaml.ScalarNode]:
     return [item for item in items if isinstance(item, yaml.ScalarNode)]
 
 
+@functools.lru_cache(maxsize=2)  # every lookup needs the tree, and none modifies it
 def _parse_root(text: str) -> yaml.Node | None:
     return yaml.compose(text, Loader=yaml.SafeLoader)
 

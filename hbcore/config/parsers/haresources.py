@@ -11,6 +11,7 @@ and that groups do not conflict.
 
 from __future__ import annotations
 
+import functools
 import hashlib
 import re
 from collections.abc import Iterator
@@ -64,6 +65,7 @@ class ResourceToken(Struct, frozen=True):
     line: int
 
 
+@functools.lru_cache(maxsize=2)  # a change parses its old and new text many times
 def parse(text: str, file: str = "haresources") -> tuple[tuple[GroupLine, ...], tuple[Problem, ...]]:
     """Parse haresources, and return the valid groups in file order and the problems, sorted by line."""
     report = ProblemReport(file)

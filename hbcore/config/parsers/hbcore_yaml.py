@@ -36,6 +36,7 @@ docs/reference/hbcore.yaml.md is generated from the tables below, by `python -m 
 
 from __future__ import annotations
 
+import functools
 import re
 from typing import Any
 
@@ -180,6 +181,7 @@ class HbcoreYaml(Struct, frozen=True):
     accepted_risks: tuple[AcceptedRisk, ...] = ()
 
 
+@functools.lru_cache(maxsize=2)  # a change parses its old and new text many times
 def parse(text: str, file: str = "hbcore.yaml") -> tuple[HbcoreYaml, tuple[Problem, ...]]:
     """Parse hbcore.yaml, and return its valid settings and its problems, sorted by line."""
     report = ProblemReport(file)

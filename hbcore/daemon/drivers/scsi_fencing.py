@@ -71,7 +71,7 @@ class ScsiKeyMonitor:
         self._device = self._configured
         options = dict(self._device.options) if self._device is not None else {}
         self._key = int(options.get("key", "0"), 16)
-        self._disks = options.get("devices", "").split(",")
+        self._disks = self._device.reserved_disks if self._device is not None else ()
         self._error: str = coded("disk-key-unregistered")
         self._generations: dict[str, int] = {}  # by disk: its generation when the key was last seen there
         with contextlib.suppress(OSError, ValueError):

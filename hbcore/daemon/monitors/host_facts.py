@@ -15,6 +15,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.agents.lookup import AgentPaths, MissingAgent, find_agent
+from hbcore.config.mounts import is_opaque_storage, is_writable_local_mount
 from hbcore.engine.groups.blockers import DISK_LOCKED, SCRIPT_MISSING, SECRET_MISSING
 from hbcore.host.net import vip
 from hbcore.host.net.interface_table import InterfaceTable
@@ -49,6 +50,7 @@ def gather(
     config_dir: Path,
     *,
     disk_locked: bool = False,
+    lacks_key: bool = False,
 ) -> HostNetworkFacts:
     """Derive the facts about all groups from a snapshot of the host's interfaces.
 
@@ -59,19 +61,26 @@ def gather(
         config_dir: The configuration directory, which is searched for resource scripts.
         disk_locked: This node may not write to the shared disks (`hbcore.daemon.drivers.scsi_fencing`), which blocks
             exclusive groups.
+        lacks_key: Only other nodes have a storage fence device, which blocks the groups that may use a shared disk.
     """
     groups, placements = [], []
     local_ips: dict[str, tuple[str, ...]] = {}
     gateway = functools.cache(vip.find_default_gateway)  # one lookup per interface, however many groups use it
     for group in definitions:
         environment, group_placements = _inspect_group(config, group, host, config_dir, local_ips, gateway)
-        if disk_locked and group.exclusive and not environment.problem:
+        is_locked = (disk_locked and group.exclusive) or (lacks_key and _may_use_shared_disk(group))
+        if is_locked and not environment.problem:
             environment = replace(environment, problem=DISK_LOCKED)
         groups.append(environment)
         placements += group_placements
     interfaces = host.list_service_interfaces([a for g in definitions for a in g.addresses], _heartbeat_devices(config))
     missing_devices = find_missing_devices(config, definitions, host.device_names)
     return HostNetworkFacts(InterfacesRead(interfaces, tuple(groups)), tuple(placements), local_ips, missing_devices)
+
+
+def _may_use_shared_disk(group: GroupDef) -> bool:
+    has_storage = any(is_writable_local_mount(item) or is_opaque_storage(item) for item in group.resources)
+    return has_storage and not group.drbd_resources
 
 
 def bind_addresses(config: ClusterConfig, group: GroupDef, host: InterfaceTable) -> list[AddressBinding]:

@@ -97,7 +97,11 @@ class InterfaceMonitor:
         config = self._engine.state.config
         definitions = self._engine.definitions
         self._arp.local_macs = host.macs
-        facts = host_facts.gather(config, definitions, host, self._config_dir, disk_locked=self._is_disk_locked())
+        registered = config.storage_fenced_nodes
+        lacks_key = bool(registered) and self._engine.state.node_name not in registered
+        facts = host_facts.gather(
+            config, definitions, host, self._config_dir, disk_locked=self._is_disk_locked(), lacks_key=lacks_key
+        )
         event = facts.event
         self.local_ips = facts.local_ips
         self._devices = frozenset([link.device for link in config.links] + [g.device for g in event.groups])

@@ -190,7 +190,8 @@ MESSAGES: dict[str, str] = {
     "reload` on both",
     "why-script-missing-here": "a required script is missing on {node}: see `hbctl check`",
     "why-secret-missing-here": "a required secret file is missing or unusable on {node}: see `hbctl check`",
-    "why-disk-locked": "{node} has no write access to the shared disk yet: see the alarm in `hbctl status`",
+    "why-disk-locked": "{node} has no write access to the shared disk: see the alarms in `hbctl status`, or "
+    "the warnings of `hbctl fence list`",
     "why-unlisted": "may still be running on {previous_owner}, which was removed from the cluster. Verify that it is "
     "not, then run `hbctl group cleanup {group}` on {node}",
     "why-unprobed": "its state on {unprobed} is unknown, so it is not started elsewhere. Run `hbctl status` there, or "
