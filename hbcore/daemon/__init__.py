@@ -6,6 +6,7 @@
 - `executor` executes the effects that the engine returns, using `drivers` for the network, fencing and load balancers,
   `state_writer` for persistent state and `hbcore.history.event_log`. Results return to the engine as events.
 - `api` builds the status and serves client requests.
+- `DaemonLoop.load_config` passes a new configuration to all of these.
 - `hot_restart` decides when the daemon may exit in favor of a new hbcored.
 
 An unhandled exception in a background task (`tasks`) ends the daemon. Pulse then starts a new one, which probes and

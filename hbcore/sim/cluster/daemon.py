@@ -194,7 +194,14 @@ class SimDaemon:
         self._health_checks.update(self.engine)
         if self._inspected_groups != self.engine.definitions:
             self._inspected_groups = self.engine.definitions
+            self._ungate_exclusive_groups()
             self.inspect_host()
+
+    def _ungate_exclusive_groups(self) -> None:
+        """Stop guarding the serving groups that have become exclusive, as pulse does when it gets their bindings."""
+        if (pulse := self.machine.pulse) is not None:
+            exclusive = {group.name for group in self.engine.definitions if group.exclusive}
+            self.machine.kernel.gated_groups -= exclusive & pulse.core.leases.list_serving_groups()
 
     def _poll_wall_clock(self) -> None:
         """Report the wall clock, as hbcored does periodically, if that makes an override expire."""
@@ -340,7 +347,9 @@ class SimDaemon:
         machine, kernel, group, ip = self.machine, self.machine.kernel, run.group, _resource_ip(run)
         if run.operation == "stop":
             kernel.addresses.discard(ip)
-            if not kernel.addresses & machine.world.ips[group]:
+            # Real gates belong to addresses, and pulse opens that of a replacement under the same lease.
+            is_edited = not self.engine.state.groups[group].is_current
+            if not is_edited and not kernel.addresses & machine.world.ips[group]:
                 kernel.remove_gate(group)
         elif run.not_after_ns and machine.now > run.not_after_ns:
             return OperationFinished(run.op, OperationOutcome.LATE)
@@ -348,6 +357,8 @@ class SimDaemon:
             machine.world.checker.ordering.check_start_delay(machine, run, requested_ns)
             if any(definition.name == group and definition.is_gated for definition in self.engine.definitions):
                 kernel.install_guard([group])
+            else:
+                kernel.gated_groups.discard(group)  # left by an earlier definition
             kernel.addresses.add(ip)
             machine.world.checker.check_single_owner(machine, group)
             self._broadcast_arp(ip, "announce")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import subprocess
 from collections.abc import Collection
 
 from msgspec.structs import replace
@@ -190,5 +191,5 @@ def test_only_a_serving_group_that_becomes_exclusive_loses_its_gates_and_lifetim
     pulse.set_placements([replace(binding, gated=False, valid_lifetime_s=0) for binding in bindings], {"web"})
     pulse.close_gates(["web"])
     assert pulse.is_intact() and Guard().list_gated_addresses() == {OTHER4}
-    permanent = ip("address show dev eth0 permanent")
+    permanent = subprocess.check_output(["ip", "address", "show", "permanent"], text=True)
     assert [f"{binding.ip}/" in permanent for binding in bindings] == [True, True, False]

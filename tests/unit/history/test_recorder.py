@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from hbcore.admin.replay import replay_recording
 from hbcore.engine.engine import Engine
 from hbcore.history import recorder as module
-from hbcore.history.recording_format import GZIP_WBITS
+from hbcore.history.recording_format import GZIP_WBITS, read_recording
 from hbcore.history.recording_retention import FILE_DURATION_S, RETENTION_S, RecordingFile, select_for_deletion
 from hbcore.model.config import (
     SECOND,
@@ -153,3 +153,18 @@ def test_retention_keeps_the_last_hour_and_incidents_within_the_quota() -> None:
     assert select_for_deletion([old, incident, recent, newest], now, quota_bytes=4000) == [old]
     assert select_for_deletion([old, incident, recent, newest], now, quota_bytes=2500) == [old, incident]
     assert select_for_deletion([recent, newest], now, quota_bytes=10) == [recent, newest]
+
+
+def test_many_edits_keep_earlier_recordings_and_only_their_own_latest(tmp_path: Path) -> None:
+    recorder = start_recorder(tmp_path)
+    recorder.step(START_NS, Tick())
+    recorder.close(60)
+    (first,) = recording_paths(tmp_path)
+    for number in range(module.MAX_EDIT_FILES + 5):
+        recorder.load_config(two_node_config(no_address=number % 2 == 0), START_NS + number)
+        recorder.step(START_NS + number, Tick())
+    recorder.close(60)
+    paths = recording_paths(tmp_path)
+    assert paths[0] == first and len(paths) == 1 + module.MAX_EDIT_FILES
+    assert [step.at_ns for step in read_recording(paths[-1])[1]] == [START_NS + number]
+    assert all(replay_recording(path).is_identical for path in paths)

@@ -8,11 +8,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from hbcore.daemon.drivers import fencing
-from hbcore.model.config import SECOND, FenceDevice
+from hbcore.model.config import SECOND, FenceDevice, SourceLocation
 from hbcore.model.effects import FenceNode
 from hbcore.model.events import Event, FenceFinished
+from tests.support.wait import async_until
 
 AGENT_SCRIPT = """#!/bin/sh
 read -r action; cat >"$0.given"; echo "$action" >>"$0.log"
@@ -121,3 +123,24 @@ async def test_delay_is_not_passed_to_the_agent(bin: Path) -> None:
     write_agent(bin)
     assert (await run_fence(FenceDevice("node1", "fence_a", (("delay", "1"),)))).error == ""
     assert "delay" not in (bin / "fence_a.given").read_text()
+
+
+@pytest.mark.parametrize(("port", "succeeds"), [("1", True), ("2", False)])
+async def test_attempt_succeeds_only_through_a_device_that_is_still_configured(
+    bin: Path, port: str, succeeds: bool
+) -> None:
+    write_agent(bin, off='until [ -e "$0.go" ]; do sleep 0.01; done')
+    results: list[Event] = []
+    jobs: list[Coroutine[Any, Any, None]] = []
+    old = FenceDevice("node1", "fence_a", (("port", "1"),), batch=3)
+    fencer = fencing.Fencer(fencing.prepare_devices((old,), bin), lambda *events: results.extend(events), jobs.append)
+    fencer.fence(FenceNode("node1", 7))
+    attempt = asyncio.create_task(jobs[0])
+    await async_until((bin / "fence_a.log").exists)
+    new = replace(old, options=(("port", port),), batch=4, location=SourceLocation("hbcore.yaml", 4))
+    fencer.set_devices(fencing.prepare_devices((new,), bin))
+    (bin / "fence_a.go").touch()
+    await attempt
+    assert (results == [FenceFinished("node1", 7)]) is succeeds
+    assert (bin / "fence_a.log").read_text().split()[-1] == "action=on"
+    assert len(fencer.results) == 1
