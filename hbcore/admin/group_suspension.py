@@ -50,7 +50,7 @@ def plan_suspension(context: AdminContext, timeout_s: float) -> ChangePlan:
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
         deadline = time.monotonic() + timeout_s
-        definitions = parse_draft(context.read_files()).groups
+        definitions = parse_draft(context.store.read_committed().files).groups
         # An idle group comes first, so that it cannot start in the place of one that has stopped.
         idle = [group.name for group in pending if group not in active]
         for batch in filter(None, [idle, *order_for_stop([group.name for group in active], definitions)]):

@@ -16,15 +16,18 @@ from pathlib import Path
 from hbcore.admin import local_daemon
 from hbcore.admin.check.preflight import format_problems, get_local_node_name, has_errors, run_preflight
 from hbcore.api.client.public import ControlError
-from hbcore.api.schema import ClusterEvent, Message
+from hbcore.api.errors import make_message
+from hbcore.api.schema import ClusterEvent, Message, VersionRef
 from hbcore.host.process import instance_lock
 from hbcore.host.services import has_systemd
+from hbcore.host.storage.config_versions import VersionStore, compute_wire_digest, select_shared
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.paths import LOCK_FILE, get_config_dir, get_runtime_dir
 
 RESTART_TIMEOUT_S = 120.0  # a resource start or stop in progress has to finish first
 SUCCESSOR_GRACE_S = 2.0  # give up once there has been no successor process for this long
+PROPOSAL_TIMEOUT_S = 4.0  # for the nodes to commit edited files that all of them have
 EVENT_PREFIX = "reload-"  # identifies the events that hbcored logs about a hot restart
 POLL_INTERVAL_S = 0.02
 COMMAND_TIMEOUT_S = 90.0  # longer than the unit's TimeoutStartSec
@@ -46,10 +49,15 @@ def require_pid() -> int:
     return pid
 
 
-def list_config_errors(config_dir: Path) -> list[str]:
-    """Return the errors that would keep hbcored from starting, each with its location."""
-    errors = [problem for problem in run_preflight(config_dir, get_local_node_name()).problems if has_errors([problem])]
-    return format_problems(errors, f"{config_dir}/")
+def list_config_errors(config_dir: Path, *, as_edited: bool = False) -> list[str]:
+    """Return the errors that would keep hbcored from starting, or those of the edited files, each with its location."""
+    head = None if as_edited else VersionStore(config_dir).read_head()
+    committed = None if head is None else select_shared(head.files)
+    problems = run_preflight(config_dir, get_local_node_name(), committed=committed).problems
+    lines = format_problems([problem for problem in problems if has_errors([problem])], f"{config_dir}/")
+    if lines and head is not None and VersionStore(config_dir).has_edits():
+        lines.append(format_message("hbcored-committed-invalid", version=head.number, path=config_dir))
+    return lines
 
 
 # -- systemd -----------------------------------------------------------------------------------------------------------
@@ -132,10 +140,21 @@ def handle_unit_stop() -> None:
 # -- Hot restart -------------------------------------------------------------------------------------------------------
 
 
-def list_deferred_changes(since_s: float) -> list[Message]:
-    """Return what the hot restarts since `since_s` (Unix seconds) could not apply to running resources."""
-    events = _query_restart_events(since_s)
-    return [Message(code=event.code, text=event.coded) for event in events if event.code.endswith("-deferred")]
+def describe_proposal(store: VersionStore) -> Message:
+    """After a reload, return what has become of the edited files. Wait briefly if all nodes have the same ones."""
+    digest = compute_wire_digest(store.read_files())
+    deadline = time.monotonic() + PROPOSAL_TIMEOUT_S
+    while True:
+        status = local_daemon.get_status()
+        versions = {node.name: node.config_version or VersionRef() for node in status.nodes}
+        if all(version.digest == digest for version in versions.values()):
+            break
+        peers = [node for node in status.nodes if node.name != status.node]
+        if time.monotonic() > deadline or any(digest not in (p.edited_files, versions[p.name].digest) for p in peers):
+            break
+        time.sleep(5 * POLL_INTERVAL_S)
+    running = versions[status.node]
+    return make_message("edits-committed" if running.digest == digest else "edits-proposed", version=running.number)
 
 
 def _query_restart_events(since_s: float) -> list[ClusterEvent]:

@@ -13,6 +13,18 @@ from hbcore.api.sanitize import decode, sanitize_text
 from hbcore.api.schema import Message, RpcError
 from hbcore.messages.coded_text import coded, localize
 
+# A peer or the tunnel to it is unavailable, perhaps only while it reloads.
+RETRYABLE_ERRORS = (
+    "no-daemon",
+    "no-remote-daemon",
+    "no-response",
+    "tunnel-no-heartbeat",
+    "tunnel-unreachable",
+    "lost",
+    "timeout",
+    "bad-response",
+)
+
 
 def make_message(code: str, **args: object) -> Message:
     """Build the message `code` from `hbcore.messages`, with `args` as the values of its placeholders."""

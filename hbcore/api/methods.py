@@ -20,7 +20,6 @@ from hbcore.api.schema import (
     AgentParams,
     AgentsParams,
     ApiStruct,
-    AppliedConfigParams,
     ApplyParams,
     ChecksParams,
     CheckStatus,
@@ -113,8 +112,7 @@ METHODS: dict[str, MethodSpec] = {
     "forecast-config": MethodSpec(ForecastParams, list[PlannedEffect], "admin", is_config=True),
     "install-config": MethodSpec(InstallConfigParams, InstallConfigResult, "admin", is_config=True),
     "secrets": MethodSpec(SecretsParams, SecretsResult, "admin", is_config=True),
-    "reload": MethodSpec(EmptyPayload, EmptyPayload, "admin", is_config=True),
-    "config-applied": MethodSpec(AppliedConfigParams, EmptyPayload, "admin", is_config=True),
+    "load-config": MethodSpec(EmptyPayload, EmptyPayload, "admin", is_config=True),
     # The job that resolves a DRBD split brain calls this on its own node.
     "log-recovery": MethodSpec(RecoveryEventParams, EmptyPayload, "admin", is_config=True),
 }

@@ -176,6 +176,34 @@ class Alarm(TextStruct, frozen=True, kw_only=True):
     severity: Literal["warning", "critical"] = "warning"
 
 
+class VersionRef(ApiStruct, frozen=True, kw_only=True):
+    """A committed configuration version.
+
+    Attributes:
+        number: Its number, which is the same on all nodes.
+        digest: A 32-bit digest of haresources, hbcore.yaml and ldirectord.cf.
+    """
+
+    number: Annotated[int, msgspec.Meta(ge=0, lt=2**30)] = 0
+    digest: Annotated[int, msgspec.Meta(ge=0, lt=2**32)] = 0
+
+
+class ConfigProgress(ApiStruct, frozen=True, kw_only=True):
+    """A configuration version that the cluster is applying.
+
+    Attributes:
+        version: Its number.
+        done: How many nodes run it.
+        total: How many nodes are up.
+        groups: The groups whose state and failover blocker are only a step of this change, and no fault.
+    """
+
+    version: int
+    done: int
+    total: int
+    groups: list[str] = []
+
+
 class NodeStatus(ApiStruct, frozen=True, kw_only=True):
     """A cluster node, as seen by the responding node.
 
@@ -199,6 +227,8 @@ class NodeStatus(ApiStruct, frozen=True, kw_only=True):
             it fails on both nodes) or "none" (no check, or no result).
         unreachable: Why the responding node cannot fetch this node's events and resource output; otherwise null.
         config_digest: A digest of the configuration that the node has loaded. It is equal on nodes that agree.
+        config_version: The committed version that the node runs, or last ran; null if unknown, and with Pacemaker.
+        edited_files: The digest of the node's shared files if they were edited by hand, as in `VersionRef`; else 0.
         alarms: A peer's alarms, as summarized in its heartbeats. The responding node's own are in
             `ClusterStatus.alarms`.
         unverified: The node's periodic checks that have no current result.
@@ -217,6 +247,8 @@ class NodeStatus(ApiStruct, frozen=True, kw_only=True):
     connectivity: str = "none"
     unreachable: Message | None = None
     config_digest: str = ""
+    config_version: VersionRef | None = None
+    edited_files: int = 0
     alarms: list[Alarm] = []
     unverified: list[Message] = []
     addresses: list[str] = []
@@ -649,7 +681,8 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
         pending: The number of accepted commands that have not finished. With Pacemaker, the number of running resource
             operations.
         local_settings: The settings that the responding node has loaded. Null with Pacemaker.
-        versioned: The responding node has a history of configuration versions.
+        applying: The change in progress. Null if there is none, or if it is overdue; alarms then say why.
+        reconciling: The groups whose committed definition a node that is up has yet to apply.
         accepted_risks: The acceptances in the responding node's configuration.
     """
 
@@ -677,7 +710,8 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     counters: dict[str, int] = {}
     pending: int = 0
     local_settings: LocalSettings | None = None
-    versioned: bool = False
+    applying: ConfigProgress | None = None
+    reconciling: list[str] = []
     accepted_risks: list[RiskAcceptance] = []
 
     @property
@@ -1295,7 +1329,10 @@ class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
     """One version of the replicated configuration files: haresources, hbcore.yaml and ldirectord.cf.
 
     Attributes:
-        id: Identifies the version on all nodes; "" for files that were edited by hand since the last version.
+        id: Identifies the version on all nodes; "" for the files on disk.
+        number: Its number, which is higher than that of every ancestor.
+        ancestors: The number and the digest of each ancestor, in four bytes each. Empty in the result of "versions".
+        incomplete: The node has learned it from heartbeats, and lacks its author and its changes to ha.cf.
         digest: A digest of these files.
         at: Unix time at which the version was created.
         by: The user who created it.
@@ -1308,6 +1345,9 @@ class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
     """
 
     id: str
+    number: Annotated[int, msgspec.Meta(ge=0, lt=2**30)] = 0
+    ancestors: Annotated[bytes, msgspec.Meta(max_length=8192)] = b""
+    incomplete: bool = False
     digest: str
     at: float = 0.0
     by: str = ""
@@ -1379,20 +1419,6 @@ class ForecastParams(ApiStruct, frozen=True, kw_only=True):
     moves: dict[str, str] | None = None
 
 
-class AppliedConfigParams(ApiStruct, frozen=True, kw_only=True):
-    """Parameters of "config-applied", which logs that every node that is up has loaded a configuration version.
-
-    Attributes:
-        version: The number of the version on this node.
-        by: The user who made the change.
-        down: The nodes that did not receive it.
-    """
-
-    version: int
-    by: str
-    down: list[str] = []
-
-
 class RecoveryEventParams(ApiStruct, frozen=True, kw_only=True):
     """Parameters of "log-recovery", which logs a stage of the recovery from a DRBD split brain.
 
@@ -1437,7 +1463,8 @@ class ValidateConfigResult(ApiStruct, frozen=True, kw_only=True):
         findings: The problems that the proposed files would introduce. Existing problems are omitted, unless they would
             keep the node from starting.
         config_digest: The node's `NodeStatus.config_digest` once it has loaded the files; "" if they cannot be loaded.
-        base: The digest of the node's current files, for `InstallConfigParams.base`.
+        base: The digest of the node's shared files on disk.
+        version: Its committed version.
         ha_cf_base: The digest of its current ha.cf, for `InstallConfigParams.ha_cf_base`.
         ha_cf_diff: The lines of a unified diff of its ha.cf.
         settings: The node's `ClusterStatus.local_settings` once it has loaded the files; null if they cannot be loaded.
@@ -1447,6 +1474,7 @@ class ValidateConfigResult(ApiStruct, frozen=True, kw_only=True):
     findings: list[ConfigFinding]
     config_digest: str = ""
     base: str = ""
+    version: VersionRef = VersionRef()
     ha_cf_base: str = ""
     ha_cf_diff: list[str] = []
     settings: LocalSettings | None = None
@@ -1454,16 +1482,14 @@ class ValidateConfigResult(ApiStruct, frozen=True, kw_only=True):
 
 
 class InstallConfigParams(ApiStruct, frozen=True, kw_only=True):
-    """Parameters of "install-config", which installs a configuration version on a node without loading it.
+    """Parameters of "install-config", which commits a version on a node if it descends from that node's.
 
     Attributes:
         version: The version to install, including its files.
-        base: The expected digest of the node's current files. If they differ, the request is refused.
-        ha_cf_base: The same for its ha.cf; "" to accept any.
+        ha_cf_base: The digest that the node's ha.cf must have; "" to accept any.
     """
 
     version: ConfigVersionInfo
-    base: str
     ha_cf_base: str = ""
 
 

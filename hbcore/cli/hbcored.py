@@ -22,17 +22,18 @@ from msgspec.structs import replace
 
 from hbcore import __version__, set_process_name
 from hbcore.admin.check.preflight import format_problems, run_preflight
-from hbcore.config.load import load_config
+from hbcore.config.load import load_config, parse_draft
 from hbcore.host import clock, procfs
 from hbcore.host.process import async_writer, instance_lock
 from hbcore.host.sd_notify import SystemdNotifier
-from hbcore.host.storage import atomic_file, migration_files, node_state
-from hbcore.host.storage.config_versions import VersionStore
+from hbcore.host.storage import atomic_file, loaded_files, migration_files, node_state
+from hbcore.host.storage.config_versions import StoredVersion, VersionStore, compute_wire_digest, select_shared
 from hbcore.ipc.protocol import PulseLogEvent, read_hello_memfd
 from hbcore.links.sockets import LinkError
 from hbcore.links.udp import UdpLinks
 from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Severity
+from hbcore.model.config_sync import list_edited_groups
 from hbcore.model.keys import Keyring
 from hbcore.pulse.hot_restart import SUCCESSOR_FD_ENV, receive_handover
 from hbcore.pulse.loop import HOT_RESTART_SIGNALS, KeyLoader, PulseLoop, PulseSettings, build_daemon_args
@@ -101,15 +102,22 @@ def _chdir_to_root(options: argparse.Namespace) -> None:
 
 
 def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettings | None:
-    """Load and validate the configuration, and return the settings for pulse, the heartbeat process.
+    """Load and validate the committed configuration, and return the settings for pulse, the heartbeat process.
 
     Problems are printed to stderr, and the result is None if the configuration is invalid. The incarnation number in
     the result is still 0. See `run_preflight` for `joining`.
     """
     node = (options.node or os.uname().nodename).lower()
-    with contextlib.suppress(atomic_file.StateFileError, OSError):  # on failure, use the files as they are
-        VersionStore(options.config).complete_pending()
-    checked = run_preflight(options.config, node, joining=joining, state_dir=options.state)
+    store = VersionStore(options.config)
+    version = _read_committed(store)
+    committed = select_shared(version.files) if version is not None and version.is_stored else None
+    checked = run_preflight(options.config, node, joining=joining, state_dir=options.state, committed=committed)
+    if version is not None and _has_edits(store):
+        code = "hbcored-edits-pending" if checked.config else "hbcored-committed-invalid"
+        print(format_message(code, version=version.number, path=options.config), file=sys.stderr)
+        edit_errors = [p for p in load_config(options.config, node).problems if p.severity is Severity.ERROR]
+        for line in format_problems([p for p in edit_errors if p not in checked.problems], f"{options.config}/"):
+            print(line, file=sys.stderr)
     for line in format_problems(checked.problems, f"{options.config}/"):
         print(line, file=sys.stderr, flush=True)
     if checked.config is None or checked.keys is None:
@@ -120,9 +128,12 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
             with contextlib.suppress(OSError), open(checked.draft.logfile, "a") as log:
                 log.write(f"{stamp} {node} hbcored[{os.getpid()}]: error: hbcored-config-invalid: {message}\n")
         return None
+    version = version or store.read_committed()  # raises the error that the checks have not reported
+    with contextlib.suppress(OSError):  # a read-only directory has no history
+        store.initialize(version, time.time())
     return PulseSettings(
         node,
-        checked.config,
+        replace(checked.config, version=version.ref),
         checked.keys,
         options.config,
         options.state,
@@ -131,6 +142,38 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
         0,
         node_is_explicit=bool(options.node),
     )
+
+
+def _read_committed(store: VersionStore) -> StoredVersion | None:
+    """Return the committed version, or None if none is stored and the files cannot be read."""
+    with contextlib.suppress(atomic_file.StateFileError, OSError):
+        store.complete_pending()
+    try:
+        return store.read_committed()
+    except OSError:
+        return None
+
+
+def _has_edits(store: VersionStore) -> bool:
+    try:
+        return store.has_edits()
+    except OSError:
+        return True
+
+
+def _record_edits(options: argparse.Namespace, config: ClusterConfig, *, joining: bool) -> None:
+    """Tell the daemon which edited files were loaded as a proposal, and which groups must wait for their commit."""
+    try:
+        files = VersionStore(options.config).read_files()
+    except OSError:
+        files = {}
+    loaded = loaded_files.LoadedFiles()
+    if compute_wire_digest(files) != config.version.digest:
+        held = list_edited_groups(config.groups, parse_draft(files).groups)
+        if not joining:
+            held = [name for name in loaded_files.read(options.runtime).held_groups if name in held]
+        loaded = loaded_files.LoadedFiles(loaded_files.compute_digest(files), tuple(held))
+    loaded_files.write(options.runtime, loaded)
 
 
 def _run_successor(options: argparse.Namespace) -> int:
@@ -145,6 +188,7 @@ def _run_successor(options: argparse.Namespace) -> int:
     settings = _load_settings(options, joining=False)
     if settings is None:
         return 1
+    _record_edits(options, settings.config, joining=False)
     supervisor = DaemonSupervisor(build_daemon_args(settings))
     supervisor.start(clock.now_ns(), preload=True)
     predecessor = (
@@ -181,6 +225,7 @@ def _prepare_cold_start(options: argparse.Namespace) -> PulseSettings | None:
         raise AlreadyRunningError(holder)
     settings = replace(settings, incarnation=_advance_incarnation(options.state))
     _check_no_other_manager(settings.config)
+    _record_edits(options, settings.config, joining=True)
     return settings
 
 

@@ -22,6 +22,7 @@ from hbcore.api.analysis.risks import (
 from hbcore.api.analysis.split_brain_advice import find_acknowledgment, format_acknowledgment
 from hbcore.api.analysis.summary import (
     count_links,
+    format_applying,
     format_instances,
     format_quorum,
     get_check_state,
@@ -93,6 +94,8 @@ def _format_verdict(status: ClusterStatus, colorize: Colorizer, age_s: float | N
     )
     alarms = {alarm.text for alarm in status.all_alarms}
     notes = [problem.text for problem in health.problems if problem.text not in alarms]
+    if applying := format_applying(status):
+        notes.append(applying)
     if status.pending:
         notes.append(format_message("show-pending", count=status.pending))
     return [verdict, *_format_alarms(status, status.all_alarms, colorize), *(f"  {note}" for note in notes)]

@@ -116,6 +116,7 @@ COMMANDS = {
     "config history": "configure.config:history",
     "config rollback": "configure.config:rollback",
     "config undo": "configure.config:undo",
+    "config discard": "configure.config:discard",
     "config copy": "configure.config_copy:copy",
     "config schema": "configure.config:schema",
     "config init": "configure.init:init",

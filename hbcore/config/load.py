@@ -48,19 +48,29 @@ class LoadResult(Struct, frozen=True):
     draft: ClusterConfig | None = None
 
 
-def load_config(config_dir: Path, node: str | None = None) -> LoadResult:
+def load_config(
+    config_dir: Path, node: str | None = None, committed: Mapping[str, bytes | None] | None = None
+) -> LoadResult:
     """Load ha.cf, haresources, authkeys and, if it exists, hbcore.yaml.
 
-    If `node`, the local node's name, is given, it must be listed in ha.cf.
+    If `node`, the local node's name, is given, it must be listed in ha.cf. The files in `committed` are used instead
+    of those in the directory.
     """
     if not config_dir.is_dir():
         report = ProblemReport(str(config_dir))
         report.error(0, "directory-missing")
         return LoadResult(None, None, report.finish())
     problems: list[Problem] = []
-    ha_text, resources_text, yaml_text = (
-        read_config_file(config_dir, name, problems) for name in (REQUIRED_FILES[0], REQUIRED_FILES[2], HBCORE_YAML)
-    )
+
+    def read_text(name: str) -> str | None:
+        if committed is None or name not in committed:
+            return read_config_file(config_dir, name, problems)
+        data = committed[name]
+        if data is None and name == HBCORE_YAML:
+            return None
+        return (data or b"").decode("utf-8", "surrogateescape")
+
+    ha_text, resources_text, yaml_text = map(read_text, (REQUIRED_FILES[0], REQUIRED_FILES[2], HBCORE_YAML))
     keys = _load_keys(config_dir, problems)
     _check_unsupported_files(config_dir, problems)
 

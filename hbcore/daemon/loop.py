@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import asyncio
 import os
+import signal
 import socket
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -28,9 +29,10 @@ from hbcore.api.server.server import ApiServer
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 from hbcore.daemon import handover_files
 from hbcore.daemon.api.backend import DaemonBackend
-from hbcore.daemon.api.config_worker import CONFIG_APPLIED_CODE, CONFIG_WRITTEN_CODE, ConfigWorkerClient
+from hbcore.daemon.api.config_worker import ConfigWorkerClient
 from hbcore.daemon.api.peer_clients import PeerClients
 from hbcore.daemon.api.status import StatusInputs, build_status, compute_alarm_flags, find_duplicate_names
+from hbcore.daemon.config_follower import ConfigFollower
 from hbcore.daemon.drivers.fencing import Fencer, prepare_devices
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
 from hbcore.daemon.drivers.network import NetworkDriver
@@ -45,7 +47,6 @@ from hbcore.daemon.monitors.migration import MigrationMonitor
 from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
 from hbcore.daemon.monitors.secrets import SecretMonitor
 from hbcore.daemon.monitors.units import watch_units
-from hbcore.daemon.reload_log import LoggedState, ReloadLogFilter
 from hbcore.daemon.state_writer import StateWriter
 from hbcore.daemon.tasks import DaemonTasks
 from hbcore.daemon.uptime import Uptimes
@@ -56,7 +57,7 @@ from hbcore.history.event_log import EventLog
 from hbcore.history.recorder import EngineRecorder
 from hbcore.history.store import HistoryStore
 from hbcore.host import clock
-from hbcore.host.process import async_writer, realtime, threads
+from hbcore.host.process import async_writer, instance_lock, realtime, threads
 from hbcore.host.process.run import capture_output
 from hbcore.host.process.spawn import spawn
 from hbcore.host.storage import free_space, node_state
@@ -139,8 +140,6 @@ class DaemonLoop:
             incarnation=hello.incarnation,
             records=self._records.load(),
         )
-        logged = handover_files.take(self._runtime / LOGGED_FILE, LoggedState, resumed=hello.resumed) or LoggedState()
-        self._reload_filter = ReloadLogFilter(self._engine.state, now)
         self._recorder = EngineRecorder(self._engine, state_dir, now, self._log)
         self._network = NetworkDriver(self._engine, self._pipe.send, self._on_addresses_observed, self._log)
         addresses, arp = self._network.addresses, self._network.arp
@@ -159,6 +158,7 @@ class DaemonLoop:
             send=self._pipe.send,
             log=self._event_log.write,
             is_disk_locked=lambda: bool(self._scsi_key.error),
+            get_held_groups=lambda: self._follower.held_groups,
         )
         log_options = {"logfile": config.logfile, "debugfile": config.debugfile, "logfacility": config.logfacility}
         search_paths = AgentPaths(Path(hello.config_dir))
@@ -229,8 +229,7 @@ class DaemonLoop:
             config,
             hello.keys,
             self._runtime,
-            on_event=self._on_remote_event,
-            on_connected=self._on_peer_reachable,
+            on_event=self._event_log.add_peer_event,
             log=self._log,
         )
         self._config_worker = ConfigWorkerClient(
@@ -239,8 +238,20 @@ class DaemonLoop:
             hello.node,
             f"{config.digest():08x}",
             self._secrets.answer,
-            local_digest=f"{config.local_digest():08x}",
-            reported_mtime_ns=logged.versions_mtime_ns,
+            self._request_load,
+        )
+        self._follower: ConfigFollower = ConfigFollower(
+            self._engine.state,
+            self._inputs.config,
+            Path(hello.config_dir),
+            self._runtime,
+            logged_version=handover_files.take(self._runtime / LOGGED_FILE, int, resumed=hello.resumed) or 0,
+            synchronize=self._config_worker.synchronize,
+            activate=self.activate_config,
+            can_fetch=self._peers.can_fetch_config,
+            on_released=self._interfaces.refresh,
+            step=self._step,
+            log=self._event_log.write,
         )
         self._migration = MigrationMonitor(state_dir)
         self._backend = DaemonBackend(
@@ -280,8 +291,28 @@ class DaemonLoop:
 
     # -- Configuration changes -----------------------------------------------------------------------------------------
 
-    async def load_config(self, config: ClusterConfig) -> None:
+    def _request_load(self) -> None:
+        self._follower.request_load()
+
+    async def activate_config(self, configs: Sequence[ClusterConfig], is_retry: bool) -> bool:
+        """Run the last of `configs` and return True, or request the hot restart that it needs and return False.
+
+        A retry leaves alone a successor that is still waiting for its peers.
+        """
+        *skipped, config = configs
+        running = self._hello.config
+        if running.needs_restart(config):
+            if not is_retry or self._handover.request is None:
+                instance_lock.signal_holder(self._runtime, signal.SIGUSR2)
+            return False
+        if config != running:
+            await self.load_config(config, [entry for entry in skipped if not running.needs_restart(entry)])
+        return True
+
+    async def load_config(self, config: ClusterConfig, skipped: Sequence[ClusterConfig] = ()) -> None:
         """Switch the running processes to `config` (docs/decisions/0049). The engine then reconciles the groups.
+
+        From the `skipped` versions before it, the engine learns which resources were exclusive meanwhile.
 
         Raises:
             ValueError: The change needs a hot restart; see `ClusterConfig.needs_restart`.
@@ -291,6 +322,8 @@ class DaemonLoop:
                 raise ValueError("the configuration needs a restart")
             await self._send_config_to_pulse(config)
             try:
+                for entry in skipped:
+                    self._engine.load_config(replace(entry, accepted_risks=()), clock.now_ns())
                 self._switch_config(config)
             except Exception as error:  # the components may disagree now, so a new daemon must take over
                 self._tasks.fail(error)
@@ -314,7 +347,7 @@ class DaemonLoop:
         self._hello = replace(self._hello, config=config)
         self._inputs.accepted_risks = config.accepted_risks
         node_state.record_config(self._state_dir, config)
-        self._config_worker.set_digests(f"{config.digest():08x}", f"{config.local_digest():08x}")
+        self._config_worker.set_digest(f"{config.digest():08x}")
         self._secrets.set_config(config)
         fence_devices = prepare_devices(config.fencing, Path(self._hello.config_dir))
         self._fencer.set_devices(fence_devices)
@@ -422,7 +455,7 @@ class DaemonLoop:
             self._diagnose_links(),
             self._network.resetter.watch(),
             self._disk.watch(),
-            self._config_worker.watch(self._log),
+            self._follower.run(),
             self._watch_installation(),
             self._mounts.watch(),
             self._fencer.watch(),
@@ -447,17 +480,11 @@ class DaemonLoop:
 
     def _log_start(self) -> None:
         """Log this daemon's start, unless it is one step of a rollout, which has a single event for all nodes."""
+        if self._follower.logged_version != self._hello.config.version.number:
+            self._inputs.config.progress.resume(self._engine.state, clock.now_ns())
+            return
         code = "daemon-reloaded" if self._hello.resumed else "daemon-started"
-        entry = LogEvent(code, (("version", __version__),), kind="node", about=self._hello.node)
-
-        async def log_unless_rollout() -> None:
-            if not await self._config_worker.has_unreported_change():
-                self._event_log.write(entry)
-
-        if self._config_worker.reported_mtime_ns is None:  # no hot restart, so there is no need to wait for the disk
-            self._event_log.write(entry)
-        else:
-            self._tasks.spawn(log_unless_rollout())
+        self._event_log.write(LogEvent(code, (("version", __version__),), kind="node", about=self._hello.node))
 
     async def _load_past_events(self) -> None:
         """Add recent events from the on-disk history, which survives a reboot, to the event log."""
@@ -618,24 +645,6 @@ class DaemonLoop:
                     pass
         return received
 
-    def _on_peer_reachable(self, node: str) -> None:
-        """Copy the configuration of `node` in the background if it is newer than this node's.
-
-        This is checked only if the configurations differ, or if hbctl has ever changed that of either node.
-        """
-        is_versioned = self._config_worker.versioned or self._peers.versioned.get(node, False)
-        if self._peers.are_trusted and (self._engine.state.config_sync.mismatch or is_versioned):
-            self._tasks.spawn(self._config_worker.catch_up(node, self._log))
-
-    def _on_remote_event(self, event: ClusterEvent) -> None:
-        """Record a peer's log event. If it reports an unfinished rollout, check that this node has the change too.
-
-        hbctl may have died before it copied the change to this node.
-        """
-        self._event_log.add_peer_event(event)
-        if event.code == CONFIG_WRITTEN_CODE:
-            self._on_peer_reachable(event.node)
-
     def _log_realtime_error(self, code: str) -> None:
         """Log once that pulse was denied real-time scheduling or memory locking, which may delay heartbeats."""
         if code and code != self._realtime_error:
@@ -698,7 +707,6 @@ class DaemonLoop:
 
     def _execute(self, effects: list[Effect]) -> None:
         self._follow_definitions()
-        effects = self._reload_filter.filter_effects(effects, clock.now_ns())
         dispatch_effects(self._inputs.uptimes.filter_effects(effects), self._executor)
         if self._checks:
             self._checks.sync()
@@ -708,6 +716,7 @@ class DaemonLoop:
             self._timer.cancel()
         delay = max(0, self._engine.next_deadline() - clock.now_ns()) / SECOND
         self._timer = self._loop.call_later(delay, self._tick)
+        self._follower.observe(clock.now_ns())
         self._publish()
 
     def _begin_shutdown(self, clean: bool) -> None:
@@ -742,8 +751,7 @@ class DaemonLoop:
         if accepted:
             self._event_log.save(self._runtime / EVENTS_FILE)
             self._inputs.uptimes.save(self._runtime / UPTIME_FILE, self._build_status())
-            logged = LoggedState(self._config_worker.reported_mtime_ns)
-            handover_files.save(self._runtime / LOGGED_FILE, logged)
+            handover_files.save(self._runtime / LOGGED_FILE, self._follower.logged_version)
             handover_files.save_outputs(self._runtime / OUTPUT_FILE, self._runner.outputs)
         self._pipe.send(protocol.HandoverReply(not accepted, request.successor_pid))
         if accepted:
@@ -756,8 +764,6 @@ class DaemonLoop:
         if hasattr(self, "_server"):
             self._server.publish_event(event)
             self._alerts.record_event(event)
-            if event.code == CONFIG_APPLIED_CODE:
-                self._tasks.spawn(self._config_worker.mark_reported())
 
     def _refresh_status_inputs(self) -> None:
         self._inputs.missing_devices = self._interfaces.missing_devices
@@ -772,10 +778,10 @@ class DaemonLoop:
         self._inputs.scsi_key_error = self._scsi_key.error
         self._inputs.new_hostname = hostname if (hostname := os.uname().nodename) != self._hostname else ""
         self._engine.state.extend_steady_state(clock.now_ns())
+        self._inputs.config.progress.update(self._engine.state, clock.now_ns())
 
     def _build_status(self) -> ClusterStatus:
         self._refresh_status_inputs()
-        self._inputs.versioned = self._config_worker.versioned
         return build_status(self._engine, self._inputs, clock.now_ns())
 
     def _publish(self, *, force: bool = False) -> None:

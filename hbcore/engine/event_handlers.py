@@ -38,6 +38,7 @@ from hbcore.model.events import (
     PingReplied,
     ProbeFinished,
     ProcessStalled,
+    ProposalChanged,
     ReceiveQueueDrained,
     ReplicaChanged,
     ShutdownRequested,
@@ -120,6 +121,8 @@ def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[E
             state.config_sync.node_list_mismatch_ns = at_ns
         case ConfigPending(digest):
             state.config_sync.pending_digest = digest
+        case ProposalChanged(proposal):
+            state.config_sync.proposal = proposal
         case AlarmsChanged(flags):
             state.alarm_flags = flags
         case ShutdownRequested():
@@ -158,6 +161,7 @@ def _on_heartbeat(state: EngineState, event: HeartbeatReceived, now_ns: int) -> 
         state.log.append(LogEvent("rules-changed", (("node", peer.name),), kind="config"))
     mismatch = any(
         other.report.config_digest not in (0, state.config_sync.digest, state.config_sync.pending_digest)
+        and other.report.config_version.number == state.config.version.number
         for other in state.peers.values()
     )
     if mismatch is not state.config_sync.mismatch:

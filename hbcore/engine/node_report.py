@@ -93,6 +93,7 @@ def build_report(state: EngineState, snapshots: Iterable[GroupSnapshot], now_ns:
         release=state.version,
         alarm_flags=state.alarm_flags,
         config_version=state.config.version,
+        proposal=state.config_sync.proposal,
     )
     return PublishReport(report, ping_targets=tuple(snapshot.ping_target for snapshot in snapshots))
 
@@ -130,7 +131,7 @@ def urgent_fields(report: NodeReport) -> object:
         )
         for entry in report.groups
     ]
-    return report.mode, groups, report.overrides_digest, report.config_digest, report.config_version
+    return report.mode, groups, report.overrides_digest, report.config_digest, report.config_version, report.proposal
 
 
 def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupReport:

@@ -44,6 +44,7 @@ from hbcore.model.heartbeat import (
     InterfaceInfo,
     NodeMode,
     OwnershipState,
+    Proposal,
 )
 from hbcore.model.timing import WATCHDOG_RESET_NS, LeaseTiming
 
@@ -65,14 +66,16 @@ class ConfigSync(Struct):
     Attributes:
         digest: Digest of the configuration in use.
         pending_digest: Digest of a new configuration that this node is ready to switch to; 0 if there is none.
-        mismatch: A peer uses a configuration that matches neither digest.
+        mismatch: A peer has this node's version number, but matches neither digest.
         node_list_mismatch_ns: When a host with the cluster's key but a different node list was last heard; 0 if never.
+        proposal: This node's edited files, for its heartbeats.
     """
 
     digest: int
     pending_digest: int = 0
     mismatch: bool = False
     node_list_mismatch_ns: int = 0
+    proposal: Proposal = Proposal()
 
     def has_node_list_mismatch(self, now_ns: int) -> bool:
         return self.node_list_mismatch_ns > 0 and now_ns - self.node_list_mismatch_ns <= NODE_LIST_MISMATCH_TTL_NS

@@ -13,7 +13,7 @@ from typing import Protocol
 from msgspec import Struct
 
 from hbcore.model.commands import CommandPlan
-from hbcore.model.heartbeat import Heartbeat, InterfaceInfo
+from hbcore.model.heartbeat import Heartbeat, InterfaceInfo, Proposal
 from hbcore.model.replication import ReplicaState
 
 
@@ -347,6 +347,12 @@ class ConfigPending(Struct, frozen=True, tag="config-pending"):
     digest: int  # its ClusterConfig.digest(); 0 if no change is pending anymore
 
 
+class ProposalChanged(Struct, frozen=True, tag="proposal-changed"):
+    """What the heartbeats say about this node's edited files has changed."""
+
+    proposal: Proposal
+
+
 class AlarmsChanged(Struct, frozen=True, tag="alarms-changed"):
     """The summary of this node's alarms, which its heartbeats carry, has changed."""
 
@@ -386,6 +392,7 @@ ObservedEvent = (
     | DuplicateNodeName
     | NodeListMismatch
     | ConfigPending
+    | ProposalChanged
     | AlarmsChanged
     | FenceFinished
     | WatchdogStatus

@@ -23,9 +23,10 @@ MAX_OVERRIDES = 16
 MAX_MACS = 8
 MAX_NAME = 64
 MAX_REASON = 120
+MAX_CONFIG_VERSION = 2**30 - 1
 AGE_MAX_MS = 65535
 NOT_APPLIED = 0  # replaces a group's digest while its resources may still run under an older definition
-MAX_BYTES = 1400  # fits in one Ethernet frame with room for the signature
+MAX_BYTES = 1414  # fits in one Ethernet frame with room for the signature
 
 
 # Characters that must never reach a terminal: control characters, line separators, bidirectional overrides, invisible
@@ -43,9 +44,9 @@ def is_valid_name(text: str) -> bool:
 def max_groups(nodes: int) -> int:
     """Return how many groups fit in a heartbeat of a cluster with `nodes` nodes.
 
-    A heartbeat needs 15 bytes per echo, 18 bytes per group, and at most 232 bytes for the other fields.
+    A heartbeat needs 15 bytes per echo, 18 bytes per group, and at most 246 bytes for the other fields.
     """
-    return min(MAX_GROUPS, (MAX_BYTES - 232 - 15 * (nodes - 1)) // 18)
+    return min(MAX_GROUPS, (MAX_BYTES - 246 - 15 * (nodes - 1)) // 18)
 
 
 def age_ms(at_ns: int, now_ns: int) -> int:
@@ -240,6 +241,13 @@ class InterfaceInfo(Struct, frozen=True):
     ip: str  # base address: IPv4 if the interface has one, else IPv6, else ""
 
 
+class Proposal(Struct, frozen=True):
+    """The shared files on the sender's disk, if they were edited by hand (docs/decisions/0047)."""
+
+    digest: int = 0  # like ConfigVersion.digest; 0 if the files are those of the committed version
+    is_ready: bool = False  # the sender has loaded them, and agrees to commit them without an operator
+
+
 class NodeReport(Struct, frozen=True, cache_hash=True):
     """The state of a node and its groups, as carried in its heartbeats. The engine builds it.
 
@@ -257,6 +265,7 @@ class NodeReport(Struct, frozen=True, cache_hash=True):
     grace_ms: int = 0  # how much longer the leases of its exclusive groups last, 0..2**32-1
     alarm_flags: int = 0  # AlarmFlag bits
     config_version: ConfigVersion = ConfigVersion()  # ClusterConfig.version
+    proposal: Proposal = Proposal()
 
     @property
     def macs(self) -> tuple[bytes, ...]:

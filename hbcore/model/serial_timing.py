@@ -15,7 +15,7 @@ BITS_PER_BYTE = 10  # start bit, 8 data bits, stop bit
 JITTER_NS = 2 * MS  # allowance for scheduling delays on both nodes
 # Size of a hbcore.links.codec.serial_payload frame once its counters have grown for years.
 # tests/integration/links/test_serial.py checks the codec against these values.
-FRAME_BYTES = 68
+FRAME_BYTES = 78
 GROUP_BYTES = 16
 
 

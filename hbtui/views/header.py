@@ -12,7 +12,7 @@ from math import isinf
 from msgspec.structs import replace
 from rich.cells import set_cell_size
 
-from hbcore.api.client.public import evaluate_health, format_quorum
+from hbcore.api.client.public import evaluate_health, format_applying, format_quorum
 from hbcore.api.schema import Alarm, ClusterStatus, GroupStatus
 from hbcore.messages import format_message, text_width
 from hbcore.messages.i18n import _
@@ -159,7 +159,9 @@ def _render_counts(status: ClusterStatus, *, fresh: bool) -> list[Cell]:
         (_("nodes"), online, len(status.nodes), "text" if online == len(status.nodes) else "warn"),
         (_("groups"), up, len(status.groups), group_tone),
     )
+    applying = format_applying(status) if fresh else ""
     return [
+        *([((f"   {applying}", "text"),)] if applying else []),
         *(
             ((f"   {label} ", "muted"), (f"{count}/{total}", tone) if fresh else (f"?/{total}", "muted"))
             for label, count, total, tone in counts

@@ -1,43 +1,62 @@
 """Apply a change of the configuration files to a running cluster.
 
-`prepare` validates the change on every node. `Changeset.write` then stores it, `Changeset.reload` activates it, and
-`Changeset.verify` waits for its effects. Callers check `Changeset.has_errors` first, so that nothing is written that a
-node would reject. If a node still refuses the write, either no node has changed, or the error lists those that have.
+`prepare` validates the change on every node, and `Changeset.write` commits it. The daemons do the rest by themselves
+(docs/decisions/0047), so `Changeset.await_loaded` and `Changeset.verify` only wait. Callers check `has_errors` first,
+so that nothing is committed that a node would reject.
 """
 
 from __future__ import annotations
 
+import contextlib
 import os
 import pwd
 import time
 from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from enum import Enum, auto
 from pathlib import Path
 
 import msgspec
 from msgspec import Struct
 
 from hbcore.admin.change import shared_secrets
-from hbcore.admin.change.rollout import NodeWentDownError, Rollout, node_change_to_api
+from hbcore.admin.change.rollout import NodeWentDownError, Rollout, node_change_to_api, version_from_ref
 from hbcore.admin.change.staging import validate_files
 from hbcore.admin.change.transition import NodeTransition, Transition
+from hbcore.admin.change.version_sync import version_from_api, version_to_api
+from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.diff import format_config_diff
-from hbcore.api.errors import ControlError
-from hbcore.api.schema import ConfigFinding, ConfigVersionInfo, HaCfChange, PlannedEffect, ValidateConfigResult
+from hbcore.api.errors import RETRYABLE_ERRORS, ControlError
+from hbcore.api.schema import ConfigFinding, HaCfChange, PlannedEffect, ValidateConfigResult
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.load import parse_draft
 from hbcore.engine.operator.config_forecast import REFUSAL_CODES, ProposedGroups
+from hbcore.host.storage import node_state
 from hbcore.host.storage.config_versions import (
     LDIRECTORD_CF,
     SHARED_FILES,
     VERSIONED_FILES,
     ConcurrentChangeError,
     FileContents,
+    StoredVersion,
     VersionStore,
     compute_shared_digest,
+    compute_wire_digest,
     generate_version_id,
 )
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import Address, ClusterConfig, Resource, Voters
+from hbcore.model.config import Address, ClusterConfig, ConfigVersion, Resource, Voters
+from hbcore.model.config_sync import is_ancestor
+from hbcore.model.group_change import has_same_resources
+from hbcore.paths import get_config_dir, get_state_dir
+
+
+class EditPolicy(Enum):
+    """What a change does about files that were edited by hand."""
+
+    REFUSE = auto()
+    COMMIT = auto()  # this node's edits are part of the change
+    FORCE = auto()  # like COMMIT, and the change also replaces diverged versions
 
 
 class Changeset(Struct, frozen=True):
@@ -56,6 +75,9 @@ class Changeset(Struct, frozen=True):
         edited: This node's current files, if they have manual edits that are part of the change. `before` is then the
             configuration without them.
         transition: How the running nodes switch to new timers or local settings; None if the change affects neither.
+        parent: The committed version on which the change is based.
+        superseded: The other nodes' versions that it replaces too (`EditPolicy.FORCE`).
+        lost_number: The number of a newer version that this node has heard of but lacks; 0 if there is none.
     """
 
     store: VersionStore
@@ -69,6 +91,14 @@ class Changeset(Struct, frozen=True):
     ha_cf: HaCfChange | None = None
     edited: FileContents | None = None
     transition: Transition | None = None
+    parent: ConfigVersion = ConfigVersion()
+    superseded: tuple[ConfigVersion, ...] = ()
+    lost_number: int = 0
+
+    @property
+    def needs_commit(self) -> bool:
+        """False if the nodes at most have to load their ha.cf."""
+        return bool(self.changed_files or self.superseded or self.lost_number)
 
     @property
     def changed_files(self) -> list[str]:
@@ -87,31 +117,8 @@ class Changeset(Struct, frozen=True):
 
     @property
     def removed_groups(self) -> list[str]:
-        """The groups that the new configuration no longer contains, which must be stopped before it is written.
-
-        This includes groups that were deleted from haresources by hand but are still loaded in the daemon.
-        """
-        known = self.rollout.groups if self.rollout is not None else _parse_groups(self.before)
-        return sorted(set(known) - set(_parse_groups(self.after)))
-
-    @property
-    def restarted_groups(self) -> dict[str, list[str]]:
-        """The enabled groups in which the change disables resources, each with those resources.
-
-        A running group keeps the resources that it started with, so `write` stops these and `reload` starts them.
-        A resource that was disabled by hand earlier may still run, but that is no reason for this change to restart it.
-        """
-        if self.rollout is None or not self.changed_files:
-            return {}
-        restarted, before = {}, _parse_groups(self.before)
-        for group in parse_draft(self.after).groups:
-            current = self.rollout.groups.get(group.name)
-            if current is not None and current.target_state == "started":
-                active = {resource.name for resource in current.resources if not resource.disabled}
-                active &= before.get(group.name, {}).keys()
-                if names := [resource.name for resource in group.disabled if resource.name in active]:
-                    restarted[group.name] = names
-        return restarted
+        """The groups that the new configuration no longer contains."""
+        return sorted(set(_parse_groups(self.before)) - set(_parse_groups(self.after)))
 
     @property
     def renamed_groups(self) -> dict[str, str]:
@@ -127,22 +134,6 @@ class Changeset(Struct, frozen=True):
             for name, resources in after.items()
             if name not in before
         }
-
-    @property
-    def deferred_groups(self) -> list[str]:
-        """The running groups with a changed or removed resource, which keep the old one until they start or move."""
-        if self.rollout is None:
-            return []
-        after = _parse_groups(self.after)
-        stopped = {name for name, group in self.rollout.groups.items() if group.state == "stopped"}
-        immediate = stopped | self.restarted_groups.keys()
-        return [
-            group
-            for group, before in _parse_groups(self.before).items()
-            if group in after
-            and group not in immediate
-            and not set(_compute_signature(before)) <= set(_compute_signature(after[group]))
-        ]
 
     @property
     def new_addresses(self) -> list[Address]:
@@ -201,64 +192,80 @@ class Changeset(Struct, frozen=True):
                 diffs[f"ha.cf ({node})"] = lines
         return diffs
 
-    def write(self, command: str, reason: str = "", author: str = "") -> int:
-        """Stop the removed and restarted groups, and write the new files on every node that is up.
+    def write(self, command: str, reason: str = "", author: str = "") -> ConfigVersion:
+        """Commit the change on every node that is up to date, and return the new version. The others fetch it.
 
-        The nodes are written in the order of their names, so the first node accepts only one of two concurrent changes.
+        The server whose name sorts first commits first, so that it accepts only one of two concurrent changes.
 
         Args:
             command: The command line to record in the version history.
             reason: The operator's reason for the change.
             author: The user to record; by default, the invoking user.
 
-        Returns:
-            The number of the new version on this node.
-
         Raises:
-            ControlError: There is no quorum, a removed group did not stop, or a node refused the change.
+            ControlError: There is no quorum, or a node refused the change.
         """
+        versions = self._build_versions(command, reason, author or get_invoking_user())
         rollout = self.rollout
-        files = {name: self.after[name] for name in SHARED_FILES}
-        author, at = author or get_invoking_user(), time.time()
-        version = ConfigVersionInfo(
-            id=generate_version_id(),
-            digest=compute_shared_digest(self.after),
-            at=at,
-            by=author,
-            command=command,
-            reason=reason,
-            files=files,
-            nodes=node_change_to_api(self.node_change),
-            ha_cf=self.ha_cf if "ha.cf" in self.changed_files or (self.ha_cf and self.ha_cf.continues) else None,
-        )
         if rollout is None:
-            return self._write_locally(version)
+            self._write_locally(versions)
+            return versions[-1].ref
         self.require_quorum()  # it may have been lost while the operator was reading the draft
         for name, old_name in self.renamed_groups.items():
             rollout.inherit_overrides(name, old_name, reason)
-        stopped = rollout.stop_groups([*self.removed_groups, *self.restarted_groups], reason)
-        number = 0
-        updated_nodes: list[str] = []
-        for node in sorted((rollout.local_node, *rollout.peers)):
-            try:
-                if node == rollout.local_node:
-                    number = self._write_locally(version)
-                else:
-                    self._write_on_peer(rollout, node, version)
-            except NodeWentDownError:
-                if self.node_change is not None:
-                    raise  # a change of the node list requires all remaining nodes to be up
-                continue
-            except ControlError as error:
-                if updated_nodes:
-                    rollout.start_groups(self.restarted_groups, reason)
-                    raise ControlError(
-                        "review-partly-written", node=node, reason=error, done=", ".join(updated_nodes)
-                    ) from None
-                rollout.start_groups(stopped, reason)
-                raise ControlError("review-rejected-by-peer", node=node, reason=error) from None
-            updated_nodes.append(node)
-        return number
+        rollout.begin_commit()
+        nodes = self._list_committers(rollout)
+        committed: list[str] = []
+        while nodes:
+            batch = nodes if committed else nodes[:1]
+            nodes = nodes[len(batch) :]
+            with ThreadPoolExecutor(len(batch)) as pool:
+                writes = {node: pool.submit(self._write_on, rollout, node, versions) for node in batch}
+            committed += [node for node, write in writes.items() if write.exception() is None]
+            for node, write in writes.items():
+                try:
+                    write.result()
+                except NodeWentDownError:
+                    if self.node_change is not None:
+                        raise  # a change of the node list requires all remaining nodes to be up
+                except ControlError as error:
+                    code = "review-partly-written" if committed else "review-rejected-by-peer"
+                    if not committed and (node in rollout.down_nodes or error.code in RETRYABLE_ERRORS):
+                        code = "review-outcome-unknown"
+                    raise ControlError(code, node=node, reason=error, done=", ".join(committed)) from None
+        return versions[-1].ref
+
+    def _list_committers(self, rollout: Rollout) -> list[str]:
+        """Return the nodes to write, in order. Witnesses come last, because nobody could fetch the change from one."""
+        accepted = (self.parent, *self.superseded)
+        peers = [node for node in rollout.peers if version_from_ref(self.validations[node].version) in accepted]
+        witnesses = parse_draft(self.before).witnesses
+        nodes = sorted((rollout.local_node, *peers), key=lambda node: (node in witnesses, node))
+        if nodes[0] in witnesses:
+            raise ControlError("change-on-witness", node=rollout.local_node)
+        return nodes
+
+    def _build_versions(self, command: str, reason: str, author: str) -> list[StoredVersion]:
+        """Return the new version, preceded by one for any manual edits on which a local change builds."""
+        head = self.store.read_committed()
+        if head.ref != self.parent:
+            raise ControlError("config-changed-here", by=head.by or "-", command=head.command or "-")
+        versions = []
+        if compute_wire_digest(self.before) != head.ref.digest:
+            head = head.derive(self.before, time.time())
+            versions.append(head)
+        changes_ha_cf = "ha.cf" in self.changed_files or (self.ha_cf and self.ha_cf.continues)
+        version = msgspec.structs.replace(
+            head.derive(self.after, time.time(), self.lost_number + 1, self.superseded),
+            id=generate_version_id(),
+            by=author,
+            command=command,
+            reason=reason,
+            nodes=msgspec.to_builtins(node_change_to_api(self.node_change)),
+            ha_cf=msgspec.to_builtins(self.ha_cf) if changes_ha_cf else None,
+            replay_after=0,
+        )
+        return [*versions, version.attach_to(head)]
 
     def require_quorum(self) -> None:
         """Raise ControlError if this is a cluster-wide change that needs quorum, and quorum is missing."""
@@ -275,74 +282,52 @@ class Changeset(Struct, frozen=True):
             files = {node: _select_files(self.store.config_dir, self.after, node) for node in self.rollout.peers}
             for node, result in self.rollout.validate_on_peers(files, self.node_change, self.ha_cf).items():
                 earlier = self.validations[node]
-                if (result.base, result.ha_cf_base) != (earlier.base, earlier.ha_cf_base):
+                if (result.version, result.ha_cf_base) != (earlier.version, earlier.ha_cf_base):
                     raise ControlError("review-changed", name=f"{node}:{self.store.config_dir}")
         self.require_quorum()
 
-    def _write_on_peer(self, rollout: Rollout, node: str, version: ConfigVersionInfo) -> None:
-        """Write the version on a peer.
+    def _write_on(self, rollout: Rollout, node: str, versions: list[StoredVersion]) -> None:
+        """Commit the change on a node.
 
         Raises:
             NodeWentDownError: The node was lost. The caller decides whether to continue without it.
             ControlError: The node refused the version, or quorum was lost with it.
         """
+        if node == rollout.local_node:
+            self._write_locally(versions)
+            with contextlib.suppress(ControlError):  # it also notices the version by itself
+                rollout.request_load(node)
+            return
+        version = version_to_api(versions[-1], with_files=True)
         try:
             files = _select_files(self.store.config_dir, self.after, node)
             ha_cf_base = self.validations[node].ha_cf_base if self.ha_cf else ""
-            rollout.push_version(
-                node, msgspec.structs.replace(version, files=files), compute_shared_digest(self.before), ha_cf_base
-            )
+            rollout.push_version(node, msgspec.structs.replace(version, files=files), ha_cf_base)
         except NodeWentDownError:
             if self.node_change is None:
                 self.require_quorum()
             raise
 
-    def _write_locally(self, version: ConfigVersionInfo) -> int:
+    def _write_locally(self, versions: list[StoredVersion]) -> None:
         try:
             shared_secrets.install(self.store.config_dir, self.after, self.rollout.local_node if self.rollout else "")
-            committed = self.store.commit(
-                self.edited or self.before,
-                self.after,
-                id=version.id,
-                at=version.at,
-                by=version.by,
-                command=version.command,
-                reason=version.reason,
-                nodes=msgspec.to_builtins(version.nodes),
-                ha_cf=msgspec.to_builtins(version.ha_cf),
-                baseline=self.before if self.edited else None,
-            )
-            return committed.number
+            self.store.commit(versions, self.edited or self.before, old_ha_cf=self.before["ha.cf"])
         except ConcurrentChangeError as name:
+            head = self.store.read_committed()
+            if head.number > self.parent.number and head.command:
+                raise ControlError("config-changed-by", by=head.by, command=head.command) from None
             raise ControlError("review-changed", name=name) from None
         except OSError as error:
             raise ControlError("receive-failed", path=error.filename or "-", error=error.strerror or error) from None
 
-    def reload(self, reason: str = "", *, simultaneous: bool = False) -> None:
-        """Make every running node load the new configuration, one at a time unless `simultaneous` is set.
-
-        The version that `write` has stored is then logged as applied. The `restarted_groups` are started with the
-        operator's `reason`, even if a node fails to load it.
-
-        Raises:
-            ControlError: A node did not load it, or a group was left stopped.
-        """
-        if self.rollout is None:
-            return
-        digests, local_digests = {node: result.config_digest for node, result in self.validations.items()}, None
-        if self.transition is not None:
-            local_digests = {name: node.new.digest for name, node in self.transition.nodes.items()}
-            # If only the new ping node answers, a node that has it would take the groups from one that does not.
-            simultaneous = simultaneous or self.transition.changes_pings
-        try:
-            self.rollout.reload(digests, simultaneous=simultaneous, local_digests=local_digests)
-            if self.changed_files and (versions := self.store.list_versions()):
-                self.rollout.log_applied(versions[0].number, versions[0].by)
-        finally:
-            self.rollout.start_groups(self.restarted_groups, reason)
+    def await_loaded(self, version: ConfigVersion) -> None:
+        """Wait until every node that is up runs `version`. Raises ControlError if one does not."""
+        if self.rollout is not None:
+            involves_ha_cf = self.transition is not None or self.node_change is not None
+            self.rollout.await_loaded(version, self.validations if involves_ha_cf else {})
 
     def verify(self, report_progress: Callable[[str], object]) -> None:
-        """Wait until the loaded change has taken effect: links work, load balancers have it, and new groups run.
+        """Wait until the loaded change has taken effect: links work, load balancers have it, and changed groups run.
 
         `report_progress` receives a line of text now and then while a group is starting.
 
@@ -355,27 +340,29 @@ class Changeset(Struct, frozen=True):
             self.rollout.await_links(self.transition)
         if LDIRECTORD_CF in self.changed_files:
             self.rollout.await_directors(LDIRECTORD_CF)
-        for name, old_name in self.renamed_groups.items():
-            if not old_name:
-                self.rollout.await_started(name, report_progress)
-        for name, move in (dict.fromkeys(self.restarted_groups) | self._list_disturbed_groups()).items():
+        for name in self.removed_groups:
+            self.rollout.await_removed(name)
+        for name, move in self._list_disturbed_groups(self.rollout).items():
             self.rollout.await_started(name, report_progress, move)
 
-    def _list_disturbed_groups(self) -> dict[str, PlannedEffect | None]:
-        """Return the running groups that `effects` extend or move, each with its move, if any.
+    def _list_disturbed_groups(self, rollout: Rollout) -> dict[str, PlannedEffect | None]:
+        """Return the new groups, and the running ones that change or move, each with its move, if any.
 
         A failback that has a delay is not included, as it may be minutes away.
         """
-        before, groups = _parse_groups(self.before), parse_draft(self.after).groups
-        started = {effect.subject for effect in self.effects if effect.kind == "start"}
-        delayed = {group.name for group in groups if group.failback_delay_ns}
-        extended = {
-            group.name: None
-            for group in groups
-            if group.name in before and any(r.name in started - before[group.name].keys() for r in group.resources)
-        }
-        moves = [effect for effect in self.effects if effect.kind == "move" and effect.subject not in delayed]
-        return extended | {effect.subject: effect for effect in moves}
+        before = {group.name: group for group in parse_draft(self.before).groups}
+        running = {name for name, group in rollout.groups.items() if group.state in ("started", "starting")}
+        moves = {effect.subject: effect for effect in self.effects if effect.kind == "move" and not effect.group}
+        disturbed: dict[str, PlannedEffect | None] = {}
+        for group in parse_draft(self.after).groups:
+            old = before.get(group.name)
+            if old is None:
+                disturbed[group.name] = None
+            elif group.name in moves and not group.failback_delay_ns:
+                disturbed[group.name] = moves[group.name]
+            elif group.name in running and not has_same_resources(old, group):
+                disturbed[group.name] = None
+        return disturbed
 
 
 def prepare(
@@ -389,6 +376,7 @@ def prepare(
     needs_quorum: bool = True,
     ha_cf: HaCfChange | None = None,
     edited: FileContents | None = None,
+    policy: EditPolicy = EditPolicy.REFUSE,
 ) -> Changeset:
     """Create a changeset and validate it on every node that is up.
 
@@ -399,20 +387,26 @@ def prepare(
         store: Its version store.
         before: The current contents of the configuration files, by name.
         after: Their new contents.
-        local_only: Change only this node's files, even if the cluster is running.
+        local_only: Commit on this node only, even if the cluster is running.
         node_change: The edit of the node list, if any.
         needs_quorum: False only to finish or roll back a change of the node list whose first step had quorum.
         ha_cf: The edits that give each peer's ha.cf the changes that `after` has here, if any.
         edited: See `Changeset.edited`.
+        policy: What to do about manual edits and diverged versions in a running cluster.
 
     Raises:
-        ControlError: A node cannot take part or has a different configuration, a resource still runs under another
-            group, a changed group is in maintenance, or there is no quorum (`Rollout.require_quorum`). Or the running
+        ControlError: A node cannot take part or has a different configuration, or there is no quorum
+            (`Rollout.require_quorum`). Or the running
             nodes cannot switch to the new settings (`Transition.require_safe`), or one would lose access to its disks.
     """
     edits_ha_cf = node_change is not None or ha_cf is not None
     has_changes = edits_ha_cf or any(before[name] != after[name] for name in VERSIONED_FILES)
     rollout = Rollout.from_config_dir(config_dir) if has_changes and not local_only else None
+    head = store.read_committed()
+    if rollout is not None and compute_wire_digest(before) != head.ref.digest:
+        raise ControlError("config-has-edits", node=rollout.local_node)
+    if rollout is not None and policy is not EditPolicy.REFUSE and before["ha.cf"] == after["ha.cf"]:
+        rollout.detach_unreachable(compute_wire_digest(after))
     if rollout is not None and not parse_draft(before).storage_fenced_nodes:
         _require_no_lockout(rollout, parse_draft(after))
     running_digest = rollout.config_digest if rollout else ""
@@ -421,35 +415,79 @@ def prepare(
         validations |= rollout.validate_on_peers(
             {node: _select_files(config_dir, after, node) for node in rollout.peers}, node_change, ha_cf
         )
-        for node in rollout.peers:
-            if validations[node].base != compute_shared_digest(before):
-                latest = rollout.fetch_latest_version(node)
-                code = (
-                    "config-newer-on-peer"
-                    if latest.command and latest.digest == validations[node].base
-                    else "config-differs-on-peer"
-                )
-                raise ControlError(code, node=node, local_node=rollout.local_node, by=latest.by, command=latest.command)
-        new_groups = _parse_groups(after)
-        for group, resource in ((group, resource) for group, names in new_groups.items() for resource in names):
-            owners = rollout.groups_by_resource.get(resource, {group})
-            former_owners = [owner for owner in owners if owner in new_groups and resource not in new_groups[owner]]
-            if group not in owners and former_owners:  # a removed group is stopped first, so it is no obstacle
-                raise ControlError(
-                    "resource-still-in-use", resource=resource, group=rollout.display_name(former_owners[0])
-                )
-        old_groups = _parse_groups(before)
-        # hbcored would refuse to load these changes (`reconfiguration.find_frozen_change`), so do not save them.
-        toggled = _find_exclusive_groups(parse_draft(before)) ^ _find_exclusive_groups(parse_draft(after))
-        rollout.require_managed(
-            [name for name in rollout.groups if name in toggled or old_groups.get(name) != new_groups.get(name)]
-        )
-    draft = Changeset(store, before, after, rollout, validations, node_change, needs_quorum, ha_cf=ha_cf, edited=edited)
-    if draft.changed_files or node_change is not None:
+    draft = Changeset(
+        store,
+        before,
+        after,
+        rollout,
+        validations,
+        node_change,
+        needs_quorum,
+        ha_cf=ha_cf,
+        edited=edited,
+        parent=head.ref,
+    )
+    if rollout is not None and policy is not EditPolicy.FORCE:
+        _require_common_base(draft, rollout, head)
+    if is_host_config(config_dir) and (draft.changed_files or policy is not EditPolicy.REFUSE):
+        draft = _add_other_versions(draft, head, policy, local_only=local_only)
+    if draft.needs_commit or node_change is not None:
         draft.require_quorum()
     if rollout is None or node_change is not None or draft.has_errors:
         return draft
     return msgspec.structs.replace(draft, transition=_plan_transition(draft, rollout))
+
+
+def is_host_config(config_dir: Path) -> bool:
+    """True if this host's hbcored uses the directory."""
+    return config_dir.resolve() == get_config_dir().resolve()
+
+
+def find_daemon(config_dir: Path) -> Rollout | None:
+    """Return access to the local daemon for a local change, which also works if the daemon does not answer."""
+    try:
+        return Rollout.from_config_dir(config_dir)
+    except ControlError:
+        return None
+
+
+def _require_common_base(draft: Changeset, rollout: Rollout, head: StoredVersion) -> None:
+    """Raise ControlError if a peer has a version or manual edits that the change would ignore."""
+    for node in rollout.peers:
+        result = draft.validations[node]
+        version = version_from_ref(result.version)
+        if not is_ancestor(version, head.lineage):
+            latest = rollout.fetch_latest_version(node)
+            is_newer = is_ancestor(head.ref, version_from_api(latest).lineage)
+            code = "config-newer-on-peer" if is_newer else "config-differs-on-peer"
+            raise ControlError(code, node=node, local_node=rollout.local_node, by=latest.by, command=latest.command)
+        if not result.base.startswith(f"{version.digest:08x}") and result.base != compute_shared_digest(draft.after):
+            raise ControlError("config-has-edits", node=node)
+
+
+def _add_other_versions(draft: Changeset, head: StoredVersion, policy: EditPolicy, *, local_only: bool) -> Changeset:
+    """Return the changeset with `superseded` and `lost_number`.
+
+    Raises:
+        ControlError: It would ignore a newer version without being told to, or only a witness would have it.
+    """
+    node = get_local_node_name()
+    is_witness = node in parse_draft(draft.after).witnesses
+    if draft.rollout is None and is_witness and compute_wire_digest(draft.after) != head.ref.digest:
+        raise ControlError("change-on-witness", node=node)
+    daemon = draft.rollout or find_daemon(draft.store.config_dir)
+    refs = [entry.config_version for entry in daemon.status.nodes] if daemon else []
+    refs += [result.version for result in draft.validations.values()]
+    heard = dict.fromkeys(version_from_ref(ref) for ref in refs if ref is not None)
+    others = tuple(version for version in heard if not is_ancestor(version, head.lineage))
+    newest = max([node_state.read_superseding_version(get_state_dir()), *(version.number for version in others)])
+    if policy is EditPolicy.FORCE:
+        draft = msgspec.structs.replace(draft, superseded=others)
+    if newest <= head.number:
+        return draft
+    if not local_only and policy is not EditPolicy.FORCE:
+        raise ControlError("change-outdated", node=node, newest=newest)
+    return msgspec.structs.replace(draft, lost_number=newest)
 
 
 def _require_no_lockout(rollout: Rollout, new_config: ClusterConfig) -> None:
@@ -478,7 +516,7 @@ def _plan_transition(draft: Changeset, rollout: Rollout) -> Transition | None:
     transition = Transition(
         {name: NodeTransition(rollout.fetch_status(name), draft.validations[name]) for name in names}
     )
-    transition.require_safe(rollout.down_nodes)
+    transition.require_safe([*rollout.down_nodes, *rollout.detached])
     return transition
 
 
@@ -489,21 +527,6 @@ def _select_changed_lines(diff: list[str]) -> list[str]:
 def _select_files(config_dir: Path, files: FileContents, node: str) -> dict[str, bytes | None]:
     """Return what a peer receives: the replicated files, and the secrets that it needs."""
     return {**{name: files[name] for name in SHARED_FILES}, **shared_secrets.collect(config_dir, files, node)}
-
-
-def stop_leftovers(config_dir: Path) -> None:
-    """Stop the groups that are partly running on this node but no longer in the configuration in `config_dir`.
-
-    A node that was down when a group was renamed or deleted may boot with one of that group's services running. That
-    service prevents the node from loading the new configuration, so the new group cannot start. Fully started groups
-    are not stopped; the operator must decide about those.
-
-    Raises:
-        ControlError: A group did not stop.
-    """
-    if (rollout := Rollout.from_config_dir(config_dir)) is not None:
-        removed = set(rollout.groups) - set(_parse_groups(VersionStore(config_dir).read_files()))
-        rollout.stop_groups([name for name in sorted(removed) if rollout.is_partly_running_locally(name)], "")
 
 
 def get_invoking_user() -> str:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 import msgspec
 
 from hbcore.admin.change import changeset
 from hbcore.admin.change.adoption_step import add_adoption
-from hbcore.admin.change.changeset import Changeset
+from hbcore.admin.change.changeset import Changeset, EditPolicy
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
 from hbcore.api.errors import ControlError, make_message
@@ -17,7 +19,9 @@ from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.parsers.ha_cf_directives import TIMERS
 from hbcore.config.syntax.values import format_time
 from hbcore.host.storage.config_versions import FileContents, compute_shared_digest
-from hbcore.model.config import Severity
+from hbcore.messages.coded_text import coded
+from hbcore.model.config import ConfigVersion, Severity
+from hbcore.model.group_change import list_stops
 
 
 def plan_file_change(
@@ -27,6 +31,7 @@ def plan_file_change(
     *,
     ha_cf: HaCfChange | None = None,
     edited: FileContents | None = None,
+    policy: EditPolicy = EditPolicy.REFUSE,
 ) -> ChangePlan:
     """Validate a change of the configuration files on every node, and return its plan.
 
@@ -36,6 +41,7 @@ def plan_file_change(
         after: The new contents by file name, including any new secret files.
         ha_cf: How the peers change their own ha.cf. It is required if `after` changes that file.
         edited: See `Changeset.edited`.
+        policy: See `changeset.prepare`.
 
     Raises:
         ControlError: See `changeset.prepare`.
@@ -43,11 +49,18 @@ def plan_file_change(
 
     def prepare(files: FileContents, change: HaCfChange | None) -> Changeset:
         return changeset.prepare(
-            context.config_dir, context.store, before, files, local_only=context.local_only, ha_cf=change, edited=edited
+            context.config_dir,
+            context.store,
+            before,
+            files,
+            local_only=context.local_only,
+            ha_cf=change,
+            edited=edited,
+            policy=policy,
         )
 
     def complete(plan: ChangePlan) -> ChangePlan:
-        return add_adoption(plan, context, draft).add_findings(_check_new_addresses(draft))
+        return add_adoption(plan, context, draft).add_findings([*_check_new_addresses(draft), *_list_warnings(draft)])
 
     draft = prepare(after, ha_cf).add_forecast()
     preview = build_preview(draft, context)
@@ -76,6 +89,27 @@ def _check_new_addresses(draft: Changeset) -> list[ConfigFinding]:
     return find_used_addresses(addresses, "haresources")
 
 
+def _list_warnings(draft: Changeset) -> Iterator[ConfigFinding]:
+    """Warn if one server alone will hold the change, and about the stops of a change that has no forecast."""
+
+    def warn(code: str, **args: str) -> ConfigFinding:
+        return ConfigFinding(severity="warning", code=code, text=coded(code, **args), location="haresources")
+
+    if draft.has_errors or not draft.needs_commit or not changeset.is_host_config(draft.store.config_dir):
+        return
+    config = parse_draft(draft.after)
+    if draft.rollout is not None:
+        servers = [node for node in config.resource_nodes if node not in draft.down_nodes]
+        if len(servers) == 1:
+            yield warn("review-one-server", node=servers[0])
+        return
+    committed = draft.store.read_committed()
+    groups = {group.name: group for group in config.groups}
+    for old in parse_draft(committed.files).groups if committed.is_stored else ():
+        if stops := list_stops(old, groups.get(old.name)):
+            yield warn("review-local-stops", group=old.display_name, resources=", ".join(item.name for item in stops))
+
+
 def apply_settings(files: FileContents, editor: SettingsEditor) -> FileContents:
     """Return the files with the editor's texts."""
     return {**files, "ha.cf": encode_text(editor.ha_cf), "hbcore.yaml": encode_text(editor.yaml) or None}
@@ -84,21 +118,20 @@ def apply_settings(files: FileContents, editor: SettingsEditor) -> FileContents:
 def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:
     """Return the diff, findings and effects of a changeset."""
     running_names = draft.rollout.status.display_names if draft.rollout else {}
-    stale_nodes = draft.transition.stale_nodes if draft.transition and not draft.changed_files else []
+    stale_nodes = draft.transition.stale_nodes if draft.transition and not draft.needs_commit else []
     ha_cf_bases = [result.ha_cf_base for result in draft.validations.values()] if draft.ha_cf else []
-    restarts = [
-        make_message("review-restarts-without", group=running_names[name], resources=", ".join(resources))
-        for name, resources in draft.restarted_groups.items()
-    ]
+    steps = [make_message("review-reload", node=node) for node in stale_nodes]
+    steps += [make_message("review-supersedes", version=version.number) for version in draft.superseded]
+    if draft.lost_number and not draft.superseded:
+        steps.append(make_message("review-continues-without", version=draft.lost_number))
     return DraftResult(
         command=context.command,
         files=draft.diff_files(),
         findings={node: result.findings for node, result in draft.validations.items()},
-        stops=[*draft.removed_groups, *draft.restarted_groups] if draft.rollout else [],
         down=draft.down_nodes,
         effects=list(draft.effects),
         display_names=running_names | parse_draft(draft.after).display_names if draft.rollout else {},
-        steps=[*restarts, *(make_message("review-reload", node=node) for node in stale_nodes)],
+        steps=steps,
         settings=list_setting_changes(draft.before, draft.after),
         base=compute_shared_digest(draft.edited or draft.before) + "".join(ha_cf_bases),
     )
@@ -138,17 +171,24 @@ def _apply_in_two_steps(
 
 
 def _apply(draft: Changeset, context: AdminContext, on_progress: ProgressCallback) -> ApplyResult:
-    version, messages = 0, []
-    if draft.changed_files:  # otherwise the files only need to be loaded
+    version = draft.parent
+    messages = []
+    if draft.needs_commit:
         version = draft.write(context.command, context.reason, context.user)
-        messages.append(make_message("review-written", version=version, names=", ".join(draft.changed_files)))
+        names = ", ".join(draft.changed_files) or "-"
+        messages.append(make_message("review-written", version=version.number, names=names))
     if (rollout := draft.rollout) is None:
-        return ApplyResult(changed=True, version=version, messages=[*messages, make_message("review-next")])
+        return _load_locally(draft, version, messages)
     refusal = None
     try:
         on_progress(make_message("review-loading"))
-        draft.reload(context.reason)
-        messages.append(make_message("review-loaded", nodes=", ".join((*rollout.peers, rollout.local_node))))
+        if not draft.needs_commit and draft.transition is not None:
+            rollout.begin_commit()
+            for node in reversed(draft.transition.stale_nodes):  # this node last, as its tunnel may restart
+                rollout.request_load(node)
+        draft.await_loaded(version)
+        nodes = (*rollout.peers, *rollout.detached, rollout.local_node)
+        messages.append(make_message("review-loaded", nodes=", ".join(nodes)))
         if context.wait:
             draft.verify(lambda text: on_progress(Message(code="waiting", text=text)))
     except ControlError as error:
@@ -156,4 +196,21 @@ def _apply(draft: Changeset, context: AdminContext, on_progress: ProgressCallbac
     # The preview listed the nodes that were already down; these went down after validating the change.
     messages += [make_message("review-down", node=node) for node in draft.down_nodes if node in draft.validations]
     digest = draft.validations[rollout.local_node].config_digest
-    return ApplyResult(changed=True, refusal=refusal, version=version, config_digest=digest, messages=messages)
+    number = version.number if draft.needs_commit else 0
+    return ApplyResult(changed=True, refusal=refusal, version=number, config_digest=digest, messages=messages)
+
+
+def _load_locally(draft: Changeset, version: ConfigVersion, messages: list[Message]) -> ApplyResult:
+    """Wait until this node's daemon, if there is one, runs a version that was committed only here."""
+    refusal = None
+    if (daemon := changeset.find_daemon(draft.store.config_dir)) is not None:
+        daemon.peers.clear()
+        try:
+            daemon.begin_commit()
+            daemon.request_load(daemon.local_node)
+            daemon.await_loaded(version, {})
+            messages.append(make_message("review-loaded", nodes=daemon.local_node))
+        except ControlError as error:
+            refusal = error.message
+    messages.append(make_message("review-next"))
+    return ApplyResult(changed=True, refusal=refusal, version=version.number, messages=messages)

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import DirectiveEdit, HaCfChange, NodeChange
 from hbcore.config.edit import ha_cf_edit, node_edit
-from hbcore.host.storage.config_versions import FileContents, VersionStore
+from hbcore.host.storage.config_versions import FileContents, StoredVersion, VersionStore
 
 
 def decode_file(files: FileContents, name: str = "ha.cf") -> str:
@@ -38,13 +38,12 @@ def build_sync_edit(text: str, keywords: Sequence[str] = ha_cf_edit.CLUSTER_WIDE
     return DirectiveEdit(remove=list(keywords), add=ha_cf_edit.list_directives(text, keywords))
 
 
-def apply_change(store: VersionStore, node: str, text: str, change: HaCfChange) -> str:
+def apply_change(versions: Sequence[StoredVersion], node: str, text: str, change: HaCfChange) -> str:
     """Return the text of ha.cf on `node`, which is this host, after a change.
 
     Raises:
-        ControlError: A version to revert is not in this node's history.
+        ControlError: A version to revert is not in `versions`, this node's history.
     """
-    versions = store.list_versions() if change.revert else []
     for version_id in change.revert:
         version = next((version for version in versions if version.id == version_id), None)
         parent = next((other for other in versions if version and other.number == version.parent_number), None)
@@ -77,10 +76,22 @@ def edit_local_file(
     """
     if nodes is None and change is None:
         return {}
-    text = decode_file(store.read_files())
+    versions = store.list_versions() if change is not None and change.revert else []
+    return {"ha.cf": edit_file(versions, node, store.read_files()["ha.cf"], nodes, change)}
+
+
+def edit_file(
+    versions: Sequence[StoredVersion],
+    node: str,
+    data: bytes | None,
+    nodes: NodeChange | None,
+    change: HaCfChange | None,
+) -> bytes | None:
+    """Like `edit_local_file`, for the contents `data` and the history `versions`."""
+    text = decode_file({"ha.cf": data})
     if nodes is not None:
         edit = node_edit.NodeEdit(nodes.add, nodes.remove, tuple(nodes.ucast), tuple(nodes.removed_addresses))
         text = node_edit.edit_ha_cf(text, edit)
     if change is not None:
-        text = apply_change(store, node, text, change)
-    return {"ha.cf": encode_text(text)}
+        text = apply_change(versions, node, text, change)
+    return encode_text(text) or data

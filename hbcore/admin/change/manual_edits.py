@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
 from hbcore.admin.change.rollout import Rollout
 from hbcore.admin.dispatch import AdminContext
@@ -9,32 +11,28 @@ from hbcore.api.errors import ControlError
 from hbcore.api.schema import LocalSettings
 from hbcore.config.edit import ha_cf_edit
 from hbcore.config.load import parse_draft
-from hbcore.host.storage.config_versions import SHARED_FILES, FileContents, compute_shared_digest
+from hbcore.host.storage.config_versions import FileContents, select_shared
 
 
 def find_baseline(context: AdminContext, current: FileContents) -> FileContents:
-    """Return this node's files, `current`, without the manual edits that the other nodes lack.
+    """Return this node's files, `current`, without the manual edits.
 
-    The replicated files and the cluster-wide directives come from a peer, and the links and ping nodes from the local
-    daemon. Edits of other directives, such as log files, are not detected and therefore stay on this node.
-
-    Raises:
-        ControlError: A peer is unreachable, or has changes that this node lacks.
+    The shared files come from the committed version, the cluster-wide directives from a peer, and the links and ping
+    nodes from the local daemon. Edits of other directives, such as log files, are not detected and stay on this node.
     """
+    files: FileContents = context.store.read_committed().files
+    shared = select_shared(files)
     rollout = None if context.local_only else Rollout.from_config_dir(context.config_dir)
     if rollout is None:
-        return current
+        return {**current, **shared}
     text = _restore_loaded(current, rollout.status.local_settings or LocalSettings())
-    history = context.store.list_versions()
     if rollout.peers:
-        files = rollout.fetch_files(rollout.peers[0])
-        if compute_shared_digest(files) != compute_shared_digest(current):
-            _require_known(rollout, files, {compute_shared_digest(version.files) for version in history})
-    else:
-        files = history[0].files if history else current
+        files = current  # without a tunnel, every node keeps its own ha.cf
+        with contextlib.suppress(ControlError):
+            rollout.require_tunnel(rollout.peers[0])
+            files = rollout.fetch_files(rollout.peers[0])
     sync = build_sync_edit(decode_file(files))
-    text = ha_cf_edit.edit(text, sync.remove, sync.add)
-    return {"ha.cf": encode_text(text) or None, **{name: files.get(name) for name in SHARED_FILES}}
+    return {"ha.cf": encode_text(ha_cf_edit.edit(text, sync.remove, sync.add)) or None, **shared}
 
 
 def _restore_loaded(current: FileContents, loaded: LocalSettings) -> str:
@@ -53,21 +51,3 @@ def _restore_loaded(current: FileContents, loaded: LocalSettings) -> str:
         [directive for directive in written if directive not in running],
         [directive for directive in running if directive not in written],
     )
-
-
-def _require_known(rollout: Rollout, peer_files: FileContents, known_digests: set[str]) -> None:
-    """Raise ControlError unless the first peer's files are a version that this node has had.
-
-    Without any history, they must at least be the files that the peer has loaded.
-    """
-    node = rollout.peers[0]
-    latest = rollout.fetch_latest_version(node)
-    if latest.digest in known_digests:
-        return
-    if latest.command:
-        raise ControlError(
-            "config-newer-on-peer", node=node, local_node=rollout.local_node, by=latest.by, command=latest.command
-        )
-    loaded = next(peer.config_digest for peer in rollout.status.nodes if peer.name == node)
-    if known_digests or loaded != f"{parse_draft(peer_files).digest():08x}":
-        raise ControlError("config-edited-on-peer", node=node)

@@ -1,7 +1,7 @@
 """The API calls and waits that a configuration change needs on the nodes of a running cluster.
 
 `hbcore.admin.change.changeset` decides their order. Peers are reached through the daemon's tunnel. A node that is down
-fetches the change when it returns (`hbcore.admin.worker.catch_up`).
+fetches the change when it returns (`hbcore.daemon.config_follower`).
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ from hbcore.admin import local_daemon, service
 from hbcore.admin.change.transition import Transition
 from hbcore.api.client.changes import apply_and_follow, build_apply_params
 from hbcore.api.client.public import RELOAD_TIMEOUT_S, ApiClient, ConnectionTarget, ControlError, connect
+from hbcore.api.errors import RETRYABLE_ERRORS
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.schema import (
     Action,
-    AppliedConfigParams,
     ApplyResult,
     ClusterEvent,
     ClusterStatus,
@@ -38,33 +38,24 @@ from hbcore.api.schema import (
     NodeInventory,
     PlannedEffect,
     ValidateConfigResult,
+    VersionRef,
 )
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.engine.operator.config_forecast import ProposedGroups
 from hbcore.messages.coded_text import coded, join_reasons, join_sentences
-from hbcore.model.config import SECOND
+from hbcore.model.config import SECOND, ConfigVersion
 from hbcore.paths import get_config_dir, get_runtime_dir
 from hbcore.tunnel.protocol import node_socket_path
 
 TRANSITION_TIMEOUT_S = 300.0  # a database may take minutes to stop
 REQUEST_TIMEOUT_S = 10.0  # long enough for a tunnel to reconnect
-POLL_INTERVAL_S = 0.1
+POLL_INTERVAL_S = 0.05
+EDIT_NOTICE_S = 3.0  # for a peer to notice files that were just copied to it
 EFFECT_TIMEOUT_S = 60.0  # limit for a change to take effect, unless a resource is starting
 PROGRESS_DELAY_S, PROGRESS_INTERVAL_S = 2.0, 10.0  # when a wait is first reported, and how often after that
 LINK_TIMEOUT_S = 10.0  # for the first heartbeat on a link; allows for ARP and multicast snooping
 RECENT_EVENTS = 200
 EFFECT_ORDER = ("stop", "move", "start", "blocked")
-INACTIVE_STATES = ("stopped", "failed")  # a group is stopped after a failed start
-RETRYABLE_ERRORS = (
-    "no-daemon",
-    "no-remote-daemon",
-    "no-response",
-    "tunnel-no-heartbeat",
-    "tunnel-unreachable",
-    "lost",
-    "timeout",
-    "bad-response",
-)
 
 T = TypeVar("T")
 FileContents = Mapping[str, bytes | None]
@@ -92,7 +83,7 @@ class Rollout:
         confirmed_down: The nodes that have left cleanly, or are fenced or confirmed off.
         quorum_forced: Whether an operator has forced quorum.
         groups: The status of each group that the daemon knows, by name.
-        groups_by_resource: For each resource name, the groups in which such a resource is not stopped.
+        detached: The nodes that are up but cannot be reached, and commit the change from their own identical files.
     """
 
     def __init__(self, runtime_dir: Path, status: ClusterStatus) -> None:
@@ -105,13 +96,9 @@ class Rollout:
         self.confirmed_down = _list_confirmed_down(status)
         self.quorum_forced = status.quorum.forced
         self.groups = {group.name: group for group in status.groups}
-        self.groups_by_resource: dict[str, set[str]] = {}
-        for group in status.groups:
-            for resource in group.resources:
-                if resource.state != "stopped":
-                    self.groups_by_resource.setdefault(resource.name, set()).add(group.name)
+        self.detached: list[str] = []
         self._runtime_dir = runtime_dir
-        self._earlier_events: list[ClusterEvent] = []  # those from before the reload
+        self._earlier_events: list[ClusterEvent] = []  # those from before the commit
         self._peer_timeout_s = REQUEST_TIMEOUT_S
 
     @classmethod
@@ -138,7 +125,11 @@ class Rollout:
         fenced or confirmed off. A node that has gone offline since this object was created counts as down. The check
         always passes if an operator has forced quorum.
         """
-        present, confirmed_down, forced = {self.local_node, *self.peers}, self.confirmed_down, self.quorum_forced
+        present, confirmed_down, forced = (
+            {self.local_node, *self.peers, *self.detached},
+            self.confirmed_down,
+            self.quorum_forced,
+        )
         with contextlib.suppress(ControlError):  # the daemon is reloading
             status = local_daemon.get_status()
             present -= {node.name for node in status.nodes if node.state == "offline"}
@@ -199,7 +190,7 @@ class Rollout:
         """
         began_s = time.monotonic()
         progress_due_s = PROGRESS_DELAY_S
-        while (group := self._fetch_group(name)) is not None:
+        while (group := _find_group(status := local_daemon.get_status(), name)) is not None:
             events = local_daemon.query(lambda client: client.get_events(limit=RECENT_EVENTS))
             events = [event for event in events if event.node not in self.down_nodes]  # they never loaded the group
             if (failure := find_start_failure(events, name, self._earlier_events)) is not None:
@@ -210,10 +201,11 @@ class Rollout:
                     reason=coded("group-start-failed", node=failure.node, failure=failure.coded),
                 )
             has_started = group.state == "started" and (move is None or has_moved(group, move))
+            has_started = has_started and self._is_reconciled(status, group)
             if group.target_state != "started" or group.state == "maintenance" or has_started:
                 return
             waited_s = time.monotonic() - began_s
-            if group.state == "started" and waited_s > EFFECT_TIMEOUT_S:
+            if move is not None and group.state == "started" and waited_s > EFFECT_TIMEOUT_S:
                 raise ControlError(
                     "group-not-moved", group=group.display_name, node=group.node, reason=_format_reasons(group)
                 )
@@ -233,6 +225,29 @@ class Rollout:
                 )
             time.sleep(POLL_INTERVAL_S)
         raise ControlError("group-not-started", group=name, state="unknown", reason="")
+
+    def _is_reconciled(self, status: ClusterStatus, group: GroupStatus) -> bool:
+        """True if all nodes have applied and probed the definition. Only the owner knows whether a start is due."""
+        if group.name in status.reconciling or (status.applying and group.name in status.applying.groups):
+            return False
+        if group.node is None or group.node not in self.peers:
+            return True
+        try:
+            owner_status = self.fetch_status(group.node)
+        except NodeWentDownError:
+            return False
+        own = _find_group(owner_status, group.name)
+        return own is not None and own.state == "started" and group.name not in owner_status.reconciling
+
+    def await_removed(self, name: str) -> None:
+        """Wait until a removed group has stopped on all nodes that are up. Raises ControlError if it does not."""
+        deadline = time.monotonic() + TRANSITION_TIMEOUT_S
+        while (group := self._fetch_group(name)) is not None:
+            if group.state in ("blocked", "maintenance") or time.monotonic() > deadline:
+                raise ControlError(
+                    "group-not-stopped", group=group.display_name, state=group.state, reason=_format_reasons(group)
+                )
+            time.sleep(POLL_INTERVAL_S)
 
     def await_directors(self, file: str) -> None:
         """Wait until the load balancers that use `file` have applied it on every node. Raise ControlError otherwise.
@@ -259,77 +274,27 @@ class Rollout:
             directors = self._call_peer(node, ApiClient.get_directors)
         return [director for director in directors if director.node == node]
 
-    def require_managed(self, groups: Iterable[str]) -> None:
-        """Raise ControlError if one of these groups is in maintenance."""
-        for name in groups:
-            if (group := self._fetch_group(name)) is not None and group.maintenance != "off":
-                raise ControlError("group-in-maintenance", group=group.display_name)
-
-    def stop_groups(self, groups: Iterable[str], reason: str) -> list[str]:
-        """Stop the groups and wait until they are down. Return those whose target state was "started".
-
-        Raises:
-            ControlError: A group did not stop. The change is then abandoned, and the groups stopped so far are started
-                again.
-        """
-        stopped: list[str] = []
-        try:
-            for name in groups:
-                group = self._fetch_group(name)
-                if group is not None and group.target_state == "started":
-                    self._run_group_command("group-stop", name, reason)
-                    stopped.append(name)
-                self._await_stopped(name)
-        except (ControlError, KeyboardInterrupt):
-            self.start_groups(stopped, reason)
-            raise
-        return stopped
-
-    def is_partly_running_locally(self, name: str) -> bool:
-        """True if the group is not started, but some of its resources run on this node. Waits briefly for its probe."""
-        deadline = time.monotonic() + REQUEST_TIMEOUT_S
-        while (group := self._fetch_group(name)) is not None and group.state != "started":
-            states = {resource.state for resource in group.resources if resource.node == self.local_node}
-            if "unknown" not in states or time.monotonic() > deadline:
-                return "started" in states
-            time.sleep(POLL_INTERVAL_S)
-        return False
-
-    def _await_stopped(self, name: str) -> None:
-        deadline = time.monotonic() + TRANSITION_TIMEOUT_S
-        while (group := self._fetch_group(name)) is not None and group.state not in INACTIVE_STATES:
-            if group.state in ("blocked", "unknown") or time.monotonic() > deadline:
-                raise ControlError(
-                    "group-not-stopped", group=group.display_name, state=group.state, reason=_format_reasons(group)
-                )
-            time.sleep(POLL_INTERVAL_S)
-
-    def start_groups(self, groups: Iterable[str], reason: str) -> None:
-        """Request the start of the groups that `stop_groups` stopped.
-
-        This does not wait for them to start.
-
-        Raises:
-            ControlError: The request failed for at least one group.
-        """
-        still_stopped = []
-        for name in groups:
-            try:
-                self._run_group_command("group-start", name, reason)
-            except ControlError:  # for example, quorum was lost meanwhile
-                still_stopped.append(self.display_name(name))
-        if still_stopped:
-            raise ControlError("groups-left-stopped", groups=", ".join(still_stopped))
-
     def _fetch_group(self, name: str) -> GroupStatus | None:
         """Return a group's current status, or None if the daemon has not loaded a configuration that contains it."""
-        return next((group for group in local_daemon.get_status().groups if group.name == name), None)
+        return _find_group(local_daemon.get_status(), name)
 
-    def _run_group_command(self, verb: str, group: str, reason: str) -> None:
-        action = Action(verb=verb, group=group, reason=reason)
-        refusal = local_daemon.call(lambda client: client.execute_action(action)).plan.refusal
-        if refusal is not None:
-            raise ControlError.from_message(refusal)
+    def require_tunnel(self, node: str) -> None:
+        """Raise ControlError unless a peer accepts changes through the tunnel."""
+        if reason := next(peer.unreachable for peer in self.status.nodes if peer.name == node):
+            raise ControlError.from_message(reason)
+        self._call_peer(node, ApiClient.ping)
+
+    def detach_unreachable(self, digest: int) -> None:
+        """Move to `detached` the unreachable peers whose shared files have this digest, according to heartbeats."""
+        for node in list(self.peers):
+            try:
+                self.require_tunnel(node)
+            except NodeWentDownError:
+                continue
+            except ControlError:
+                if _await_files(node, digest):
+                    self.peers.remove(node)
+                    self.detached.append(node)
 
     def validate_on_peers(
         self, files: Mapping[str, FileContents], node_change: NodeEdit | None = None, ha_cf: HaCfChange | None = None
@@ -368,8 +333,12 @@ class Rollout:
         return [inventory for reply in asyncio.run(survey_all()) for inventory in reply]
 
     def fetch_latest_version(self, node: str) -> ConfigVersionInfo:
-        """Return a peer's current configuration version, without file contents. Raises ControlError on failure."""
-        return self._call_peer(node, lambda client: client.list_config_versions())[0]
+        """Return a peer's committed version, with its ancestors. Raises ControlError on failure."""
+
+        async def fetch(client: ApiClient) -> ConfigVersionInfo:
+            return await client.get_config_version((await client.list_config_versions())[0].id)
+
+        return self._call_peer(node, fetch)
 
     def fetch_files(self, node: str) -> FileContents:
         """Return a peer's current configuration files. Raises ControlError on failure."""
@@ -417,101 +386,90 @@ class Rollout:
                         raise ControlError("link-silent", node=node, link=link.directive, peer=state.peer)
                     time.sleep(POLL_INTERVAL_S)
 
-    def push_version(self, node: str, version: ConfigVersionInfo, base_digest: str, ha_cf_base: str = "") -> None:
-        """Write a configuration version on a peer, unless the peer's configuration has changed in the meantime.
+    def begin_commit(self) -> None:
+        """Prepare for the waits that follow a commit. Call this just before it."""
+        with contextlib.suppress(ControlError):  # the local daemon is reloading
+            self._earlier_events = local_daemon.query(lambda client: client.get_events(limit=RECENT_EVENTS))
+        # A node may re-execute, which restarts its tunnel. That is slow to return on a busy host.
+        self._peer_timeout_s = RELOAD_TIMEOUT_S
 
-        `base_digest` is the digest that the peer's replicated files (haresources, hbcore.yaml and ldirectord.cf) must
-        still have. `ha_cf_base`, if given, is that of its ha.cf.
+    def push_version(self, node: str, version: ConfigVersionInfo, ha_cf_base: str = "") -> None:
+        """Commit a version on a peer. `ha_cf_base`, if given, is the digest that its ha.cf must still have.
 
         Raises:
             NodeWentDownError: The peer went down.
             ControlError: The peer refused the version or is unreachable.
         """
-        refusal = self._call_peer(node, lambda client: client.install_config(version, base_digest, ha_cf_base)).refusal
+        refusal = self._call_peer(node, lambda client: client.install_config(version, ha_cf_base)).refusal
         if refusal is not None:
             raise ControlError.from_message(refusal)
 
-    def reload(
-        self, digests: Mapping[str, str], *, simultaneous: bool = False, local_digests: Mapping[str, str] | None = None
-    ) -> None:
-        """Make every node that is up load its new configuration, this node last.
+    def request_load(self, node: str) -> None:
+        """Have a node load its ha.cf, although no version is new. Raises ControlError on failure."""
+        if node == self.local_node:
+            local_daemon.query(ApiClient.load_config)
+        else:
+            self._call_peer(node, ApiClient.load_config)
 
-        Args:
-            digests: The expected configuration digest of each node, from `ValidateConfigResult.config_digest`.
-            simultaneous: Start all reloads before waiting for any, for changes in which the nodes wait for each other.
-            local_digests: The expected `LocalSettings.digest` of each node, if the change affects those settings.
+    def await_loaded(self, version: ConfigVersion, expected: Mapping[str, ValidateConfigResult]) -> None:
+        """Wait until every node that is up runs `version` or a later one. The daemons load it by themselves.
+
+        The nodes in `expected` must also have the settings of that result, which depend on their ha.cf.
 
         Raises:
             ControlError: A node did not load the configuration.
         """
-
-        def is_loaded(node: str) -> bool:
-            if self._fetch_config_digest(node) != digests[node]:
-                return False
-            return local_digests is None or self._fetch_local_digest(node) == local_digests[node]
-
-        with contextlib.suppress(ControlError):  # the local daemon is reloading already
-            self._earlier_events = local_daemon.query(lambda client: client.get_events(limit=RECENT_EVENTS))
-        # A reload restarts the tunnel processes. They have a low priority, and are slow to return on a busy host.
-        self._peer_timeout_s = RELOAD_TIMEOUT_S
-        if simultaneous:
-            self._reload_simultaneously(is_loaded)
-            return
-        for node in (*self.peers, self.local_node):
-            if is_loaded(node):
-                continue
-            with contextlib.suppress(NodeWentDownError):
-                if node == self.local_node:
-                    service.hot_restart(self._runtime_dir)
-                else:
-                    self._call_peer(node, lambda client: client.reload_config())
-                self._await_reloaded(node, is_loaded)
-
-    def log_applied(self, version: int, user: str) -> None:
-        """Log the one event for a change that has been loaded. If that fails, the daemons log their own later."""
-        params = AppliedConfigParams(version=version, by=user, down=self.down_nodes)
-        with contextlib.suppress(ControlError):
-            local_daemon.call(lambda client: client.log_applied_config(params))
-
-    def _reload_simultaneously(self, is_loaded: Callable[[str], bool]) -> None:
-        for node in self.peers:
-            self._call_peer(node, lambda client: client.reload_config())
-        service.hot_restart(self._runtime_dir)
-        for node in self.peers:
-            self._await_reloaded(node, is_loaded)
-
-    def _await_reloaded(self, node: str, is_loaded: Callable[[str], bool]) -> None:
         deadline = time.monotonic() + RELOAD_TIMEOUT_S
-        while not is_loaded(node):
-            self._raise_if_down(node)
-            if time.monotonic() > deadline:
-                raise ControlError("config-load-timeout", node=node, seconds=f"{RELOAD_TIMEOUT_S:g}")
-            time.sleep(POLL_INTERVAL_S)
+        check_at = time.monotonic() + PROGRESS_DELAY_S
+        for node in (self.local_node, *self.peers, *self.detached):
+            while not self._has_loaded(node, version, expected.get(node)):
+                if time.monotonic() > deadline:
+                    raise ControlError("config-load-timeout", node=node, seconds=f"{RELOAD_TIMEOUT_S:g}")
+                if time.monotonic() > check_at:
+                    check_at = time.monotonic() + PROGRESS_DELAY_S
+                    self._raise_if_refused(node)
+                time.sleep(POLL_INTERVAL_S)
+
+    def _has_loaded(self, name: str, version: ConfigVersion, expected: ValidateConfigResult | None) -> bool:
+        """True if the node runs the version, or has gone down."""
+        try:
+            node = next(node for node in local_daemon.get_status().nodes if node.name == name)
+            if node.state == "offline":
+                self._raise_if_down(name)
+            running = version_from_ref(node.config_version)
+            if running != version:
+                return running.number > version.number
+            if expected is None:
+                return True
+            is_equal = node.config_digest == expected.config_digest
+            return is_equal and self.fetch_status(name).local_settings == expected.settings
+        except NodeWentDownError:
+            return True
+        except ControlError:  # a daemon is reloading
+            return False
+
+    def _raise_if_refused(self, node: str) -> None:
+        """Raise ControlError if the node has logged, since the commit, why it cannot load the version."""
+        try:
+            events = local_daemon.query(lambda client: client.get_events(limit=RECENT_EVENTS))
+        except ControlError:
+            return
+        for event in events:
+            is_refused = event.code.startswith(service.EVENT_PREFIX) and event.severity == "error"
+            is_failure = is_refused or event.code in ("config-sync-failed", "config-diverged")
+            if is_failure and event.node == node and event not in self._earlier_events:
+                raise ControlError("config-not-loaded", node=node, reason=event.coded)
 
     def _raise_if_down(self, node: str) -> None:
         """Raise NodeWentDownError if the peer is offline, after moving it from `peers` to `down_nodes`."""
-        if node in self.peers:
+        members = self.detached if node in self.detached else self.peers
+        if node in members:
             with contextlib.suppress(ControlError):  # the local daemon is reloading
                 if any(peer.name == node and peer.state == "offline" for peer in local_daemon.get_status().nodes):
-                    self.peers.remove(node)
+                    members.remove(node)
                     self.down_nodes.append(node)
         if node in self.down_nodes:
             raise NodeWentDownError(node)
-
-    def _fetch_config_digest(self, name: str) -> str:
-        """Return the digest of the configuration that a node uses, or "" if the status is unavailable."""
-        try:
-            return next(node.config_digest for node in local_daemon.get_status().nodes if node.name == name)
-        except ControlError:
-            return ""
-
-    def _fetch_local_digest(self, node: str) -> str:
-        """Return the digest of the local settings that a node uses, or "" if its status is unavailable."""
-        try:
-            settings = self.fetch_status(node).local_settings
-        except ControlError:
-            return ""
-        return settings.digest if settings else ""
 
     def _call_peer(self, node: str, request: Callable[[ApiClient], Awaitable[T]]) -> T:
         """Make an API call on a peer, retrying for a limited time after connection errors.
@@ -566,6 +524,25 @@ def query_peers(rollout: Rollout | None, nodes: Sequence[str], request: QueryReq
 
     with ThreadPoolExecutor(len(nodes) or 1) as pool:
         return dict(zip(nodes, pool.map(query, nodes), strict=True))
+
+
+def version_from_ref(ref: VersionRef | None) -> ConfigVersion:
+    return ConfigVersion() if ref is None else ConfigVersion(ref.number, ref.digest)
+
+
+def _find_group(status: ClusterStatus, name: str) -> GroupStatus | None:
+    return next((group for group in status.groups if group.name == name), None)
+
+
+def _await_files(name: str, digest: int) -> bool:
+    """True if the node's heartbeats show, within EDIT_NOTICE_S, that its shared files have this digest."""
+    deadline = time.monotonic() + EDIT_NOTICE_S
+    while time.monotonic() < deadline:
+        node = next(node for node in local_daemon.get_status().nodes if node.name == name)
+        if digest == (node.edited_files or version_from_ref(node.config_version).digest):
+            return True
+        time.sleep(POLL_INTERVAL_S)
+    return False
 
 
 def has_moved(group: GroupStatus, move: PlannedEffect) -> bool:

@@ -26,10 +26,10 @@ from hbcore.admin.check.preflight import get_local_node_name, run_preflight
 from hbcore.admin.diff import format_config_diff
 from hbcore.api.errors import ControlError
 from hbcore.api.local_settings import build_local_settings
-from hbcore.api.schema import ConfigFinding, ValidateConfigResult
-from hbcore.config.load import CONFIG_FILES, get_size_limit
+from hbcore.api.schema import ConfigFinding, ValidateConfigResult, VersionRef
+from hbcore.config.load import CONFIG_FILES, LDIRECTORD_CF, get_size_limit
 from hbcore.host.net.procfs_net import PROC, list_connected_subnets
-from hbcore.host.storage.config_versions import VersionStore, compute_shared_digest
+from hbcore.host.storage.config_versions import VersionStore, compute_shared_digest, select_shared
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import SECRETS_DIR, Problem, is_shared_secret
 
@@ -105,12 +105,15 @@ def validate_files(
     Args:
         config_dir: The configuration directory.
         files: The new contents by file name. None removes the file. Existing secret files are not replaced.
-        running_digest: The digest of the configuration that the daemon uses. A warning is added if the current files
-            differ from it; "" skips this comparison.
+        running_digest: The digest of the configuration that the daemon uses. A warning is added if ha.cf has been
+            edited since; "" skips this comparison.
     """
     node = os.environ.get("HBCORE_NODE")
-    current = run_preflight(config_dir, node)
+    committed = VersionStore(config_dir).read_committed()
+    current = run_preflight(config_dir, node, committed=select_shared(committed.files) if committed.is_stored else None)
     existing_problems = {(item.code, item.args) for item in current.problems if item.code != "secret-readable"}
+    if read_config_file(config_dir / LDIRECTORD_CF) != committed.files[LDIRECTORD_CF]:  # it was checked as edited
+        existing_problems -= {(p.code, p.args) for p in current.problems if p.location.file.endswith(LDIRECTORD_CF)}
     secrets = shared_secrets.select_missing(config_dir, files, "")
     staged = {name: data for name, data in files.items() if name in secrets or not is_shared_secret(name)}
     with stage_files(config_dir, staged) as staging_dir:
@@ -158,6 +161,7 @@ def validate_files(
         findings=findings,
         config_digest=config_digest,
         base=compute_shared_digest(on_disk),
+        version=VersionRef(number=committed.number, digest=committed.ref.digest),
         ha_cf_base=ha_cf_change.compute_digest(old_ha_cf),
         ha_cf_diff=format_config_diff(old_ha_cf, new_ha_cf, "", "")[2:],
         settings=build_local_settings(result.config) if result.config else None,

@@ -16,7 +16,7 @@ import contextlib
 import os
 import pwd
 import stat
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from ipaddress import IPv4Network, IPv6Network, ip_address
 from pathlib import Path
 
@@ -99,6 +99,7 @@ def run_preflight(
     joining: bool = False,
     state_dir: Path | None = None,
     proc: Path = PROC,
+    committed: Mapping[str, bytes | None] | None = None,
 ) -> PreflightResult:
     """Load a configuration directory and check whether this host can run it.
 
@@ -114,8 +115,9 @@ def run_preflight(
             package upgrade. The exceptions are a missing agent that `_would_block_failover`, and a script that ignores
             its arguments, because a probe would start its service.
         proc: The procfs mount point from which to read routes, addresses and sysctls.
+        committed: The shared files to check instead of those in the directory.
     """
-    loaded = load_config(config_dir, node)
+    loaded = load_config(config_dir, node, committed)
     names = loaded.draft.display_names if loaded.draft else {}
     problems = [replace(p, args=tuple(name_groups(p.code, p.args, names).items())) for p in loaded.problems]
     scripts: dict[str, Path] = {}

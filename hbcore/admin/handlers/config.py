@@ -11,6 +11,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from hbcore.admin.change import ha_cf_change, manual_edits
+from hbcore.admin.change.changeset import EditPolicy
 from hbcore.admin.change.cib import CibDraft, describe_cib, mask_cib_secrets, plan_cib_change
 from hbcore.admin.change.file_change import apply_settings, plan_file_change
 from hbcore.admin.change.ha_cf_change import build_edits, build_sync_edit, decode_file
@@ -18,10 +19,17 @@ from hbcore.admin.change.staging import problem_to_api
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.check.report import check_path
 from hbcore.admin.diff import format_config_diff
-from hbcore.admin.dispatch import AdminContext, ChangePlan, answer_query, plan_change, plan_pacemaker_change
+from hbcore.admin.dispatch import (
+    AdminContext,
+    ChangePlan,
+    ProgressCallback,
+    answer_query,
+    plan_change,
+    plan_pacemaker_change,
+)
 from hbcore.admin.groups import cib_settings
 from hbcore.admin.groups.settings import refuse_pacemaker_options
-from hbcore.api.errors import ControlError
+from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.config import (
     ApplyFiles,
     CheckConfig,
@@ -30,6 +38,7 @@ from hbcore.api.requests.config import (
     ConfigFiles,
     ConfigHistory,
     DiffConfig,
+    DiscardEdits,
     EditFiles,
     FileName,
     ListSettings,
@@ -41,22 +50,26 @@ from hbcore.api.requests.config import (
     UndoChange,
     VersionSummary,
 )
-from hbcore.api.schema import ConfigFinding, HaCfChange
+from hbcore.api.schema import ApplyResult, ConfigFinding, DraftResult, HaCfChange
 from hbcore.config.edit import ha_cf_edit, settings_edit
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.syntax.lines import find_closest
 from hbcore.host.storage.config_versions import (
     SHARED_FILES,
     VERSIONED_FILES,
+    ConcurrentChangeError,
     FileContents,
     StoredVersion,
     compute_shared_digest,
+    select_shared,
 )
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import Severity, is_shared_secret
 from hbcore.model.timing import PROFILES
 from hbcore.pacemaker import options, snapshot
 from hbcore.redact import MASK, mask_config_line
+
+DISCARDED_SUFFIX = ".discarded"
 
 # -- Queries -----------------------------------------------------------------------------------------------------------
 
@@ -99,7 +112,9 @@ def diff_config(request: DiffConfig, context: AdminContext) -> ConfigDiff:
 @answer_query.register
 def list_versions(request: ListVersions, context: AdminContext) -> ConfigHistory:
     current, history = _read_files(context), context.store.list_versions()
-    intermediate = {v.number - 1 for v in history if v.parent and (v.ha_cf or {}).get("continues")}
+    intermediate = {
+        v.number - 1 for v in history if v.parent_number < v.number - 1 and (v.ha_cf or {}).get("continues")
+    }
     return ConfigHistory(
         path=str(context.config_dir),
         versions=[
@@ -237,7 +252,8 @@ def plan_apply(request: ApplyFiles, context: AdminContext) -> ChangePlan:
         with contextlib.suppress(FileNotFoundError):
             if (context.config_dir / path).read_bytes().splitlines()[:1] != data.splitlines()[:1]:
                 raise ControlError("apply-secret-differs", path=path)
-    plan = _plan_replacement(context, context.read_files(), request.files, request.secrets)
+    policy = EditPolicy.FORCE if request.force else EditPolicy.COMMIT
+    plan = _plan_replacement(context, context.read_files(), request.files, request.secrets, policy)
     authkeys = context.config_dir / "authkeys"
     if not request.authkeys_digest or (authkeys.exists() and _hash(authkeys.read_bytes()) == request.authkeys_digest):
         return plan
@@ -254,11 +270,35 @@ def plan_edit(request: EditFiles, context: AdminContext) -> ChangePlan:
     for name in request.files:
         if request.originals.get(name) != _hash(current[name] or b""):
             raise ControlError("review-changed", name=name)
-    return _plan_replacement(context, current, request.files, {})
+    return _plan_replacement(context, current, request.files, {}, EditPolicy.COMMIT)
+
+
+@plan_change.register
+def plan_discard(request: DiscardEdits, context: AdminContext) -> ChangePlan:
+    current = context.read_files()
+    committed = context.store.read_committed()
+    diffs = _diff_files(current, current | select_shared(committed.files), "", "")
+
+    def apply(on_progress: ProgressCallback) -> ApplyResult:
+        try:
+            context.store.discard_edits(current, DISCARDED_SUFFIX)
+        except ConcurrentChangeError as name:
+            raise ControlError("review-changed", name=name) from None
+        copies = ", ".join(name + DISCARDED_SUFFIX for name in diffs)
+        return ApplyResult(
+            changed=True, messages=[make_message("discard-done", version=committed.number, names=copies)]
+        )
+
+    files = {name: lines[2:] for name, lines in diffs.items()}
+    return ChangePlan(DraftResult(command=context.command, files=files, base=compute_shared_digest(current)), apply)
 
 
 def _plan_replacement(
-    context: AdminContext, current: FileContents, files: Mapping[FileName, bytes], secrets: Mapping[str, bytes]
+    context: AdminContext,
+    current: FileContents,
+    files: Mapping[FileName, bytes],
+    secrets: Mapping[str, bytes],
+    policy: EditPolicy,
 ) -> ChangePlan:
     """Plan to replace some files, and to distribute any manual edits of the others."""
     for name, data in files.items():
@@ -269,7 +309,7 @@ def _plan_replacement(
     old, new = decode_file(before), decode_file(after)
     edits = [*build_edits([ha_cf_edit.diff_directives(old, new, ha_cf_edit.is_node_specific)]), build_sync_edit(new)]
     edited = None if before == current else current
-    return plan_file_change(context, before, after, ha_cf=HaCfChange(edits=edits), edited=edited)
+    return plan_file_change(context, before, after, ha_cf=HaCfChange(edits=edits), edited=edited, policy=policy)
 
 
 def _find_masked_lines(data: bytes) -> set[str]:

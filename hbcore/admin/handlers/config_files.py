@@ -26,7 +26,7 @@ from hbcore.config.edit.ha_cf_edit import rename_interfaces
 from hbcore.config.load import CONFIG_FILES, get_size_limit, parse_draft
 from hbcore.host.net.procfs_net import list_interfaces
 from hbcore.host.storage import atomic_file, node_state
-from hbcore.host.storage.config_versions import VERSIONED_FILES, FileContents
+from hbcore.host.storage.config_versions import VERSIONED_FILES, FileContents, VersionStore
 from hbcore.model.config import Severity, is_shared_secret
 from hbcore.paths import get_state_dir
 
@@ -135,6 +135,7 @@ def _install(request: InstallFiles, directory: Path, before: FileContents, after
     try:
         if request.clear_overrides:  # before the files, because a repeated setup skips a host that has them
             node_state.clear_overrides(get_state_dir())
+            VersionStore(directory).reset()
         directory.mkdir(mode=0o755, exist_ok=True)
         for name, data in after.items():
             path, previous, mode = directory / name, before[name], choose_file_mode(directory, name)

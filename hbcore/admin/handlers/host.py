@@ -202,15 +202,17 @@ def plan_reload(request: ReloadDaemon, context: AdminContext) -> ChangePlan:
     service.require_pid()
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
-        started, requested_at = time.monotonic(), time.time()
+        has_edits = context.store.has_edits()
+        if has_edits and (errors := service.list_config_errors(context.config_dir, as_edited=True)):
+            raise ControlError("restart-refused", pid=service.require_pid(), reason="\n".join(errors))
+        started = time.monotonic()
         old_pid, new_pid = service.hot_restart(get_runtime_dir())
         duration_ms = round((time.monotonic() - started) * 1000)
-        deferred = service.list_deferred_changes(requested_at)
-        texts = [message.text for message in deferred]
+        outcome = [service.describe_proposal(context.store)] if has_edits else []
         return ApplyResult(
             changed=True,
-            messages=[make_message("restart-done", old=old_pid, new=new_pid, duration=duration_ms), *deferred],
-            details={"old_pid": old_pid, "new_pid": new_pid, "duration_ms": duration_ms, "deferred": texts},
+            messages=[make_message("restart-done", old=old_pid, new=new_pid, duration=duration_ms), *outcome],
+            details={"old_pid": old_pid, "new_pid": new_pid, "duration_ms": duration_ms},
         )
 
     step = make_message("restart-step", node=get_local_node_name())

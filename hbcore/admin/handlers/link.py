@@ -78,7 +78,7 @@ def _plan_edits(
     if (node := get_local_node_name()) not in config.nodes:
         raise ControlError("link-not-a-node", node=node, nodes=", ".join(config.nodes))
     change = HaCfChange(edits=edits)
-    text = apply_change(context.store, node, decode_file(before), change)
+    text = apply_change((), node, decode_file(before), change)
     return plan_file_change(context, before, {**before, "ha.cf": encode_text(text)}, ha_cf=change)
 
 

@@ -283,8 +283,9 @@ def _execute_steps(context: AdminContext, change: _NodeListChange, on_progress: 
             )
             if step.rollout is not None and step_edit.add:
                 _check_preconditions(step.rollout, change.edit)  # a node may have gone down since the previous step
-            version = step.write(context.command, context.reason, context.user)
-            step.reload(simultaneous=True)
+            committed = step.write(context.command, context.reason, context.user)
+            version = committed.number
+            step.await_loaded(committed)
             if step.rollout is not None:
                 _wait_until_settled(step.rollout, config_dir)
         except ControlError as error:
@@ -305,8 +306,7 @@ def _roll_back(context: AdminContext, majority_texts: FileContents, edit: NodeEd
     step = changeset.prepare(
         context.config_dir, context.store, context.read_files(), before, node_change=revert, needs_quorum=False
     )
-    step.write(context.command, context.reason, context.user)
-    step.reload(simultaneous=True)
+    step.await_loaded(step.write(context.command, context.reason, context.user))
 
 
 def _wait_until_settled(cluster: Rollout, config_dir: Path) -> None:

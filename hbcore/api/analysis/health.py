@@ -102,7 +102,7 @@ def find_group_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
     """Yield a problem for each group that is not confirmed to be in its target state. Fence devices are skipped."""
     absent = {node.name for node in status.nodes if node.state in ("offline", "unclean", "fencing")}
     for group in status.groups:
-        if group.kind == "fencing" or group.state == "started":
+        if group.kind == "fencing" or group.state == "started" or _is_being_applied(status, group):
             continue
         if group.is_down:
             yield _make_group_problem("critical", GROUP_DOWN, group)
@@ -110,6 +110,10 @@ def find_group_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
             yield _make_group_problem("critical", GROUP_OWNER_LOST, group)
         elif group.state != "stopped":
             yield _make_group_problem("unknown" if group.state == "unknown" else "warning", GROUP_PENDING, group)
+
+
+def _is_being_applied(status: ClusterStatus, group: GroupStatus) -> bool:
+    return status.applying is not None and group.name in status.applying.groups
 
 
 def _make_group_problem(state: HealthState, code: str, group: GroupStatus) -> HealthProblem:
@@ -161,7 +165,7 @@ def _find_failover_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
             if group.state != "started":
                 text = format_message("health-fence-device", device=group.display_name, state=group.state)
                 yield HealthProblem("warning", "health-fence-device", group.name, text)
-        elif blocker := group.failover_blocker:
+        elif (blocker := group.failover_blocker) and not _is_being_applied(status, group):
             yield HealthProblem("warning", blocker.code, group.name, blocker.text)
     for node in status.nodes:
         for check in node.unverified:

@@ -31,6 +31,13 @@ def format_quorum(status: ClusterStatus) -> str:
     return format_message("show-quorum-yes" if quorum.quorate else "show-quorum-no")
 
 
+def format_applying(status: ClusterStatus) -> str:
+    """Return "applying version 7 (2 of 3 nodes)", or "" if no configuration change is in progress."""
+    if (progress := status.applying) is None:
+        return ""
+    return format_message("show-applying", version=progress.version, done=progress.done, total=progress.total)
+
+
 def format_instances(group: GroupStatus) -> str:
     """Return how many instances of a clone or bundle run and where it is promoted, or "" for another group."""
     if not group.instances:

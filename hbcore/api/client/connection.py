@@ -42,7 +42,6 @@ from hbcore.api.schema import (
     AgentParams,
     AgentsParams,
     ApiStruct,
-    AppliedConfigParams,
     ApplyParams,
     ClusterEvent,
     ClusterStatus,
@@ -262,26 +261,22 @@ class ApiClient:
         """Return what new group definitions would stop, move and start, without loading them."""
         return await self._call("forecast-config", params, list[PlannedEffect], CONFIG_TIMEOUT_S)
 
-    async def log_applied_config(self, params: AppliedConfigParams) -> None:
-        """Have the node log that the cluster has loaded a configuration version."""
-        await self._call("config-applied", params, EmptyPayload, CONFIG_TIMEOUT_S)
-
     async def log_recovery(self, params: RecoveryEventParams) -> None:
         """Have the node log a stage of the recovery from a DRBD split brain."""
         await self._call("log-recovery", params, EmptyPayload, CONFIG_TIMEOUT_S)
 
-    async def install_config(self, version: ConfigVersionInfo, base: str, ha_cf_base: str = "") -> InstallConfigResult:
-        """Install a configuration version on the node, if its current files have the digest `base`."""
-        params = InstallConfigParams(version=version, base=base, ha_cf_base=ha_cf_base)
+    async def install_config(self, version: ConfigVersionInfo, ha_cf_base: str = "") -> InstallConfigResult:
+        """Commit a configuration version on the node, which then loads it."""
+        params = InstallConfigParams(version=version, ha_cf_base=ha_cf_base)
         return await self._call("install-config", params, InstallConfigResult, CONFIG_TIMEOUT_S)
 
     async def get_secrets(self, files: Sequence[str]) -> SecretsResult:
         """Return the digests of the node's secrets, and the contents of those shared `files` that it has."""
         return await self._call("secrets", SecretsParams(files=list(files)), SecretsResult, CONFIG_TIMEOUT_S)
 
-    async def reload_config(self) -> None:
-        """Make the daemon start reloading its configuration. The connection closes when it has done so."""
-        await self._call("reload", EmptyPayload(), EmptyPayload)
+    async def load_config(self) -> None:
+        """Make the daemon begin to load its committed version and its ha.cf. It re-executes if that is necessary."""
+        await self._call("load-config", EmptyPayload(), EmptyPayload)
 
     async def ping(self, timeout_s: float = 3.0) -> float:
         """Return the round-trip time of an empty request, in seconds."""

@@ -22,6 +22,7 @@ from hbcore.api.analysis.split_brain_advice import (
 from hbcore.api.analysis.status_delta import replay_records
 from hbcore.api.analysis.summary import (
     count_links,
+    format_applying,
     format_instances,
     format_quorum,
     get_address,
@@ -101,6 +102,7 @@ __all__ = [
     "find_worst_replica",
     "format_acknowledgment",
     "format_action",
+    "format_applying",
     "format_instances",
     "format_progress",
     "format_quorum",

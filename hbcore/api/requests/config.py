@@ -63,7 +63,7 @@ class VersionSummary(ApiStruct, frozen=True, kw_only=True):
     """One entry in a node's history. See `hbcore.api.schema.ConfigVersionInfo` for the other fields.
 
     Attributes:
-        number: The position in this node's history.
+        number: Its number in the cluster.
         intermediate: This is the first step of a timing change, which the next version completes.
     """
 
@@ -147,6 +147,12 @@ class UndoChange(ChangeRequest, frozen=True, kw_only=True):
     COMMAND = "config undo"
 
 
+class DiscardEdits(ChangeRequest, frozen=True, kw_only=True):
+    """Restore the committed version of the shared files that were edited by hand on this node. Copies are kept."""
+
+    COMMAND = "config discard"
+
+
 class RollBack(ChangeRequest, frozen=True, kw_only=True):
     """Restore an earlier version of the configuration, as a new version. The node list is kept.
 
@@ -190,6 +196,7 @@ class ApplyFiles(ChangeRequest, frozen=True, kw_only=True):
         secrets: Secret files by their path, "secrets/NAME". One that exists with other contents is an error.
         authkeys_digest: The SHA-256 of the client's authkeys, if it has that file. It is never installed, but a
             difference causes a warning.
+        force: Also replace the versions of other nodes that this one does not descend from.
     """
 
     COMMAND = "config apply"
@@ -199,9 +206,10 @@ class ApplyFiles(ChangeRequest, frozen=True, kw_only=True):
     files: dict[FileName, FileData]
     secrets: Annotated[dict[str, FileData], Meta(max_length=256)] = {}
     authkeys_digest: Annotated[bytes, Meta(max_length=32)] = b""
+    force: bool = False
 
     def format_field(self, name: str, value: Any) -> Iterator[str]:
-        return super().format_field(name, value) if name == "directory" else iter(())
+        return super().format_field(name, value) if value and name in ("directory", "force") else iter(())
 
 
 class EditFiles(ChangeRequest, frozen=True, kw_only=True):

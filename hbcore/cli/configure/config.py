@@ -7,12 +7,15 @@ from pathlib import Path
 from typing import get_args
 
 import click
+from msgspec.structs import replace
 
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.config import (
+    ApplyFiles,
     CheckConfig,
     DefaultsKind,
     DiffConfig,
+    DiscardEdits,
     FileName,
     ListVersions,
     RollBack,
@@ -23,7 +26,16 @@ from hbcore.api.requests.config import (
 from hbcore.api.schema import ConfigFinding
 from hbcore.cli import render
 from hbcore.cli.changes import run_change, run_query
-from hbcore.cli.command import Invocation, argument, command, config_option, edit_options, local_command, option
+from hbcore.cli.command import (
+    Invocation,
+    argument,
+    command,
+    config_option,
+    confirmation_options,
+    edit_options,
+    local_command,
+    option,
+)
 from hbcore.cli.configure import config_directory
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, print_json, print_lines
 from hbcore.messages import format_message
@@ -151,10 +163,19 @@ def set_setting(
 
 
 @command
-@argument("directory", metavar="DIR", type=click.Path(path_type=Path), help="help-config-apply-dir")
+@argument("directory", metavar="[DIR]", required=False, type=click.Path(path_type=Path), help="help-config-apply-dir")
+@option("--force", is_flag=True, help="help-config-apply-force")
 @edit_options
-def apply(invocation: Invocation, directory: Path) -> int:
-    return run_change(invocation, config_directory.read_directory(directory))
+def apply(invocation: Invocation, directory: Path | None, force: bool) -> int:
+    request = ApplyFiles(directory="", files={}) if directory is None else config_directory.read_directory(directory)
+    return run_change(invocation, replace(request, force=force))
+
+
+@command
+@confirmation_options
+@config_option
+def discard(invocation: Invocation) -> int:
+    return run_change(invocation, DiscardEdits())
 
 
 @command

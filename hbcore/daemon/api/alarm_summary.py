@@ -31,7 +31,14 @@ _FLAG_BY_CODE = {
     "alarm-no-real-server": AlarmFlag.NO_REAL_SERVER,
 }
 # Peers raise these alarms themselves from the rest of the heartbeat. The disk has its own flags, which give the cause.
-_NOT_SUMMARIZED = ("alarm-config", "alarm-membership-change", "alarm-disk")
+_NOT_SUMMARIZED = (
+    "alarm-config",
+    "alarm-config-edited",
+    "alarm-config-invalid",
+    "alarm-config-outdated",
+    "alarm-membership-change",
+    "alarm-disk",
+)
 _DISK_CAUSES = {
     AlarmFlag.DISK_FULL: "disk-is-full",
     AlarmFlag.DISK_READ_ONLY: "disk-is-read-only",

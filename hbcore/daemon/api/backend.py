@@ -22,7 +22,7 @@ from hbcore.api.action_commands import add_commands
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema import Action, ActionResponse, ActorInfo, ClusterEvent, ClusterStatus, Message, SettleResult
 from hbcore.daemon.api.agent_info import to_api_agent
-from hbcore.daemon.api.config_worker import CONFIG_APPLIED_CODE, CONFIG_PARTLY_APPLIED_CODE, ConfigWorkerClient
+from hbcore.daemon.api.config_worker import ConfigWorkerClient
 from hbcore.daemon.api.peer_clients import PeerClients
 from hbcore.daemon.api.status import group_message_args
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
@@ -269,11 +269,6 @@ class DaemonBackend:
     async def handle_config_request(self, method: str, params: schema.ApiStruct) -> Any:
         if isinstance(params, schema.ForecastParams):
             return self._forecast_config(params)
-        if isinstance(params, schema.AppliedConfigParams):
-            code = CONFIG_PARTLY_APPLIED_CODE if params.down else CONFIG_APPLIED_CODE
-            args = (("version", str(params.version)), ("user", params.by), ("nodes", ", ".join(params.down)))
-            self._event_log.write(LogEvent(code, args, kind="config"))
-            return schema.EmptyPayload()
         if isinstance(params, schema.RecoveryEventParams):
             self._log_recovery(params)
             return schema.EmptyPayload()

@@ -26,7 +26,6 @@ from hbcore.api.client.public import (
     ControlError,
     Disconnected,
     EventUpdate,
-    StatusUpdate,
 )
 from hbcore.api.errors import make_message
 from hbcore.api.schema import (
@@ -66,11 +65,7 @@ T = TypeVar("T")
 
 
 class PeerClients:
-    """The tunnel process and the API sessions with all peers.
-
-    Attributes:
-        versioned: The `ClusterStatus.versioned` of each peer, once it is known for the current session.
-    """
+    """The tunnel process and the API sessions with all peers."""
 
     def __init__(
         self,
@@ -80,7 +75,6 @@ class PeerClients:
         runtime: Path,
         *,
         on_event: Callable[[ClusterEvent], None],
-        on_connected: Callable[[str], None],
         log: LogCallback,
     ) -> None:
         """Set up the clients. Nothing connects until `run`.
@@ -91,16 +85,13 @@ class PeerClients:
             keys: The authentication keys for the tunnel.
             runtime: The runtime directory, in which the tunnel creates a socket for each peer.
             on_event: Called with each event of a peer.
-            on_connected: Called with a peer's name whenever a session with it is established.
             log: Writes to the event log.
         """
-        self.versioned: dict[str, bool] = {}
         self._node = node
         self._config = config
         self._keys = keys
         self._runtime = runtime
         self._on_event = on_event
-        self._on_connected = on_connected
         self._log = log
         self._peers = [name for name in config.nodes if name != node]
         self._addresses: dict[str, list[tuple[str, int]]] = {}
@@ -139,6 +130,11 @@ class PeerClients:
     def are_trusted(self) -> bool:
         """False if a weak key lets anyone pose as a peer. Peers then get no admin role, and supply no files."""
         return self._keys.weakest_bits >= MIN_STRONG_KEY_BITS
+
+    def can_fetch_config(self, node: str) -> bool:
+        """True if the peer is trusted, and can be reached through the tunnel."""
+        session = self._sessions.get(node)
+        return self.are_trusted and session is not None and session.client is not None
 
     def set_keys(self, keys: Keyring) -> None:
         """Restart the tunnel if the authentication keys have changed."""
@@ -318,11 +314,6 @@ class PeerClients:
             match item:
                 case Connected():
                     self._disconnected.pop(node, None)
-                    self.versioned.pop(node, None)
-                case StatusUpdate(status):
-                    is_first, self.versioned[node] = node not in self.versioned, status.versioned
-                    if is_first:
-                        self._on_connected(node)
                 case Disconnected(code, text) if self._keys.signing_key.secret:
                     is_tunnel_error = code.startswith("tunnel-")
                     reason = (

@@ -23,6 +23,7 @@ from hbcore.api.local_settings import build_local_settings
 from hbcore.api.schema import API_VERSION, Alarm, ClusterEvent, LvsDirector, Message, Protection
 from hbcore.config.mounts import Mount
 from hbcore.daemon.api import alarm_summary, replicas
+from hbcore.daemon.config_progress import ConfigState, add_version_alarms, list_reconciling
 from hbcore.daemon.drivers.fencing import FenceResult, has_working_device
 from hbcore.daemon.monitors.link_state import find_silent_links, find_unrelated_links, format_remaining_links
 from hbcore.daemon.monitors.units import UnitWarning
@@ -105,7 +106,7 @@ class StatusInputs(Struct):
     unreachable: Mapping[str, Message] = field(default_factory=dict)  # PeerClients.unreachable
     addresses: Mapping[str, list[str]] = field(default_factory=dict)  # PeerClients.addresses
     acks: Mapping[str, ClusterEvent] = field(default_factory=dict)  # EventLog.acks
-    versioned: bool = False  # ConfigWorkerClient.versioned
+    config: ConfigState = field(default_factory=ConfigState)
     accepted_risks: tuple[AcceptedRisk, ...] = ()  # the engine's configuration lacks them
 
 
@@ -158,7 +159,8 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.Cl
         "counters": dict(inputs.counters),
         "pending": sum(1 for t in engine.pending_commands.values() if not t.finished_ns),
         "local_settings": build_local_settings(replace(state.config, accepted_risks=inputs.accepted_risks)),
-        "versioned": inputs.versioned,
+        "applying": inputs.config.progress.current,
+        "reconciling": list_reconciling(state, now_ns),
         "accepted_risks": msgspec.to_builtins(inputs.accepted_risks),
     }
     return msgspec.convert(fields, schema.ClusterStatus)
@@ -213,6 +215,8 @@ def _build_node(state: EngineState, name: str, inputs: StatusInputs, now_ns: int
         # The flag does not say which check is pending, but the configuration may leave only one.
         code = "unverified-peer" if _has_optional_checks(state, inputs) else "unverified-disk"
         unverified = [make_message(code, node=name)] if AlarmFlag.UNVERIFIED in _peer_flags(peer, now_ns) else []
+    version = state.config.version if peer is None else peer.report.config_version
+    proposal = state.config_sync.proposal if peer is None else peer.report.proposal
     return {
         "name": name,
         "state": node_state,
@@ -226,6 +230,8 @@ def _build_node(state: EngineState, name: str, inputs: StatusInputs, now_ns: int
         "unreachable": inputs.unreachable.get(name),
         "addresses": inputs.addresses.get(name, []),
         "config_digest": f"{state.config.digest() if peer is None else peer.report.config_digest:08x}",
+        "config_version": msgspec.structs.asdict(version) if version.number else None,
+        "edited_files": proposal.digest,
     }
 
 
@@ -236,7 +242,7 @@ def _unverified_checks(state: EngineState, inputs: StatusInputs, now_ns: int) ->
     if not inputs.fencing_probed:
         yield make_message("unverified-fencing", node=state.node_name)
     for group in state.groups.values() if not state.is_witness else ():
-        if names := _list_checks_without_result(state, group):
+        if not inputs.config.progress.excuses(group.name) and (names := _list_checks_without_result(state, group)):
             args = {"group": group.definition.display_name, "checks": abbreviate_names(names)}
             yield make_message("unverified-check", node=state.node_name, **args)
         if names := _list_overdue_monitors(group, now_ns):
@@ -724,6 +730,7 @@ SEVERITY_BY_BLOCKER = {
     "ping-target-lost": "critical",
     "start-failed-here": "critical",
     "config-differs": "warning",
+    "edited-here": "warning",
     "script-missing-here": "warning",
     "secret-missing-here": "warning",
     "one-way": "warning",
@@ -794,10 +801,8 @@ def _collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> li
         alarm("alarm-no-majority", state.node_name, "critical", node=state.node_name, votes=votes, expected=expected)
     if forced_node := state.find_forced_node(now_ns):
         alarm("alarm-forced-quorum", forced_node, "warning", node=forced_node)
-    if state.config_sync.mismatch:
-        others = ", ".join(
-            name for name, peer in state.peers.items() if peer.report.config_digest != state.config_sync.digest
-        )
+    add_version_alarms(state, inputs.config, now_ns, alarm)
+    if others := ", ".join(_list_differing_peers(state, inputs)):
         alarm("alarm-config", others, "warning", node=others, differences=_locate_config_mismatch(state))
     for code, node, macs in find_duplicate_names(state, inputs):
         alarm(code, node, "critical", node=node, macs=macs)
@@ -959,6 +964,11 @@ def _add_group_alarms(
         code = group.environment.problem
     if group.lifecycle.failed:
         code = "start-failed-here"
+    progress = inputs.config.progress
+    if code == Blocker.CONFIG_DIFFERS and progress.current is not None:
+        code = ""
+    if code == Blocker.UNPROBED and progress.excuses(name):
+        code = ""
     if code in SEVERITY_BY_BLOCKER:
         alarm(
             f"why-{code}",
@@ -973,6 +983,7 @@ def _add_group_alarms(
             report.state is GroupRunState.UNKNOWN
             and peer.state(now_ns) is PeerState.TWO_WAY
             and peer.report.mode is not NodeMode.JOINING
+            and not progress.excuses(name)
         ):
             alarm("alarm-group-state-unknown", name, "warning", group=display_name, node=node)
             break
@@ -1145,6 +1156,18 @@ def _add_director_alarms(node: str, director: LvsDirector, alarm: Callable[..., 
             alarm("alarm-no-real-server", service.endpoint, "critical", **args)
         else:
             alarm("alarm-no-real-server-standby", service.endpoint, "warning", **args)
+
+
+def _list_differing_peers(state: EngineState, inputs: StatusInputs) -> list[str]:
+    """Return the peers that run this node's version with other settings, which therefore come from ha.cf."""
+    if inputs.config.progress.current is not None:
+        return []
+    return [
+        name
+        for name, peer in state.peers.items()
+        if peer.report.config_version == state.config.version
+        and peer.report.config_digest not in (0, state.config_sync.digest, state.config_sync.pending_digest)
+    ]
 
 
 def _locate_config_mismatch(state: EngineState) -> str:

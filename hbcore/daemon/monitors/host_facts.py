@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from hbcore.agents.lookup import AgentPaths, MissingAgent, find_agent
 from hbcore.config.mounts import is_opaque_storage, is_writable_local_mount
-from hbcore.engine.groups.blockers import DISK_LOCKED, SCRIPT_MISSING, SECRET_MISSING
+from hbcore.engine.groups.blockers import DISK_LOCKED, EDITED_HERE, SCRIPT_MISSING, SECRET_MISSING
 from hbcore.host.net import vip
 from hbcore.host.net.interface_table import InterfaceTable
 from hbcore.host.storage.secret_files import read_secret
@@ -51,6 +51,7 @@ def gather(
     *,
     disk_locked: bool = False,
     lacks_key: bool = False,
+    held_groups: Collection[str] = (),
 ) -> HostNetworkFacts:
     """Derive the facts about all groups from a snapshot of the host's interfaces.
 
@@ -62,6 +63,7 @@ def gather(
         disk_locked: This node may not write to the shared disks (`hbcore.daemon.drivers.scsi_fencing`), which blocks
             exclusive groups.
         lacks_key: Only other nodes have a storage fence device, which blocks the groups that may use a shared disk.
+        held_groups: See `ConfigFollower.held_groups`.
     """
     groups, placements = [], []
     local_ips: dict[str, tuple[str, ...]] = {}
@@ -69,6 +71,8 @@ def gather(
     for group in definitions:
         environment, group_placements = _inspect_group(config, group, host, config_dir, local_ips, gateway)
         is_locked = (disk_locked and group.exclusive) or (lacks_key and _may_use_shared_disk(group))
+        if group.name in held_groups and not environment.problem:
+            environment = replace(environment, problem=EDITED_HERE)
         if is_locked and not environment.problem:
             environment = replace(environment, problem=DISK_LOCKED)
         groups.append(environment)

@@ -47,6 +47,7 @@ class InterfaceMonitor:
         send: Callable[[protocol.SetAddresses | protocol.AddPingTargets], None],
         log: Callable[[LogEvent], object],
         is_disk_locked: Callable[[], bool],
+        get_held_groups: Callable[[], tuple[str, ...]] = tuple,
     ) -> None:
         """Set up the monitor. Nothing is read until the first `refresh`.
 
@@ -60,6 +61,7 @@ class InterfaceMonitor:
             send: Sends a message to pulse.
             log: Writes to the event log.
             is_disk_locked: Returns True if this node may not write to the shared disks.
+            get_held_groups: Returns the groups that wait for the commit of a manual edit.
         """
         self.local_ips: dict[str, tuple[str, ...]] = {}
         self.missing_devices: dict[str, tuple[str, ...]] = {}
@@ -67,6 +69,7 @@ class InterfaceMonitor:
         self._assignment = assignment
         self._engine, self._addresses, self._arp = engine, addresses, arp
         self._step, self._send, self._log, self._is_disk_locked = step, send, log, is_disk_locked
+        self._get_held_groups = get_held_groups
         self._bindings: tuple[protocol.AddressBinding, ...] = ()
         self._host: InterfaceTable | None = None  # as of the last refresh
         self._arp_errors: dict[str, str] = {}
@@ -100,7 +103,13 @@ class InterfaceMonitor:
         registered = config.storage_fenced_nodes
         lacks_key = bool(registered) and self._engine.state.node_name not in registered
         facts = host_facts.gather(
-            config, definitions, host, self._config_dir, disk_locked=self._is_disk_locked(), lacks_key=lacks_key
+            config,
+            definitions,
+            host,
+            self._config_dir,
+            disk_locked=self._is_disk_locked(),
+            lacks_key=lacks_key,
+            held_groups=self._get_held_groups(),
         )
         event = facts.event
         self.local_ips = facts.local_ips

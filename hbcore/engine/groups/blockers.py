@@ -66,6 +66,7 @@ class Blocker(StrEnum):
 
 # Codes reported in GroupEnvironment.problem.
 DISK_LOCKED = "disk-locked"  # a disk that failed to respond once is no reason to stop the group
+EDITED_HERE = "edited-here"  # hbcored started with an uncommitted edit of the exclusive group
 SCRIPT_MISSING = "script-missing-here"  # the script may be in the middle of an update, and a stop needs it too
 SECRET_MISSING = "secret-missing-here"  # the daemon remembers the last value for a running group
 
@@ -86,6 +87,7 @@ START_ONLY_BLOCKERS = frozenset(
         Blocker.CHECK_UNKNOWN,
         *NOT_STOPPED_BLOCKERS,
         DISK_LOCKED,
+        EDITED_HERE,
         SCRIPT_MISSING,
         SECRET_MISSING,
     }

@@ -1,4 +1,4 @@
-"""Keep a history of the configuration files, for auditing, rollback and comparison between nodes.
+"""Store the committed configuration and its history (docs/decisions/0047).
 
 The directory `.versions` next to the configuration holds one file per version, and one for a change in progress. An
 interrupted change is completed by `VersionStore.complete_pending` or by the next change. A file that was edited in the
@@ -15,14 +15,17 @@ import hashlib
 import os
 import re
 import stat
-from collections.abc import Iterator, Mapping, Sequence
-from enum import StrEnum
+import struct
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from hbcore.host.storage import atomic_file
+from hbcore.model.config import ConfigVersion
+from hbcore.model.config_sync import is_ancestor, merge_lineages
 
 LDIRECTORD_CF = "ldirectord.cf"
 SHARED_FILES = ("haresources", "hbcore.yaml", LDIRECTORD_CF)  # identical on all nodes
@@ -30,24 +33,26 @@ VERSIONED_FILES = ("ha.cf", *SHARED_FILES)
 MAX_VERSIONS = 50
 MAX_FILE_BYTES = 64 * 1024
 MAX_LDIRECTORD_CF_BYTES = 256 * 1024
-FORMAT = 1
+FORMAT = 2
 _VERSIONS_DIR = ".versions"
 _PENDING_FILE = "next"
+_PACKED_VERSION = struct.Struct(">II")
 _GENERATED_SECRET = re.compile(rb"secrets/[\w.-]+\.[0-9a-f]{12}(?![\w.-])")  # see hbcore.config.edit.resource_spec
 
 FileContents = Mapping[str, bytes | None]  # by file name; None if the file does not exist
 
 
 class ConcurrentChangeError(Exception):
-    """A file was modified after the change was prepared. The argument is the file's name."""
+    """A file or the committed version changed after the change was prepared. The argument names it."""
 
 
-class StoredVersion(msgspec.Struct, frozen=True, kw_only=True, rename={"command": "what"}):
+class StoredVersion(msgspec.Struct, frozen=True, kw_only=True):
     """A snapshot of the configuration files, with the change that produced it.
 
     Attributes:
-        number: The position in this node's history. It may differ between nodes.
-        id: The identifier of the version, which is the same on all nodes.
+        number: Its number in the cluster, which is higher than that of every ancestor.
+        id: The identifier of the change, which is the same on all nodes.
+        ancestors: The result of `pack_versions`. It reaches much further back than the stored versions.
         at: The time of the change, in Unix seconds.
         by: The user who made the change, on the machine where it was made.
         command: The command line, or "" for a manual edit.
@@ -56,11 +61,14 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True, rename={"command"
         nodes: The accompanying change to the node list in each node's own ha.cf, in the form of
             `hbcore.api.schema.NodeChange`.
         ha_cf: The other changes to each node's ha.cf, in the form of `hbcore.api.schema.HaCfChange`.
-        parent: The number of the version that undoing this one restores, if that is not the previous one; otherwise 0.
+        parent_number: The number of the version that undoing this one restores; 0 for the first.
+        replay_after: If the version was learned from heartbeats, which carry no edits of ha.cf: the number of the last
+            version whose edits this node has made. Otherwise 0.
     """
 
     number: int
     id: str
+    ancestors: bytes = b""
     at: float
     by: str = ""
     command: str = ""
@@ -68,31 +76,60 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True, rename={"command"
     files: dict[str, bytes | None]
     nodes: dict[str, Any] | None = None
     ha_cf: dict[str, Any] | None = None
-    parent: int = 0
+    parent_number: int = 0
+    replay_after: int = 0
 
     @property
-    def parent_number(self) -> int:
-        return self.parent or self.number - 1
+    def ref(self) -> ConfigVersion:
+        """The version as heartbeats identify it."""
+        return ConfigVersion(self.number, compute_wire_digest(self.files))
+
+    @property
+    def is_stored(self) -> bool:
+        """False for the files of a directory without a history; see `VersionStore.read_committed`."""
+        return self.number > 1 or self.at > 0
+
+    @property
+    def lineage(self) -> tuple[ConfigVersion, ...]:
+        """This version and its ancestors, newest first."""
+        size = len(self.ancestors) - len(self.ancestors) % _PACKED_VERSION.size
+        return self.ref, *(ConfigVersion(*entry) for entry in _PACKED_VERSION.iter_unpack(self.ancestors[:size]))
+
+    def derive(
+        self, files: FileContents, at: float, number: int = 0, merged: Iterable[ConfigVersion] = ()
+    ) -> StoredVersion:
+        """Return a child without a command, numbered at least `number`. It also replaces the `merged` versions."""
+        ancestors = merge_lineages(self.lineage, merged)
+        number = max(number, ancestors[0].number + 1)
+        return StoredVersion(
+            number=number,
+            id=f"{number}-{compute_shared_digest(files)}",  # so that nodes with identical files agree on it
+            ancestors=pack_versions(ancestors),
+            at=at,
+            files={name: files.get(name) for name in VERSIONED_FILES},
+            parent_number=self.number,
+            replay_after=self.replay_after,
+        )
+
+    def attach_to(self, previous: StoredVersion) -> StoredVersion:
+        """Return this version with the `parent_number` that it has if it is stored after `previous`."""
+        is_second_step = bool(previous.command and (self.ha_cf or {}).get("continues"))
+        if is_second_step or previous.number >= self.number:
+            return replace(self, parent_number=previous.parent_number)
+        return replace(self, parent_number=previous.number)
 
 
-class VersionRef(msgspec.Struct, frozen=True):
-    """A configuration version's ID and digest, for comparing the histories of two nodes.
-
-    The digest covers the configuration files that must be equal on all nodes. An empty `id` marks a configuration that
-    has not been recorded as a version, as after a manual edit.
-    """
-
-    id: str
-    digest: str
+class _PendingCommit(msgspec.Struct, frozen=True):
+    versions: list[StoredVersion]  # oldest first
+    replaced: dict[str, bytes | None]  # a file with other contents was edited by hand
 
 
-class VersionRelation(StrEnum):
-    """How one node's configuration relates to another's."""
+def pack_versions(versions: Iterable[ConfigVersion]) -> bytes:
+    return b"".join(_PACKED_VERSION.pack(version.number, version.digest) for version in versions)
 
-    SAME = "same"
-    BEHIND = "behind"
-    AHEAD = "ahead"
-    DIVERGED = "diverged"  # both changed, or one was edited by hand: the operator must choose
+
+def select_shared(files: FileContents) -> dict[str, bytes | None]:
+    return {name: files.get(name) for name in SHARED_FILES}
 
 
 def generate_version_id() -> str:
@@ -108,33 +145,9 @@ def compute_shared_digest(files: FileContents) -> str:
     return hasher.hexdigest()[:16]
 
 
-def compare_histories(local: Sequence[VersionRef], remote: Sequence[VersionRef]) -> VersionRelation:
-    """Return how the local configuration relates to a remote one. Both lists come from `VersionStore.list_refs`."""
-    if local[0].digest == remote[0].digest:
-        return VersionRelation.SAME
-    behind, ahead = _is_ancestor(local, remote), _is_ancestor(remote, local)
-    if behind is ahead:
-        return VersionRelation.DIVERGED
-    return VersionRelation.BEHIND if behind else VersionRelation.AHEAD
-
-
-def count_missing(local: Sequence[VersionRef], remote: Sequence[VersionRef]) -> int:
-    """Return how many remote versions are newer than the current local one, or 0 if the local one is not behind."""
-    newest = local[0]
-    if newest.id:
-        return next((index for index, ref in enumerate(remote) if ref.id == newest.id), 0)
-    matches = [index for index, ref in enumerate(remote) if ref.digest == newest.digest] if len(local) == 1 else []
-    return matches[-1] if matches else 0
-
-
-def _is_ancestor(old: Sequence[VersionRef], new: Sequence[VersionRef]) -> bool:
-    """True if `new` descends from the newest version in `old`, with no unrecorded manual edit on either side.
-
-    A node that has no versions yet is matched by the digest of its files.
-    """
-    if not new[0].id or (not old[0].id and len(old) > 1):
-        return False
-    return any(ref.id == old[0].id if old[0].id else ref.digest == old[0].digest for ref in new[1:])
+def compute_wire_digest(files: FileContents) -> int:
+    """Return `compute_shared_digest` as heartbeats carry it: 32 bits, and never 0."""
+    return int(compute_shared_digest(files)[:8], 16) or 1
 
 
 class VersionStore:
@@ -152,169 +165,199 @@ class VersionStore:
         """
         return {name: _read_file(self.config_dir / name) for name in VERSIONED_FILES}
 
+    def read_signature(self) -> list[object]:
+        """Return a value that changes when a version is committed or a shared file is edited."""
+        signature: list[object] = []
+        for name in (_VERSIONS_DIR, *SHARED_FILES):
+            try:
+                status = (self.config_dir / name).stat()
+            except OSError as error:
+                signature.append(error.errno)
+            else:
+                signature.append((status.st_ino, status.st_ctime_ns, status.st_size))
+        return signature
+
+    def read_version(self, number: int) -> StoredVersion | None:
+        """Return a stored version, or None if it is missing or unreadable."""
+        try:
+            return atomic_file.read(self._get_path(number), FORMAT, StoredVersion)
+        except atomic_file.StateFileError:
+            return None
+
     def list_versions(self) -> list[StoredVersion]:
         """Return the stored versions, newest first, skipping unreadable ones."""
-        versions = []
-        for number in sorted(self._list_numbers(), reverse=True):
-            with contextlib.suppress(atomic_file.StateFileError):
-                if version := atomic_file.read(self._get_path(number), FORMAT, StoredVersion):
-                    versions.append(version)
-        return versions
+        return list(self._iter_versions())
 
-    def list_refs(self) -> list[VersionRef]:
-        """Return references to the versions, newest first.
+    def _iter_versions(self) -> Iterator[StoredVersion]:
+        return filter(None, map(self.read_version, sorted(self._list_numbers(), reverse=True)))
 
-        If the shared files do not match the newest version, the list starts with an extra entry whose ID is empty.
+    def read_head(self) -> StoredVersion | None:
+        """Return the newest stored version, or None if there is none."""
+        return next(self._iter_versions(), None)
 
-        Raises:
-            OSError: The current files cannot be read.
-        """
-        versions = self.list_versions()
-        refs = [VersionRef(version.id, compute_shared_digest(version.files)) for version in versions]
-        current_digest = compute_shared_digest(self.read_files())
-        return refs if refs and refs[0].digest == current_digest else [VersionRef("", current_digest), *refs]
+    def read_committed(self) -> StoredVersion:
+        """Return the newest version. If none is stored, the files are version 1. Raises OSError."""
+        with contextlib.suppress(PermissionError):  # the history is private, but anyone may preview a change
+            if (head := self.read_head()) is not None:
+                return head
+        files = self.read_files()
+        return StoredVersion(number=1, id=f"1-{compute_shared_digest(files)}", at=0.0, files=files)
+
+    def read_snapshot(self) -> tuple[StoredVersion | None, dict[str, bytes | None]]:
+        """Return `read_head` and `read_files`, with no commit in between. Raises OSError."""
+        with self._lock() if self._versions_dir.exists() else contextlib.nullcontext():
+            return self.read_head(), self.read_files()
+
+    def has_version(self, number: int, id: str) -> bool:
+        """True if this version is stored. A commit in progress is completed first."""
+        self.complete_pending()
+        version = self.read_version(number)
+        return version is not None and version.id == id
+
+    def has_edits(self) -> bool:
+        """True if the shared files differ from the committed version. Raises OSError."""
+        return compute_wire_digest(self.read_files()) != self.read_committed().ref.digest
+
+    @property
+    def has_pending(self) -> bool:
+        """True while a commit is in progress, and after it was interrupted."""
+        return (self._versions_dir / _PENDING_FILE).exists()
+
+    def initialize(self, first: StoredVersion, at: float) -> None:
+        """Store the result of `read_committed`, unless a version is stored. Raises OSError."""
+        if self.read_head() is None:
+            with self._lock():
+                self._initialize(first, at)
+
+    def _initialize(self, first: StoredVersion, at: float) -> None:
+        if self.read_head() is None:
+            self._set_aside()
+            atomic_file.write(self._get_path(first.number), FORMAT, replace(first, at=at))
+
+    def reset(self) -> None:
+        """Begin a new history, because the host joins another cluster. Raises OSError."""
+        if self._versions_dir.exists():
+            with self._lock():
+                self._apply_pending()
+                self._set_aside()
+
+    def _set_aside(self) -> None:
+        for path in map(self._get_path, sorted(self._list_numbers())):
+            path.rename(path.with_suffix(".old"))
 
     def commit(
-        self,
-        before: FileContents,
-        after: FileContents,
-        *,
-        at: float,
-        by: str,
-        command: str,
-        reason: str = "",
-        id: str = "",
-        nodes: dict[str, Any] | None = None,
-        ha_cf: dict[str, Any] | None = None,
-        baseline: FileContents | None = None,
-    ) -> StoredVersion:
-        """Replace the configuration files and record the result as a new version, unless `id` is the current one.
+        self, versions: Sequence[StoredVersion], expected: FileContents, *, old_ha_cf: bytes | None = None
+    ) -> None:
+        """Make the last of `versions` the committed one, and write its files, except those edited by hand.
 
         Args:
-            before: The contents on which the change is based.
-            after: The new contents.
-            at: The time of the change, in Unix seconds.
-            by: The user who makes the change.
-            command: The command line that makes the change.
-            reason: The reason that the user gave.
-            id: The ID of the new version; by default a random one.
-            nodes: The change to the node list, if any (see `StoredVersion`).
-            ha_cf: The other changes to ha.cf, if any.
-            baseline: The contents that undoing the change restores, if `before` has manual edits that belong to it.
+            versions: The new version, preceded by any ancestors that the history lacks.
+            expected: The current contents of the files to replace even if they were edited. It must include ha.cf.
+            old_ha_cf: What an undo restores, if manual edits of ha.cf are part of the change.
 
         Raises:
-            ConcurrentChangeError: The files no longer match `before`.
+            ConcurrentChangeError: The version does not descend from the committed one, or a file is not as expected.
             OSError: A write failed. The files are restored to their previous contents.
         """
+        new = versions[-1]
         with self._lock():
-            parent = self._record(baseline, at).number if baseline is not None else 0
-            current = self._record_current(at)
-            if current.id == id:  # it has already been fetched from a peer
-                return current
-            for name in VERSIONED_FILES:
-                if current.files[name] != before.get(name):
-                    raise ConcurrentChangeError(name)
-            metadata = {"at": at, "by": by, "command": command, "reason": reason, "nodes": nodes, "ha_cf": ha_cf}
-            files = {name: after.get(name) for name in VERSIONED_FILES}
-            return self._write_version(current, id or generate_version_id(), files, metadata, parent)
-
-    def apply_remote(
-        self, version: StoredVersion, base_digest: str, local_files: FileContents | None = None
-    ) -> StoredVersion:
-        """Apply a version from another node, unless it is already the current one.
-
-        Args:
-            version: The version to apply. Only its shared files are used.
-            base_digest: `compute_shared_digest` of the files on which the version is based.
-            local_files: New contents for node-specific files that change along with it.
-
-        Raises:
-            ConcurrentChangeError: The local files do not match `base_digest`.
-            OSError: A write failed. The files are restored to their previous contents.
-        """
-        with self._lock():
-            current = self._record_current(version.at)
-            if current.id == version.id:
-                return current
-            if compute_shared_digest(current.files) != base_digest:
-                raise ConcurrentChangeError(SHARED_FILES[0])
-            metadata = {name: getattr(version, name) for name in ("at", "by", "command", "reason", "nodes", "ha_cf")}
-            shared = {name: version.files.get(name) for name in SHARED_FILES}
-            return self._write_version(
-                current, version.id, {**current.files, **shared, **(local_files or {})}, metadata
-            )
-
-    def _record_current(self, at: float) -> StoredVersion:
-        """Return the version that matches the configuration on disk, recording a new one after a manual edit."""
-        self._apply_pending()
-        return self._record(self.read_files(), at)
-
-    def _record(self, contents: FileContents, at: float) -> StoredVersion:
-        """Return the newest version if it has these contents. Otherwise record them as a version without a command."""
-        self._apply_pending()
-        files = {name: contents.get(name) for name in VERSIONED_FILES}
-        newest = next(iter(self.list_versions()), None)
-        if newest is not None and newest.files == files:
-            return newest
-        number = max(self._list_numbers(), default=0) + 1
-        # The ID is the digest, so that nodes with identical files agree on it.
-        version = StoredVersion(number=number, id=compute_shared_digest(files), at=at, files=files)
-        atomic_file.write(self._get_path(number), FORMAT, version)
-        return version
-
-    def _write_version(
-        self, current: StoredVersion, id: str, after: dict[str, bytes | None], metadata: dict[str, Any], parent: int = 0
-    ) -> StoredVersion:
-        if current.command and (metadata["ha_cf"] or {}).get("continues"):
-            parent = current.parent_number
-        version = StoredVersion(number=current.number + 1, id=id, files=after, parent=parent, **metadata)
-        atomic_file.write(self._versions_dir / _PENDING_FILE, FORMAT, version)
-        try:
             self._apply_pending()
-        except OSError:
-            self._roll_back(current)
-            raise
+            head = self.read_committed()
+            files = self.read_files()
+            is_repeated = head.id == new.id  # a command and a fetch have raced
+            adds_details = head.ref == new.ref and (is_repeated or not head.command)
+            if not adds_details and not (new.number > head.number and is_ancestor(head.ref, new.lineage[1:])):
+                raise ConcurrentChangeError(self.config_dir)
+            for name, data in expected.items():
+                if files[name] != data and not (is_repeated and files[name] == head.files[name]):
+                    raise ConcurrentChangeError(name)
+            if is_repeated and new.command and expected.keys() == {"ha.cf"}:
+                return  # the command's own copy of ha.cf is the better one
+            self._initialize(head, new.at)
+            ha_cf = old_ha_cf or files["ha.cf"]
+            if not adds_details and ha_cf != head.files["ha.cf"]:  # an undo must keep earlier manual edits of it
+                versions = [replace(head, at=head.at or new.at, files={**head.files, "ha.cf": ha_cf}), *versions]
+            pending = _PendingCommit(list(versions), head.files | {name: files[name] for name in expected})
+            while len(msgspec.json.encode(pending)) > atomic_file.MAX_BYTES // 2 and len(pending.versions) > 1:
+                del pending.versions[0]
+            atomic_file.write(self._versions_dir / _PENDING_FILE, FORMAT, pending)
+            try:
+                self._write_head(pending)
+            except OSError:
+                self._roll_back(files)
+                raise
+            self._finish_commit(pending)
+            self._expire_versions()
+
+    def discard_edits(self, expected: FileContents, backup_suffix: str) -> None:
+        """Restore the committed shared files, and keep a copy of each edited one.
+
+        Raises:
+            ConcurrentChangeError: The files are not as `expected`.
+            OSError: A write failed.
+        """
+        with self._lock():
+            self._apply_pending()
+            if self.read_files() != expected:
+                raise ConcurrentChangeError(self.config_dir)
+            for name, data in select_shared(self.read_committed().files).items():
+                if expected[name] != data:
+                    atomic_file.write_bytes(self.config_dir / (name + backup_suffix), expected[name] or b"", 0o600)
+                    _write_file(self.config_dir / name, data)
+
+    def _expire_versions(self) -> None:
         if expired := sorted(self._list_numbers())[:-MAX_VERSIONS]:
             secrets = self._list_generated_secrets()
             for old in expired:
                 self._get_path(old).unlink()
             for name in secrets - self._list_generated_secrets() if secrets else ():
                 (self.config_dir / name.decode()).unlink(missing_ok=True)
-        return version
 
     def _list_generated_secrets(self) -> set[bytes]:
         texts = (version.files.get("hbcore.yaml") or b"" for version in self.list_versions())
         return {name for text in texts for name in _GENERATED_SECRET.findall(text)}
 
-    def _roll_back(self, previous: StoredVersion) -> None:
-        """Restore the configuration of `previous` after a failed write.
+    def _roll_back(self, previous: FileContents) -> None:
+        """Restore the `previous` files after a failed write.
 
         If that fails too, the interrupted change stays pending and is completed later.
         """
         files = self.read_files()
-        for name, data in previous.files.items():
+        for name, data in previous.items():
             if files[name] != data:
                 _write_file(self.config_dir / name, data)
         (self._versions_dir / _PENDING_FILE).unlink()
 
     def complete_pending(self) -> None:
         """Complete an interrupted change. If there is none, nothing is written."""
-        if (self._versions_dir / _PENDING_FILE).exists():
+        if self.has_pending:
             with self._lock():
                 self._apply_pending()
 
     def _apply_pending(self) -> None:
-        pending_path = self._versions_dir / _PENDING_FILE
-        version = atomic_file.read(pending_path, FORMAT, StoredVersion)
-        if version is None:
+        try:
+            pending = atomic_file.read(self._versions_dir / _PENDING_FILE, FORMAT, _PendingCommit)
+        except atomic_file.DamagedFileError:  # the files that it has replaced count as edited by hand
+            (self._versions_dir / _PENDING_FILE).unlink()
             return
-        previous = atomic_file.read(self._get_path(version.number - 1), FORMAT, StoredVersion)
+        if pending is not None:
+            self._write_head(pending)
+            self._finish_commit(pending)
+
+    def _write_head(self, pending: _PendingCommit) -> None:
+        head = pending.versions[-1]
         files = self.read_files()
-        for name, data in version.files.items():
-            # Skip files that are already up to date or have since been edited by hand.
-            if previous is not None and files[name] == previous.files[name] != data:
+        for name, data in head.files.items():
+            if files[name] != data and (files[name] or b"") == (pending.replaced[name] or b""):
                 _write_file(self.config_dir / name, data)
-        os.rename(pending_path, self._get_path(version.number))
+        atomic_file.write(self._get_path(head.number), FORMAT, head)
+
+    def _finish_commit(self, pending: _PendingCommit) -> None:
+        """Store the ancestors. They come last, so that none of them is ever taken for the committed version."""
+        with contextlib.suppress(OSError):  # the version is committed, even if the history has a gap
+            for version in pending.versions[:-1]:
+                atomic_file.write(self._get_path(version.number), FORMAT, version)
+        (self._versions_dir / _PENDING_FILE).unlink()
 
     @contextlib.contextmanager
     def _lock(self) -> Iterator[None]:
@@ -338,8 +381,9 @@ class VersionStore:
 def _read_file(path: Path) -> bytes | None:
     max_bytes = MAX_LDIRECTORD_CF_BYTES if path.name == LDIRECTORD_CF else MAX_FILE_BYTES
     try:
-        with path.open("rb") as file:
-            data = file.read(max_bytes + 1)
+        # Without O_NONBLOCK, opening a FIFO would block.
+        with open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NONBLOCK)) as file:
+            data = file.read(max_bytes + 1) or b""
     except FileNotFoundError:
         return None
     if len(data) > max_bytes:

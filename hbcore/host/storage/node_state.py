@@ -54,17 +54,27 @@ def save(directory: Path, stored: StoredState) -> None:
 
 
 def clear_overrides(directory: Path) -> None:
-    """Remove the overrides from the stored state, and keep the rest, such as the votes. hbcored must be stopped.
+    """Remove the overrides and version numbers from the stored state, and keep the rest, such as the votes.
 
-    A file that cannot be decoded is left for hbcored to report.
+    hbcored must be stopped. A file that cannot be decoded is left for hbcored to report.
 
     Raises:
         OSError: The write failed.
     """
     with contextlib.suppress(atomic_file.StateFileError):
         stored = atomic_file.read(directory / STATE_FILE, STATE_FORMAT, StoredState)
-        if stored is not None and stored.overrides:
-            save(directory, msgspec.structs.replace(stored, overrides=()))
+        if stored is not None:
+            groups = tuple(msgspec.structs.replace(group, superseded_by=0) for group in stored.groups)
+            save(directory, msgspec.structs.replace(stored, overrides=(), groups=groups))
+
+
+def read_superseding_version(directory: Path) -> int:
+    """Return the number of the newest configuration version that is known to change a group; 0 if there is none."""
+    try:
+        stored = atomic_file.read(directory / STATE_FILE, STATE_FORMAT, StoredState) or StoredState()
+    except atomic_file.StateFileError:
+        return 0
+    return max((group.superseded_by for group in stored.groups), default=0)
 
 
 def probe_write(directory: Path) -> None:

@@ -18,7 +18,9 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
+from hbcore.model.config import ConfigVersion
 from hbcore.model.heartbeat import (
+    MAX_CONFIG_VERSION,
     MAX_MACS,
     MAX_NAME,
     MAX_NODES,
@@ -30,8 +32,10 @@ from hbcore.model.heartbeat import (
     GroupReport,
     GroupRunState,
     InterfaceInfo,
+    NodeReport,
     Override,
     OwnershipState,
+    Proposal,
     is_valid_name,
 )
 
@@ -67,6 +71,10 @@ _LOCATED, _UNHEALTHY, _FROZEN, _UNCHECKED = 0x1, 0x2, 0x4, 0x8
 _REPLICAS_PROTECTED, _REPLICAS_BLOCKED, _REPLICAS_CONNECTED = 0x10, 0x20, 0x40
 _STRAY, _UNRESOLVED = 0x80, 0x100
 _EPOCH_SHIFT = 9
+
+# The low bits of the number from `pack_config_version`.
+_HAS_PROPOSAL, _PROPOSAL_READY = 0x1, 0x2
+_VERSION_SHIFT = 2
 
 _INTERFACE = struct.Struct(">6s4s")  # MAC, IPv4 address; 0.0.0.0 = none
 INTERFACE_BYTES = _INTERFACE.size
@@ -147,6 +155,30 @@ def pack_epoch(report: GroupReport) -> int:
     flags |= _REPLICAS_CONNECTED * report.replicas_connected
     flags |= _STRAY * report.stray | _UNRESOLVED * report.unresolved
     return clamp(report.epoch, U48 >> _EPOCH_SHIFT) << _EPOCH_SHIFT | flags
+
+
+def pack_config_version(report: NodeReport) -> tuple[int, bytes]:
+    """Return the version's number and the proposal's flags in 32 bits, and the digests of the two."""
+    bits = clamp(report.config_version.number, MAX_CONFIG_VERSION) << _VERSION_SHIFT
+    digests = report.config_version.digest.to_bytes(4, "big")
+    if report.proposal.digest:
+        bits |= _HAS_PROPOSAL | _PROPOSAL_READY * report.proposal.is_ready
+        digests += report.proposal.digest.to_bytes(4, "big")
+    return bits, digests
+
+
+def count_digest_bytes(bits: int) -> int:
+    """Return the length of the digests that belong to a number from `pack_config_version`."""
+    return 8 if bits & _HAS_PROPOSAL else 4
+
+
+def decode_config_version(bits: int, digests: bytes) -> tuple[ConfigVersion, Proposal]:
+    """Decode the result of `pack_config_version`. Raise ValueError if the digests have the wrong length."""
+    if len(digests) != count_digest_bytes(bits):
+        raise ValueError
+    version = ConfigVersion(bits >> _VERSION_SHIFT, int.from_bytes(digests[:4], "big"))
+    proposed = int.from_bytes(digests[4:], "big")
+    return version, Proposal(proposed, bool(proposed and bits & _PROPOSAL_READY))
 
 
 def iter_override_subsets(overrides: tuple[Override, ...], seq: int) -> Iterator[tuple[WireOverride, ...]]:

@@ -10,8 +10,8 @@ The signature covers a prefix specific to this format, the cluster ID, the first
 not sent: a frame from another cluster simply has a bad signature. An HMAC truncated to 64 bits is sufficient, because
 each guess takes 20 ms on the line (NIST SP 800-107, 5.3.3).
 
-The body consists of fixed-size fields, varints, the product version, the alarm flags and the groups. Every eighth frame
-is extended with the service interfaces and one of the overrides that the peer lacks.
+The body consists of fixed-size fields, varints, the product version, the alarm flags, the configuration version and the
+groups. Every eighth frame is extended with the service interfaces and one of the overrides that the peer lacks.
 """
 
 from __future__ import annotations
@@ -90,10 +90,13 @@ def encode(heartbeat: Heartbeat, key: AuthKey, *, extended: bool) -> bytes:
     body = _FIXED_FIELDS.pack(
         header.node << 3 | report.mode, header.nonce, echo.nonce, report.config_digest, report.overrides_digest
     )
+    version_bits, digests = fields.pack_config_version(report)
     body += (
         b"".join(map(_pack_varint, numbers))
         + release
         + _pack_varint(report.alarm_flags)
+        + _pack_varint(version_bits)
+        + digests
         + _pack_varint(len(report.groups))
     )
     for group, age_ms in zip(report.groups, heartbeat.ping_ages_ms, strict=True):
@@ -199,6 +202,9 @@ def _read_heartbeat(reader: _FrameReader, cluster: bytes) -> Heartbeat:
     if not nonce or not max_version or not is_valid_release(release):
         raise ValueError
     alarm_flags = reader.read_varint(MAX_ALARM_FLAGS)
+    version_bits = reader.read_varint(U32)
+    digests = reader.read_bytes(fields.count_digest_bytes(version_bits))
+    config_version, proposal = fields.decode_config_version(version_bits, digests)
     groups, ages_ms = [], []
     for _ in range(reader.read_varint(MAX_GROUPS)):
         group, digest, bits = _GROUP.unpack(reader.read_bytes(_GROUP.size))
@@ -223,6 +229,8 @@ def _read_heartbeat(reader: _FrameReader, cluster: bytes) -> Heartbeat:
             alarm_flags=alarm_flags,
             deadtime_ms=deadtime_ms,
             grace_ms=grace_ms,
+            config_version=config_version,
+            proposal=proposal,
         ),
         tuple(ages_ms),
     )

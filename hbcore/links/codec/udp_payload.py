@@ -83,6 +83,7 @@ class _ReportPayload(msgspec.Struct, array_like=True, forbid_unknown_fields=True
     interfaces: Annotated[bytes, Meta(max_length=MAX_MACS * fields.INTERFACE_BYTES)]
     overrides: Annotated[tuple[WireOverride, ...], Meta(max_length=MAX_OVERRIDES)]
     alarm_flags: Annotated[int, Meta(ge=0, le=MAX_ALARM_FLAGS)]
+    config_version: Annotated[bytes, Meta(max_length=12)]  # `pack_config_version`
 
 
 _pack = msgspec.msgpack.Encoder().encode
@@ -159,6 +160,7 @@ def _encode_echo(echo: Echo) -> bytes:
 
 @lru_cache(REPORT_CACHE_SIZE)
 def _encode_report(report: NodeReport, overrides: tuple[WireOverride, ...]) -> bytes:
+    version_bits, digests = fields.pack_config_version(report)
     return _pack(
         _ReportPayload(
             mode=report.mode,
@@ -171,6 +173,7 @@ def _encode_report(report: NodeReport, overrides: tuple[WireOverride, ...]) -> b
             interfaces=fields.pack_interfaces(report.interfaces[:MAX_MACS]),
             overrides=overrides,
             alarm_flags=report.alarm_flags,
+            config_version=version_bits.to_bytes(4, "big") + digests,
         )
     )
 
@@ -186,6 +189,8 @@ def _decode_report(data: bytes) -> NodeReport:
     if len(wire.groups) % _GROUP.size:
         raise ValueError
     groups = _GROUP.iter_unpack(wire.groups)
+    version_bits = int.from_bytes(wire.config_version[:4], "big")
+    config_version, proposal = fields.decode_config_version(version_bits, wire.config_version[4:])
     return NodeReport(
         mode=wire.mode,
         config_digest=wire.config_digest,
@@ -197,4 +202,6 @@ def _decode_report(data: bytes) -> NodeReport:
         interfaces=fields.unpack_interfaces(wire.interfaces),
         overrides=tuple(map(decode_override, wire.overrides)),
         alarm_flags=wire.alarm_flags,
+        config_version=config_version,
+        proposal=proposal,
     )

@@ -101,7 +101,7 @@ MESSAGES: dict[str, str] = {
     "node where it is running, or use --local to change only the local configuration",
     "node-list-not-loaded": "{nodes} did not load the new node list. On each of them, check `hbctl events`, then run "
     "`hbctl system reload`",
-    "node-change-local-only": "only the local configuration was written; it has not been loaded",
+    "node-change-local-only": "the change was committed on this node only",
     "help-cluster-rotate-key": "Replace the key that signs heartbeats on all nodes. Each node is reached over SSH, and "
     "no heartbeat is lost. An interrupted rotation is harmless, and can be run again.",
     "example-cluster-rotate-key": "hbctl cluster rotate-key\nhbctl cluster rotate-key --host admin@node1 --sudo",
@@ -119,7 +119,7 @@ MESSAGES: dict[str, str] = {
     "key-step-2": "{nodes}: signing with the new key",
     "key-step-3": "{nodes}: old keys removed",
     "reload-unconfirmed": "hbcored did not confirm the reload within {seconds} s.",
-    "help-local": "write only this node's configuration, and do not reload it",
+    "help-local": "commit the change on this node only, without asking the others; they fetch it later",
     "help-resource-name": "resource name from `hbctl status`, or a unique prefix",
     "help-resource-group": "the resource's group, if several groups have a resource of that name",
     "help-output-resource": "resource name from `hbctl status` or a unique prefix, or `hooks` for the groups' hooks",
@@ -212,14 +212,10 @@ MESSAGES: dict[str, str] = {
     "config-newer-on-peer": "Nothing was written: {by} has just changed the configuration on {node} ({command}). "
     "{local_node} will receive it within a minute; review it and try again.",
     "config-differs-on-peer": "Nothing was written: the configuration differs between {node} and {local_node}. "
-    "Compare `hbctl config history` on both, then run `hbctl config copy` on the correct one.",
-    "resource-still-in-use": "{resource} is still in use by group {group}, which runs with its old settings until it "
-    "is started again. Run `hbctl group stop {group}` and `hbctl group start {group}`, then try again.",
+    "Compare `hbctl config show` on both, then run `hbctl config apply --force` on the correct one.",
     "review-stops": "{group} will be stopped first.",
     "forecast-failed": "cannot predict which groups this change stops, moves or starts: {reason}",
-    "group-not-stopped": "Nothing was written: {group} did not stop (state: {state}). {reason}",
-    "groups-left-stopped": "These groups were stopped for the change and could not be started "
-    "again: {groups}. Check `hbctl status`, then run `hbctl group start` for each.",
+    "group-not-stopped": "The configuration is loaded, but {group} has not stopped (state: {state}). {reason}",
     "review-loading": "Loading the new configuration...",
     "review-loaded": "Configuration applied on {nodes}.",
     "group-not-started": "The configuration is loaded, but {group} has not started (state: {state}). {reason}",
@@ -228,7 +224,8 @@ MESSAGES: dict[str, str] = {
     "group-start-failed": "On {node}: {failure}. The cluster keeps retrying on all nodes: fix the cause, or run "
     "`hbctl config undo`.",
     "director-not-loaded": "The configuration is written, but the load balancer on {node} has not applied it. {reason}",
-    "review-partly-written": "The change was written on {done}, but not on {node}: {reason}",
+    "review-partly-written": "The change is committed on {done} and takes effect there, but {node} has not accepted "
+    "it: {reason}",
     "review-rejected-by-peer": "Nothing was written: {node} rejected the change. {reason}",
     "change-weak-key": "{node} accepts no changes from other nodes, because a key in authkeys is too weak (less than "
     "128 bits). Run `hbctl cluster rotate-key` and try again, or make the change with --local and run `hbctl config "
@@ -239,20 +236,18 @@ MESSAGES: dict[str, str] = {
     "config-edited-manually": "The configuration on that node was edited manually.",
     "config-applied": "configuration version {version} applied by {user}",
     "config-partly-applied": "configuration version {version} applied by {user}, except on {nodes} (down)",
-    "config-written": "the configuration was changed; see `hbctl config history`",
-    "config-synced": "newer configuration received from {node}: {command} (by {by})",
+    "config-synced": "caught up with configuration version {version}",
     "query-node-down": "not tested, because {node} is down",
     "query-no-daemon": "not tested, because {node} can only be reached through a running hbcored",
     "change-node-down": "Nothing was written: {node} has just gone down. Try again.",
     "config-edits-pending": "the configuration has manual edits that are not loaded yet; this change will load them "
     "too",
-    "config-load-resumed": "loading a configuration change that hbctl has written to all nodes, but has not loaded",
-    "config-sync-failed": "cannot apply the newer configuration from {node}: {error}",
+    "config-sync-failed": "{node} cannot apply the newest configuration: {error}",
     "config-diverged": "configuration conflicts with that of {node}: both were changed independently. Run `hbctl "
-    "config copy` on the node with the correct one, then `hbctl system reload` on both",
+    "config apply --force` on the node with the correct one",
     "review-written": "Saved as version {version}: {names}. To revert, run `hbctl config undo`.",
-    "review-next": "The change is not active yet. Run `hbctl config copy` to copy it to the other nodes, then `hbctl "
-    "system reload` on each node.",
+    "review-next": "The other nodes fetch this version from the hbcored that runs it. If they cannot, run `hbctl "
+    "config copy`.",
     "review-changed": "{name} was changed by someone else in the meantime.",
     "undo-nothing": "There is no hbctl change to undo in {path}.",
     "undo-changed": "Version {version} cannot be undone, because the configuration has changed since. See `hbctl "

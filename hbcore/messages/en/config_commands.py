@@ -48,7 +48,7 @@ MESSAGES: dict[str, str] = {
     "only the directives that change. New files in DIR/secrets are installed; authkeys never is.",
     "example-config-apply": "hbctl config apply /etc/ha.d\nhbctl --host root@node1 config apply ./ha.d --dry-run",
     "help-config-apply-dir": "A directory on this machine with ha.cf, haresources, hbcore.yaml or ldirectord.cf. "
-    "After editing the files on a node, give /etc/ha.d.",
+    "Without it, the files that were edited on the node are applied.",
     "help-config-export": "Save the configuration files in a directory. Edit them there, then run `hbctl config "
     "apply`. authkeys and secret files are not exported.",
     "example-config-export": "hbctl --host root@node1 config export ./ha.d",
@@ -101,9 +101,6 @@ MESSAGES: dict[str, str] = {
     "apply-secret-name": "{path} is not a valid name for a secret file. Rename or remove it.",
     "apply-secret-differs": "{path} exists on the cluster with another value, and is never overwritten. Save the new "
     "value under a new name, and refer to that in hbcore.yaml.",
-    "config-edited-on-peer": "Nothing was written: the configuration on {node} was edited by hand. To keep those "
-    "edits, run `hbctl config apply /etc/ha.d` there first. To discard them, run `hbctl config copy` on a node with "
-    "the correct files.",
     # link add and remove
     "link-mcast-option": "--port and --ttl apply only to mcast links. Other links use the setting udpport.",
     "link-unexpected-address": "Unexpected argument for a link of type {media}: {address}",
@@ -143,4 +140,47 @@ MESSAGES: dict[str, str] = {
     "cancel`.",
     "revert-not-in-history": "{node} cannot revert its ha.cf, because the change is not in its history. Use `hbctl "
     "config set` or `hbctl link` instead.",
+    "help-config-apply-force": "also replace versions that other nodes have committed independently",
+    "help-config-discard": "Discard the manual edits on this node. The committed haresources, hbcore.yaml and "
+    "ldirectord.cf are restored, and each edited file is kept as NAME.discarded.",
+    "example-config-discard": "hbctl config discard",
+    "discard-done": "Restored version {version}. The edits are kept in {names}.",
+    "config-has-edits": "Nothing was written: the configuration on {node} was edited by hand. Run `hbctl config "
+    "apply` or `hbctl config discard` there first.",
+    "config-changed-here": "Nothing was written: {by} has just changed the configuration ({command}). Review it and "
+    "try again.",
+    "change-outdated": "Nothing was written: {node} lacks configuration version {newest}. Start a server that has it. "
+    "To continue without it, run `hbctl config apply --force`.",
+    "change-on-witness": "Nothing was written: only the witness {node} would have the change. Make it on a server.",
+    "review-outcome-unknown": "{node} may have committed the change before contact was lost. Check `hbctl config "
+    "history` when it is back. {reason}",
+    "review-one-server": "only {node} will have this change until another server returns; do not start another one "
+    "without {node}",
+    "review-local-stops": "if {group} is running, this change stops or restarts {resources}",
+    "review-supersedes": "This replaces version {version} of another node, whose changes will no longer apply.",
+    "review-continues-without": "This node continues without the changes in version {version}, which it lacks.",
+    "config-not-loaded": "The change is committed, but {node} has not loaded it yet and keeps trying: {reason}",
+    "config-files-applied": "configuration version {version} applied from the edited files",
+    "config-helper-failed": "the helper process failed: {error}",
+    "alarm-config-diverged": "{node} and {peers} have committed different configurations. Running groups continue, "
+    "but those that differ may not fail over. Run `hbctl config apply --force` on the node with the correct one",
+    "alarm-config-outdated": "{node} runs configuration version {version} instead of {newest}, and starts no group "
+    "that differs. If it cannot fetch the files, run `hbctl config copy` on a node that has them",
+    "alarm-config-lost": "{node} runs configuration version {version}, and no server with version {newest} is up. "
+    "Groups that differ do not start. Start that server, or continue without its changes: `hbctl config apply --local "
+    "--force`",
+    "alarm-config-edited": "the configuration on {node} was edited by hand, and version {version} still runs. Run "
+    "`hbctl config apply` or `hbctl config discard` there",
+    "alarm-config-invalid": "the edited configuration on {node} is invalid and is not used. Correct it, or run `hbctl "
+    "config discard`: {error}",
+    "why-edited-here": "{group} does not start on {node}, where its resources were edited by hand. Run `hbctl config "
+    "apply` there (with --local if the node is alone), or `hbctl config discard`",
+    "show-applying": "applying version {version} ({done} of {total} nodes)",
+    "edits-committed": "The edited files are committed as version {version}.",
+    "edits-proposed": "The edited files are not committed yet, and version {version} still runs. They take effect "
+    "once all nodes have loaded them, unless they stop an exclusive resource. To apply them now, run `hbctl config "
+    "apply`.",
+    "hbcored-edits-pending": "{path} has manual edits; starting with the committed version {version}",
+    "hbcored-committed-invalid": "The errors are those of the committed version {version} with the current ha.cf. To "
+    "use the edited files in {path} instead, run `hbctl config apply --local`.",
 }

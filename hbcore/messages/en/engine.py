@@ -186,8 +186,7 @@ MESSAGES: dict[str, str] = {
     "why-start-failed": "failed to start on {node}",
     "why-start-not-ready": "the interface for its virtual IP does not exist",
     "why-leaving": "hbcored is shutting down",
-    "why-config-differs": "its configuration differs between the nodes: copy the correct one, then run `hbctl system "
-    "reload` on both",
+    "why-config-differs": "the nodes do not have the same definition of it yet: see the alarms in `hbctl status`",
     "why-script-missing-here": "a required script is missing on {node}: see `hbctl check`",
     "why-secret-missing-here": "a required secret file is missing or unusable on {node}: see `hbctl check`",
     "why-disk-locked": "{node} has no write access to the shared disk: see the alarms in `hbctl status`, or "
@@ -444,10 +443,8 @@ MESSAGES: dict[str, str] = {
     "shows the cause. Fix it, then run `hbctl group cleanup {group}`",
     "alarm-unmanaged": "hbcored on {node} died. Its services are still running but are unmanaged: start hbcored there",
     "config-settings-files": "ha.cf or hbcore.yaml",
-    "alarm-config": "configuration of {node} differs ({differences}). Until it matches, failover uses each group's "
-    "last common settings, and new groups do not start. If a node has not reloaded yet, run `hbctl system reload` on "
-    "it. Otherwise run `hbctl config copy` on the node with the correct configuration, then `hbctl system reload` on "
-    "both",
+    "alarm-config": "settings of {node} differ ({differences}). Correct ha.cf, then run `hbctl system reload` on that "
+    "node",
     "alarm-duplicate-node-name": "duplicate node name: another host (MAC {macs}) is also called {node}; rename one of "
     "them",
     "alarm-duplicate-node-ignored": "two hosts use the node name {node}. The second one (MAC {macs}) is ignored: "

@@ -52,7 +52,6 @@ MESSAGES: dict[str, str] = {
     "help-resource-enable": "Start a disabled resource again. The rest of its group keeps running.",
     "example-resource-enable": "hbctl resource enable backup-agent",
     "disable-address": "{resource} is a virtual IP, which cannot be disabled: stop its group, or remove the address.",
-    "review-restarts-without": "{group} restarts without {resources}.",
     "help-resource-full-name": "the resource's full name, as in `hbctl resource list`",
     "help-resource-of-group": "the resource's group; required only if several groups have a resource of this name",
     "help-resource-params": "parameters of its agent, with any value; NAME= removes one, and NAME=- prompts for a "

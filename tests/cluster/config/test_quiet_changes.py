@@ -10,12 +10,13 @@ import time
 import zlib
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from typing import Any
 
+import msgspec
 import pytest
 
-from hbcore.daemon.api.config_worker import POLL_INTERVAL_S, ROLLOUT_GRACE_S
+from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.schema import ClusterStatus
 from hbcore.history.recording_format import GZIP_WBITS
 from tests.support.cluster.database import AUTHKEYS, HA_CF
 from tests.support.cluster.harness import VIP, Cluster
@@ -32,7 +33,6 @@ case $1 in start) echo ready to serve; touch /var/log/service;; stop) rm -f /var
 *) sleep 0.5; [ -e /var/log/service ] && echo running || exit 3;; esac
 """
 LOAD_CODES = {"stalled", "heartbeat-late"}  # a busy machine may cause these at any time
-STALL_CODES = {"config-written", "config-mismatch", "config-in-sync", "config-load-resumed", "daemon-reloaded"}
 
 
 @pytest.fixture(scope="module")
@@ -66,10 +66,10 @@ def list_events(c: Cluster, node: str, since: float = 0.0) -> list[dict[str, Any
     return [event for event in events if event["code"] not in LOAD_CODES]
 
 
-def list_rollout_events(c: Cluster, began: float, ended: float) -> list[dict[str, Any]]:
-    """Return node1's events since a change began. One that took longer than the grace period is reported as stalled."""
-    ignored = STALL_CODES if ended - began >= ROLLOUT_GRACE_S else set()
-    return [event for event in list_events(c, "node1", began) if event["code"] not in ignored]
+def list_problems(c: Cluster) -> set[tuple[str, str]]:
+    """Return each node's health problems, except for late heartbeats, which a busy machine may cause at any time."""
+    health = {node: evaluate_health(msgspec.convert(c.status(node), ClusterStatus)) for node in NODES}
+    return {(node, item.code) for node in NODES for item in health[node].problems if item.code != "health-link"}
 
 
 def read_uptimes(c: Cluster) -> list[float]:
@@ -92,18 +92,17 @@ def run(c: Cluster, line: str, node: str = "node3") -> str:
 
 
 def test_rollout_keeps_uptimes_and_output_and_logs_one_event(c: Cluster) -> None:
+    until(lambda: not list_problems(c), 30)
     uptimes, began = read_uptimes(c), time.time()
     with ThreadPoolExecutor(1) as pool:
         added = pool.submit(run, c, f"group add {MAIL}/24 --name mail --prefer node3")
         while not added.done():  # as a TUI does, which makes the nodes notice every intermediate state
-            with suppress(OSError):
-                c.status("node2"), c.status("node3")
-            time.sleep(0.1)
+            assert not list_problems(c)
+            time.sleep(0.01)
     assert ["start", "mail", "node3"] in [line.split() for line in added.result().splitlines()]
-    ended = time.time()
     wait_settled(c)
     assert read_uptimes(c) == pytest.approx(uptimes, abs=0.5)
-    (event,) = (event for event in list_rollout_events(c, began, ended) if event["subject"] != MAIL)
+    (event,) = (event for event in list_events(c, "node1", began) if event["subject"] != MAIL)
     assert (event["code"], event["text_ref"]["args"]) == ("config-applied", {"version": "2", "user": "root"})
     outputs: Any = c.call_api("node1", "output", 20, group=VIP, resource="service", operation="start")
     assert [output["lines"] for output in outputs] == [["ready to serve"]]
@@ -115,14 +114,13 @@ def test_accepted_risk_reaches_every_node_and_changes_nothing_else(c: Cluster) -
 
     before, recordings, began = c.status("node1"), read_recordings(c), time.time()
     run(c, "risk accept paused-vm --reason physical")
-    ended = time.time()
     wait_settled(c)
     after = c.status("node1")
     assert read_states("node1")["paused-vm"] == "accepted"
     assert all(c.status(node)["accepted_risks"] == after["accepted_risks"] for node in NODES)
     assert after["protection"] == before["protection"]
     assert [node["config_digest"] for node in after["nodes"]] == [node["config_digest"] for node in before["nodes"]]
-    assert [event["code"] for event in list_rollout_events(c, began, ended)] == ["config-applied"]
+    assert [event["code"] for event in list_events(c, "node1", began)] == ["config-applied"]
     until(lambda: len(read_recordings(c)) > len(recordings))
     assert not any(b"physical" in data for data in read_recordings(c)), "the engine never sees an acceptance"
 
@@ -155,7 +153,7 @@ def test_texts_name_groups_and_subjects_keep_their_ids(c: Cluster) -> None:
 def test_finished_rollout_stays_quiet_but_a_lasting_difference_and_a_loss_are_logged(c: Cluster) -> None:
     began = time.time()
     run(c, "group edit cache --name store")
-    time.sleep(ROLLOUT_GRACE_S + 2 * POLL_INTERVAL_S)
+    time.sleep(5)
     assert [event["code"] for event in list_events(c, "node1", began)] == ["config-applied"]
 
     ha_cf = c.directory("node2", "config") / "ha.cf"

@@ -8,7 +8,6 @@ from __future__ import annotations
 import json
 import sys
 import time
-from base64 import b64encode
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -48,7 +47,7 @@ def _haresources(c: Cluster) -> set[str]:
 
 def _delete_group(c: Cluster, group: str) -> None:
     """Delete the group and wait until both nodes have applied the change."""
-    result = c.hbctl("node1", "group", "delete", group)
+    result = c.hbctl("node1", "group", "delete", group, "--yes")
     assert result.code == 0, result
     until(lambda: _owner(c, "node1", group) == _owner(c, "node2", group) == "" and len(_haresources(c)) == 1)
 
@@ -64,7 +63,7 @@ def test_added_group_reaches_both_nodes_and_can_be_moved_and_undone(c: Cluster) 
     assert _owner(c, "node1", SECOND) == HOST["node1"]
     (text,) = _haresources(c)
     assert text.endswith(f"# mail\n{HOST['node2']} {SECOND}\n")
-    result = c.hbctl("node2", "group", "undo")
+    result = c.hbctl("node2", "group", "undo", "--yes")
     assert result.code == 0, result
     assert _haresources(c) == before
 
@@ -76,12 +75,12 @@ def test_stopped_group_stays_stopped_when_renamed(c: Cluster) -> None:
     until(lambda: _owner(c, "node1", SECOND) != "")
     # the stop may still be in progress during the edit
     assert c.hbctl("node1", "group", "stop", "mail", "--no-wait").code == 0
-    result = c.hbctl("node1", "group", "edit", "mail", "--set", SECOND, THIRD)
+    result = c.hbctl("node1", "group", "edit", "mail", "--set", SECOND, THIRD, "--yes")
     assert result.code == 0, result
     (group,) = (g for g in c.status("node1")["groups"] if g["name"] == THIRD)
     assert (group["target_state"], group["node"], group["title"]) == ("stopped", None, "mail")
     assert c.hbctl("node1", "group", "start", "mail", "--wait").code == 0
-    result = c.hbctl("node1", "group", "edit", "mail", "--set", THIRD, SECOND)
+    result = c.hbctl("node1", "group", "edit", "mail", "--set", THIRD, SECOND, "--yes")
     assert result.code == 0, result
     until(lambda: _owner(c, "node1", SECOND) == _owner(c, "node2", SECOND) != "")
     _delete_group(c, SECOND)
@@ -118,12 +117,8 @@ def test_node_that_was_down_receives_the_change_when_it_rejoins(c: Cluster) -> N
 
 @pytest.mark.slow
 def test_change_committed_on_only_one_node_propagates_to_the_other(c: Cluster) -> None:
-    (text,) = _haresources(c)
-    base = c.call_api("node1", "draft", 20, request={"type": "add-group", "resources": [SECOND]})["base"]
-    files = {"haresources": b64encode(f"{text}{HOST['node1']} {SECOND}\n".encode()).decode()}
-    version = {"id": "made by a test", "digest": "", "command": "hbctl", "by": "root", "files": files}
-    assert c.call_api("node1", "install-config", 20, version=version, base=base)["refusal"] is None
-    until(lambda: len(_haresources(c)) == 1 and (_haresources(c) != {text}), 40)
+    assert c.hbctl("node1", "group", "add", SECOND, "--local").code == 0
+    until(lambda: len(_haresources(c)) == 1 and _owner(c, "node2", SECOND) != "", 40)
     _delete_group(c, SECOND)
 
 

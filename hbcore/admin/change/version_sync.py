@@ -1,0 +1,249 @@
+"""Commit the versions of other nodes, and read the committed configuration for the daemon (docs/decisions/0047).
+
+This runs in the daemon's helper process. `hbcore.daemon.config_follower` decides what to do.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from hbcore.admin.change import ha_cf_change, shared_secrets
+from hbcore.admin.change.staging import problem_to_api, validate_files
+from hbcore.admin.check.preflight import get_local_node_name
+from hbcore.api.client.public import ConnectionTarget, ControlError, connect
+from hbcore.api.errors import make_message
+from hbcore.api.schema import ConfigFinding, ConfigVersionInfo, HaCfChange, InstallConfigResult, Message, NodeChange
+from hbcore.config.load import load_config, parse_draft
+from hbcore.daemon.api.config_worker import DIVERGED_CODE, EditedFiles, SyncRequest, SyncResult
+from hbcore.host.storage import loaded_files
+from hbcore.host.storage.config_versions import (
+    ConcurrentChangeError,
+    FileContents,
+    StoredVersion,
+    VersionStore,
+    compute_shared_digest,
+    compute_wire_digest,
+    pack_versions,
+    select_shared,
+)
+from hbcore.model.config import ClusterConfig
+from hbcore.model.config_sync import SyncAction, SyncStep, is_ancestor, list_edited_groups, merge_lineages
+from hbcore.tunnel.protocol import node_socket_path
+
+
+def version_to_api(version: StoredVersion, *, with_files: bool = False) -> ConfigVersionInfo:
+    return ConfigVersionInfo(
+        id=version.id,
+        number=version.number,
+        digest=compute_shared_digest(version.files),
+        ancestors=version.ancestors if with_files else b"",
+        at=version.at,
+        by=version.by,
+        command=version.command,
+        reason=version.reason,
+        files=select_shared(version.files) if with_files else {},
+        nodes=msgspec.convert(version.nodes, NodeChange | None),
+        ha_cf=None if version.ha_cf is None else msgspec.convert(version.ha_cf if with_files else {}, HaCfChange),
+        incomplete=bool(version.replay_after),
+    )
+
+
+def version_from_api(version: ConfigVersionInfo, ha_cf: bytes | None = None) -> StoredVersion:
+    """Return a version as this node stores it, together with its own `ha_cf`."""
+    return StoredVersion(
+        number=version.number,
+        id=version.id,
+        ancestors=version.ancestors,
+        at=version.at,
+        by=version.by,
+        command=version.command,
+        reason=version.reason,
+        files={"ha.cf": ha_cf, **select_shared(version.files)},
+        nodes=msgspec.to_builtins(version.nodes),
+        ha_cf=msgspec.to_builtins(version.ha_cf),
+    )
+
+
+def describe_write_error(error: OSError) -> Message:
+    return make_message("receive-failed", path=error.filename or "-", error=error.strerror or error)
+
+
+def accept_version(store: VersionStore, version: ConfigVersionInfo, ha_cf_base: str = "") -> InstallConfigResult:
+    """Commit a version that another node sends, or return why it is refused.
+
+    It must descend from this node's version, and ha.cf must have the digest `ha_cf_base`, if that is given.
+    """
+    try:
+        ha_cf = store.read_files()["ha.cf"]
+        if store.has_version(version.number, version.id):
+            return InstallConfigResult()
+        if ha_cf_base not in ("", ha_cf_change.compute_digest(ha_cf)):
+            raise ConcurrentChangeError("ha.cf")
+        _commit_received(store, _replay(store, [version], ha_cf), version.files, ha_cf)
+    except ConcurrentChangeError:
+        if store.has_version(version.number, version.id):  # the daemon has fetched it meanwhile
+            return InstallConfigResult()
+        head = store.read_committed()
+        code = "config-changed-by" if head.command and head.number >= version.number else "config-edited-manually"
+        return InstallConfigResult(refusal=make_message(code, by=head.by, command=head.command))
+    except OSError as error:
+        return InstallConfigResult(refusal=describe_write_error(error))
+    return InstallConfigResult()
+
+
+def _replay(store: VersionStore, versions: Sequence[ConfigVersionInfo], ha_cf: bytes | None) -> list[StoredVersion]:
+    """Return the versions, oldest first, each with this node's ha.cf as it is after that version's edits."""
+    history = store.list_versions() if any(version.ha_cf and version.ha_cf.revert for version in versions) else []
+    replayed: list[StoredVersion] = []
+    parent = store.read_committed()
+    for version in versions:
+        ha_cf = ha_cf_change.edit_file(
+            [*replayed, *history], get_local_node_name(), ha_cf, version.nodes, version.ha_cf
+        )
+        parent = version_from_api(version, ha_cf).attach_to(parent)
+        replayed.append(parent)
+    return replayed
+
+
+def _commit_received(
+    store: VersionStore, versions: Sequence[StoredVersion], secrets: FileContents, old_ha_cf: bytes | None
+) -> None:
+    shared_secrets.install(store.config_dir, {**secrets, **versions[-1].files}, get_local_node_name())
+    store.commit(versions, {"ha.cf": old_ha_cf})
+
+
+def synchronize(config_dir: Path, runtime_dir: Path, request: SyncRequest) -> SyncResult:
+    """Take the requested step, if any, and describe the committed configuration and the edited files."""
+    store = VersionStore(config_dir)
+    try:
+        store.complete_pending()
+        if request.step is not None:
+            _take_step(store, runtime_dir, request.step)
+        head, files = store.read_snapshot()
+        if head is None:
+            return SyncResult()
+        must_load = request.load or head.ref != request.running
+        configs = _load_versions(store, head, request.running.number) if must_load else []
+        return SyncResult(configs=configs, edited=_inspect_edits(store, head, files, runtime_dir))
+    except ConcurrentChangeError as name:
+        return SyncResult(failure=make_message("review-changed", name=name))
+    except ControlError as error:
+        return SyncResult(failure=error.message)
+    except OSError as error:
+        return SyncResult(failure=describe_write_error(error))
+
+
+def _take_step(store: VersionStore, runtime_dir: Path, step: SyncStep) -> None:
+    head = store.read_committed()
+    try:
+        if step.action is SyncAction.FETCH:
+            _fetch(store, head, runtime_dir, step.node)
+        elif step.version.number > head.number:
+            _commit_own_files(store, head, step)
+    except ConcurrentChangeError:
+        if store.read_committed().id == head.id:  # otherwise a client has delivered a version first
+            raise
+
+
+def _commit_own_files(store: VersionStore, head: StoredVersion, step: SyncStep) -> None:
+    """Commit a version whose contents are those of the committed version or of the edited files."""
+    files = store.read_files()
+    if step.version.digest == head.ref.digest:
+        files |= select_shared(head.files)
+    elif step.version.digest == compute_wire_digest(files):
+        _require_valid(validate_files(store.config_dir, files).findings)
+    else:
+        raise ConcurrentChangeError(store.config_dir)
+    version = head.derive(files, time.time(), step.version.number, step.parents)
+    if step.action is SyncAction.ADOPT:
+        version = replace(version, replay_after=head.replay_after or head.number)
+    store.commit([version], {"ha.cf": files["ha.cf"]})
+
+
+def _fetch(store: VersionStore, head: StoredVersion, runtime_dir: Path, node: str) -> None:
+    """Commit the versions that a peer has and this node lacks, if the newest is valid on this node."""
+    ha_cf = store.read_files()["ha.cf"]
+    base = (store.read_version(head.replay_after) if head.replay_after else None) or head
+    fetched = asyncio.run(_download(runtime_dir, node, head, base))
+    if not fetched or store.read_committed().id != head.id:
+        raise ConcurrentChangeError(store.config_dir)
+    *earlier, newest = _replay(store, fetched, ha_cf)
+    if newest.files != head.files:
+        _require_valid(validate_files(store.config_dir, {**fetched[-1].files, **newest.files}).findings)
+    ancestors = [version for version in merge_lineages(newest.lineage, head.lineage) if version != newest.ref]
+    newest = replace(newest, ancestors=pack_versions(ancestors))
+    if fetched[-1].incomplete:
+        newest = replace(newest, replay_after=base.number)
+    _commit_received(store, [*earlier, newest], fetched[-1].files, ha_cf)
+
+
+async def _download(runtime_dir: Path, node: str, head: StoredVersion, base: StoredVersion) -> list[ConfigVersionInfo]:
+    """Return a peer's versions after `base`, oldest first. The last one includes the secrets that this node needs.
+
+    Raises:
+        ControlError: The peer is unreachable, or its version does not descend from `head`.
+    """
+    async with connect(ConnectionTarget(socket=node_socket_path(runtime_dir, node)), tool="hbcored") as client:
+        listed = await client.list_config_versions()
+        if not listed or listed[0].number < head.number:
+            return []
+        newest = await client.get_config_version(listed[0].id)
+        lineage = version_from_api(newest).lineage
+        if not is_ancestor(head.ref, lineage):
+            raise ControlError(DIVERGED_CODE, node=node)
+        known = base.number
+        if base.ref not in lineage:  # the files were copied from a later version, and so was ha.cf
+            known = next((entry.number for entry in lineage if entry.digest == base.ref.digest), newest.number)
+        if known >= newest.number:
+            newest = replace(newest, nodes=None, ha_cf=None)
+        missed = [await client.get_config_version(entry.id) for entry in reversed(listed[1:]) if entry.number > known]
+        if needed := shared_secrets.list_needed({**head.files, **newest.files}, get_local_node_name()):
+            secrets = (await client.get_secrets(needed)).files  # the daemon asks other peers for the rest
+            newest = replace(newest, files={**secrets, **newest.files})
+        return [*missed, newest]
+
+
+def _find_error(findings: Iterable[ConfigFinding]) -> Message | None:
+    error = next((finding for finding in findings if finding.severity == "error"), None)
+    return None if error is None else make_message("problem-at", location=error.location, text=error.coded)
+
+
+def _require_valid(findings: Iterable[ConfigFinding]) -> None:
+    if (error := _find_error(findings)) is not None:
+        raise ControlError.from_message(error)
+
+
+def _load_versions(store: VersionStore, head: StoredVersion, running: int) -> list[ClusterConfig]:
+    """Return the usable versions after number `running`, and last `head`. Raises ControlError if that is invalid."""
+    skipped = store.list_versions() if head.number > running + 1 else []
+    configs = []
+    for version in (*(entry for entry in reversed(skipped) if running < entry.number < head.number), head):
+        loaded = load_config(store.config_dir, get_local_node_name(), select_shared(version.files))
+        if loaded.config is not None:
+            configs.append(replace(loaded.config, version=version.ref))
+        elif version is head:
+            _require_valid(map(problem_to_api, loaded.problems))
+    return configs
+
+
+def _inspect_edits(
+    store: VersionStore, head: StoredVersion, files: FileContents, runtime_dir: Path
+) -> EditedFiles | None:
+    if compute_wire_digest(files) == head.ref.digest:
+        return None
+    loaded = loaded_files.read(runtime_dir)
+    draft = parse_draft(files)
+    edited_groups = list_edited_groups(parse_draft({**files, **select_shared(head.files)}).groups, draft.groups)
+    return EditedFiles(
+        digest=compute_wire_digest(files),
+        draft=draft,
+        error=_find_error(validate_files(store.config_dir, files).findings),
+        is_loaded=loaded_files.compute_digest(files) in (loaded.digest, loaded_files.compute_digest(head.files)),
+        held_groups=tuple(name for name in loaded.held_groups if name in edited_groups),
+    )

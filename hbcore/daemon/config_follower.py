@@ -1,0 +1,282 @@
+"""Keep this node on the newest committed configuration (docs/decisions/0047).
+
+The follower watches the version store and the peers' heartbeats, and needs no client. A helper process does all parsing
+and writing (`hbcore.admin.change.version_sync`), and runs only when something has changed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import math
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from pathlib import Path
+
+from msgspec import Struct
+
+from hbcore.api.errors import RETRYABLE_ERRORS, ControlError
+from hbcore.api.schema import Message
+from hbcore.daemon.api.config_worker import DIVERGED_CODE, EditedFiles, SyncRequest, SyncResult
+from hbcore.daemon.config_progress import ConfigState, list_node_versions
+from hbcore.engine.policy.reconfiguration import find_frozen_change
+from hbcore.engine.state import EngineState
+from hbcore.host import clock
+from hbcore.host.storage import loaded_files
+from hbcore.host.storage.config_versions import StoredVersion, VersionStore, compute_wire_digest
+from hbcore.host.timer_alignment import seconds_until_tick
+from hbcore.model.config import ClusterConfig
+from hbcore.model.config_sync import SyncAction, SyncStep, list_steps
+from hbcore.model.effects import LogEvent
+from hbcore.model.events import EngineStep, ProposalChanged
+from hbcore.model.group_change import list_stops
+from hbcore.model.heartbeat import Proposal
+
+POLL_INTERVAL_S = 1.0
+STEP_DELAY_S = 0.5  # the client that has made a change normally delivers it sooner
+FIRST_RETRY_S = 1.0
+MAX_RETRY_S = 30.0
+RESTART_RETRY_S = 15.0  # a hot restart may be refused, for example until the peers have confirmed a new deadtime
+
+
+class _Attempt(Struct):
+    """When a call of the helper is due, in monotonic seconds, and why the last one failed."""
+
+    due_s: float
+    delay_s: float = FIRST_RETRY_S
+    failure: Message | None = None
+
+    def record(self, failure: Message | None) -> None:
+        self.failure = failure
+        self.due_s = math.inf if failure is None else time.monotonic() + self.delay_s
+        self.delay_s = min(2 * self.delay_s, MAX_RETRY_S)
+
+
+class ConfigFollower:
+    """The daemon's side of the version protocol.
+
+    Attributes:
+        held_groups: The exclusive groups that must not start here, because hbcored started with edits of them.
+        logged_version: The number of the last version that the event log has accounted for.
+    """
+
+    def __init__(
+        self,
+        state: EngineState,
+        status: ConfigState,
+        config_dir: Path,
+        runtime_dir: Path,
+        *,
+        logged_version: int,
+        synchronize: Callable[[SyncRequest], Awaitable[SyncResult]],
+        activate: Callable[[Sequence[ClusterConfig], bool], Awaitable[bool]],
+        can_fetch: Callable[[str], bool],
+        on_released: Callable[[], Awaitable[None]],
+        step: EngineStep,
+        log: Callable[[LogEvent], object],
+    ) -> None:
+        """Set up the follower. Nothing happens until `run`.
+
+        Args:
+            state: The engine's state, which is only read.
+            status: Receives what the cluster status shows.
+            config_dir: The configuration directory.
+            runtime_dir: The runtime directory.
+            logged_version: That of the previous daemon; 0 if there was none.
+            synchronize: Calls the helper process.
+            activate: `DaemonLoop.activate_config`.
+            can_fetch: Returns True if the tunnel to a peer is connected and trusted.
+            on_released: Called after `held_groups` has changed.
+            step: Passes events to the engine.
+            log: Writes to the event log.
+        """
+        self.held_groups = loaded_files.read(runtime_dir).held_groups
+        self.logged_version = logged_version or state.config.version.number
+        self._state = state
+        self._status = status
+        self._store = VersionStore(config_dir)
+        self._runtime_dir = runtime_dir
+        self._synchronize = synchronize
+        self._activate = activate
+        self._can_fetch = can_fetch
+        self._on_released = on_released
+        self._step = step
+        self._log = log
+        self._wakeup = asyncio.Event()
+        self._signature: object = None
+        self._head: StoredVersion | None = None
+        self._edited: EditedFiles | None = None
+        self._inspection = _Attempt(math.inf)
+        self._attempts: dict[SyncStep, _Attempt] = {}
+        self._must_load = False
+        self._restart_config: ClusterConfig | None = None  # what the last requested hot restart is to load
+        self._heard: object = None
+
+    def request_load(self) -> None:
+        """Load the committed version with the current ha.cf, without waiting for the next poll."""
+        self._must_load = True
+        self._wakeup.set()
+
+    def observe(self, now_ns: int) -> None:
+        """Notice what the peers report. Call this after every step of the engine."""
+        heard = [(peer.report.config_version, peer.report.proposal) for peer in self._state.peers.values()]
+        if heard != self._heard:
+            self._heard = heard
+            self._status.progress.update(self._state, now_ns)
+            self._log_if_applied()
+            self._wakeup.set()
+
+    async def run(self) -> None:
+        """Follow the store and the peers until canceled."""
+        while not self._state.membership.leaving:
+            self._wakeup.clear()
+            await self._poll_store()
+            if self._must_load or self._inspection.due_s <= time.monotonic():
+                await self._call_helper(None, self._inspection)
+            self._state.extend_steady_state(clock.now_ns())
+            self._status.progress.update(self._state, clock.now_ns())
+            self._report_proposal()
+            self._log_if_applied()
+            await self._take_due_step()
+            self._report_failures()
+            delays_s = (attempt.due_s - time.monotonic() for attempt in self._attempts.values())
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(min([seconds_until_tick(POLL_INTERVAL_S), *delays_s])):
+                    await self._wakeup.wait()
+
+    async def _poll_store(self) -> None:
+        """Schedule an inspection if the store or the files are not what this node runs."""
+        signature = await asyncio.to_thread(self._store.read_signature)
+        if signature == self._signature:
+            return
+        self._signature = signature
+        try:
+            self._head, files = await asyncio.to_thread(self._store.read_snapshot)
+            is_interrupted = await asyncio.to_thread(lambda: self._store.has_pending)
+        except OSError as error:
+            self._inspection.record(ControlError.from_os_error(error).message)
+            return
+        running = self._state.config.version
+        if self._head is None:  # the directory is read-only, so only a reload loads the files
+            return
+        if is_interrupted or self._head.ref != running or compute_wire_digest(files) != running.digest:
+            self._inspection = _Attempt(0.0)
+            for attempt in self._attempts.values():
+                if attempt.failure is not None:
+                    attempt.due_s = 0.0
+        else:
+            await self._set_edited(None)
+
+    async def _call_helper(self, step: SyncStep | None, attempt: _Attempt) -> None:
+        request = SyncRequest(self._state.config.version, step, load=self._must_load or step is not None)
+        self._must_load = False
+        result = await self._synchronize(request)
+        if result.failure is not None and result.failure != attempt.failure:
+            self._log_failure(result.failure, step)
+        attempt.record(result.failure)
+        if result.failure is not None:
+            return
+        self._wakeup.set()
+        if result.configs and not await self._load(result.configs):
+            self._inspection = _Attempt(time.monotonic() + RESTART_RETRY_S)
+            return
+        await self._set_edited(result.edited)
+
+    async def _load(self, configs: Sequence[ClusterConfig]) -> bool:
+        """Run the last of `configs`. Return False if that has to wait for a hot restart."""
+        config = configs[-1]
+        self._status.progress.begin(self._state, config, clock.now_ns())
+        is_active = await self._activate(configs, config == self._restart_config)
+        self._restart_config = None if is_active else config
+        return is_active
+
+    async def _set_edited(self, edited: EditedFiles | None) -> None:
+        """Record the state of the files. The committed version must be running, as this may release groups."""
+        held = () if edited is None else edited.held_groups
+        if edited is None and (self._edited is not None or self.held_groups):
+            loaded_files.write(self._runtime_dir, loaded_files.LoadedFiles())
+        self._edited = edited
+        self._status.edit_error = None if edited is None else edited.error
+        if self._status.edit_error is not None:  # the remedy may be elsewhere, such as a missing script
+            self._inspection = _Attempt(time.monotonic() + MAX_RETRY_S)
+        if held != self.held_groups:
+            self.held_groups = held
+            await self._on_released()
+
+    def _report_proposal(self) -> None:
+        proposal = Proposal()
+        if (edited := self._edited) is not None:
+            is_ready = edited.is_loaded and edited.error is None
+            proposal = Proposal(
+                edited.digest, is_ready and not needs_operator(self._state, edited.draft, clock.now_ns())
+            )
+        if proposal != self._state.config_sync.proposal:
+            self._step(ProposalChanged(proposal))
+
+    def _list_steps(self) -> list[SyncStep]:
+        local, *peers = list_node_versions(self._state, clock.now_ns())
+        steps = list_steps(local, peers, len(self._state.config.nodes))
+        if (head := self._head) is not None:
+            steps = [step for step in steps if step.version.number > head.number]  # it may not be loaded yet
+            if head.replay_after:
+                sources = (peer for peer in peers if peer.version == head.ref and not peer.is_witness)
+                steps += [SyncStep(SyncAction.FETCH, head.ref, peer.node) for peer in sources]
+        return [step for step in steps if step.action is not SyncAction.FETCH or self._can_fetch(step.node)]
+
+    async def _take_due_step(self) -> None:
+        now_s = time.monotonic()
+        due_s = now_s if self._status.progress.is_late else now_s + STEP_DELAY_S
+        self._attempts = {step: self._attempts.get(step) or _Attempt(due_s) for step in self._list_steps()}
+        for step, attempt in self._attempts.items():
+            if attempt.due_s <= now_s and not self._must_load:
+                await self._call_helper(step, attempt)
+                return
+
+    def _report_failures(self) -> None:
+        self._status.diverged = []
+        self._status.failure = self._inspection.failure
+        for step, attempt in self._attempts.items():
+            if attempt.failure is not None and attempt.failure.code == DIVERGED_CODE:
+                self._status.diverged.append(step.node)
+            elif self._status.failure is None:
+                self._status.failure = attempt.failure
+
+    def _log_failure(self, failure: Message, step: SyncStep | None) -> None:
+        if step is not None and failure.code == DIVERGED_CODE:
+            self._log(LogEvent(DIVERGED_CODE, (("node", step.node),), "error", "config"))
+        elif failure.code not in RETRYABLE_ERRORS:
+            args = (("node", self._state.node_name), ("error", failure.coded))
+            self._log(LogEvent("config-sync-failed", args, "warning", "config"))
+
+    def _log_if_applied(self) -> None:
+        """Once all live nodes run a new version, log the one event for it if this node's name sorts first."""
+        state = self._state
+        head = self._head
+        if head is None or head.number == self.logged_version:
+            return
+        nodes = list_node_versions(state, clock.now_ns())
+        version = head.ref
+        if any(node.version != version for node in nodes):
+            return
+        self.logged_version = head.number
+        live = {node.node for node in nodes}
+        down = [name for name in state.config.nodes if name not in live]
+        if self._status.progress.missed_version >= head.number:
+            code = "config-synced"
+        elif state.node_name != min(live):
+            return
+        elif not head.by:
+            code = "config-files-applied"
+        else:
+            code = "config-partly-applied" if down else "config-applied"
+        args = (("version", str(head.number)), ("user", head.by), ("nodes", ", ".join(down)))
+        self._log(LogEvent(code, args, kind="config"))
+
+
+def needs_operator(state: EngineState, proposed: ClusterConfig, now_ns: int) -> bool:
+    """True if a change would stop an exclusive resource that may run on this node, or alter a group in maintenance."""
+    definitions = {group.name: group for group in proposed.groups}
+    for name, group in state.groups.items():
+        if group.exclusive and not group.lifecycle.stopped and list_stops(group.definition, definitions.get(name)):
+            return True
+    return bool(find_frozen_change(state, proposed.groups, proposed.voters, now_ns))

@@ -1,0 +1,194 @@
+"""Describe the nodes' configuration versions for the status: a change in progress, and the alarms.
+
+Loading and probing a change is no fault, for a bounded time. This affects the status only, never a decision.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from msgspec import Struct, field
+
+from hbcore.api.errors import RETRYABLE_ERRORS
+from hbcore.api.schema import ConfigProgress, Message
+from hbcore.engine.groups.group import Group
+from hbcore.engine.state import EngineState
+from hbcore.model.config import SECOND, ClusterConfig
+from hbcore.model.config_sync import NodeVersion, are_siblings
+from hbcore.model.group_change import list_stops
+from hbcore.model.heartbeat import CheckHealth, GroupReport, GroupRunState
+
+APPLY_TIMEOUT_NS = 30 * SECOND
+FAULTY_STATES = (GroupRunState.FAILED, GroupRunState.BLOCKED)
+
+
+def list_node_versions(state: EngineState, now_ns: int) -> list[NodeVersion]:
+    """Return the version of this node, followed by those of the live peers that have reported one."""
+    live = state.live_peers(now_ns)
+    nodes = [NodeVersion(state.node_name, state.config.version, state.config_sync.proposal, state.is_witness)]
+    for name, peer in state.peers.items():
+        report = peer.report
+        if name in live and report.config_version.number:
+            nodes.append(NodeVersion(name, report.config_version, report.proposal, name in state.config.witnesses))
+    return nodes
+
+
+def list_reconciling(state: EngineState, now_ns: int) -> list[str]:
+    """Return the value for `ClusterStatus.reconciling`."""
+    peers = [state.peers[node.node] for node in list_node_versions(state, now_ns)[1:]]
+
+    def is_reconciling(group: Group) -> bool:
+        reports = (peer.group_report(group.wire_id) for peer in peers)
+        differs = any(report is None or report.digest != group.digest for report in reports)
+        return differs or group.is_removed or group.is_reconciling
+
+    return [name for name, group in state.groups.items() if is_reconciling(group)]
+
+
+class _GroupChange(Struct, frozen=True):
+    deadline_ns: int
+    may_be_down: bool  # it is new or removed, so no service is interrupted
+
+
+class ProgressTracker(Struct):
+    """The change that the cluster is applying.
+
+    Attributes:
+        current: The value for `ClusterStatus.applying`, as of the last `update`.
+        missed_version: The highest number that a peer already had when it came into contact.
+        is_late: This node has yet to reach that version.
+    """
+
+    current: ConfigProgress | None = None
+    missed_version: int = 0
+    is_late: bool = False
+    _newest: int = 0
+    _deadline_ns: int = 0
+    _live: set[str] = field(default_factory=set)
+    _groups: dict[str, _GroupChange] = field(default_factory=dict)
+
+    def resume(self, state: EngineState, now_ns: int) -> None:
+        """Continue after a hot restart that has loaded a new version."""
+        self._newest = state.config.version.number
+        self._deadline_ns = now_ns + APPLY_TIMEOUT_NS
+
+    def begin(self, state: EngineState, config: ClusterConfig, now_ns: int) -> None:
+        """Note the groups that `config` changes, before it is loaded. One that restarts is really down meanwhile."""
+        if config.version.number <= max(self.missed_version, state.config.version.number):
+            return
+        old = {group.name: group for group in state.config.groups}
+        new = {group.name: group for group in config.groups}
+        services = {service for group in old.values() for service in group.services}
+        for name in old.keys() | new.keys():
+            if name in old and name in new:
+                if list_stops(old[name], new[name]):
+                    self._groups.pop(name, None)
+                elif old[name].digest() != new[name].digest():
+                    self._groups.setdefault(name, _GroupChange(now_ns + APPLY_TIMEOUT_NS, may_be_down=False))
+            elif name in old or not new[name].exclusive or services.isdisjoint(new[name].services):
+                self._groups[name] = _GroupChange(now_ns + APPLY_TIMEOUT_NS, may_be_down=True)
+        self._note_version(config.version.number, now_ns)
+
+    def _note_version(self, number: int, now_ns: int) -> None:
+        if number > self._newest:
+            if self._newest and number > self.missed_version:
+                self._deadline_ns = now_ns + APPLY_TIMEOUT_NS
+            self._newest = number
+
+    def update(self, state: EngineState, now_ns: int) -> None:
+        """Bring the attributes up to date."""
+        nodes = list_node_versions(state, now_ns)
+        running = state.config.version.number
+        for node in nodes:
+            if node.node not in self._live and node.version.number > running:
+                self.missed_version = max(self.missed_version, node.version.number)
+        self._live = {node.node for node in nodes}
+        self.is_late = self.missed_version > running
+        self._note_version(max(node.version.number for node in nodes), now_ns)
+        self.current = self._measure(state, nodes, now_ns) if now_ns < self._deadline_ns else None
+        if self.current is None:
+            self._deadline_ns = 0
+            self._groups.clear()
+
+    def _measure(self, state: EngineState, nodes: list[NodeVersion], now_ns: int) -> ConfigProgress | None:
+        done = sum(node.version.number == self._newest for node in nodes)
+        reconciling = list_reconciling(state, now_ns)
+        is_loaded = state.config.version.number == self._newest
+        groups = []
+        for name, group in state.groups.items():
+            change = self._groups.get(name)
+            reports = [report for node, report in state.peer_reports(group).items() if node in self._live]
+            run_states = {group.lifecycle.run_state, *(report.state for report in reports)}
+            if not run_states.isdisjoint(FAULTY_STATES):
+                continue
+            if not is_loaded:
+                is_excused = name in reconciling
+            elif change is None or now_ns >= change.deadline_ns:
+                is_excused = False
+            elif GroupRunState.STARTED in run_states or not state.is_enabled(name):
+                is_excused = name in reconciling or GroupRunState.UNKNOWN in run_states or _is_unchecked(group, reports)
+            else:
+                is_excused = change.may_be_down or GroupRunState.STARTING in run_states
+            if is_excused:
+                groups.append(name)
+        if done == len(nodes) and not groups and not reconciling:
+            return None
+        return ConfigProgress(version=self._newest, done=done, total=len(nodes), groups=groups)
+
+    def excuses(self, group: str) -> bool:
+        """True if the group is only being loaded, probed or started for the first time."""
+        return self.current is not None and group in self.current.groups
+
+
+def _is_unchecked(group: Group, reports: list[GroupReport]) -> bool:
+    """True if a check of the group has no first result yet."""
+    results = (group.checks.health, *(report.health for report in reports))
+    witness_count = max(0, len(results) - len(group.definition.prefer))  # they run no checks
+    return results.count(CheckHealth.UNKNOWN) > witness_count or any(
+        entry.resource.check is not None and entry.check_passing is None for entry in group.lifecycle.running
+    )
+
+
+class ConfigState(Struct):
+    """What `hbcore.daemon.config_follower` has found.
+
+    Attributes:
+        progress: The change in progress.
+        diverged: The peers whose higher version does not descend from this node's.
+        failure: Why this node cannot commit or load a version.
+        edit_error: The first error in this node's edited files.
+    """
+
+    progress: ProgressTracker = field(default_factory=ProgressTracker)
+    diverged: list[str] = field(default_factory=list)
+    failure: Message | None = None
+    edit_error: Message | None = None
+
+
+def add_version_alarms(state: EngineState, config: ConfigState, now_ns: int, alarm: Callable[..., None]) -> None:
+    """Raise the alarms for diverged histories, outdated nodes and edited files."""
+    nodes = list_node_versions(state, now_ns)
+    local = nodes[0]
+    is_applying = config.progress.current is not None
+    diverged = [peer.node for peer in nodes[1:] if peer.node in config.diverged or _conflicts(state, peer)]
+    if diverged:
+        alarm("alarm-config-diverged", ", ".join(diverged), "critical", node=local.node, peers=", ".join(diverged))
+    if config.failure is not None and not (is_applying and config.failure.code in RETRYABLE_ERRORS):
+        alarm("config-sync-failed", local.node, "warning", node=local.node, error=config.failure.coded)
+    newest = max((node.version for node in nodes), key=lambda version: version.number)
+    supplied = max((node.version.number for node in nodes if not node.is_witness), default=newest.number)
+    known = max([newest.number, *(group.superseded_by for group in state.groups.values())])
+    for node in nodes:
+        if node.version.number < known and not is_applying and not diverged:
+            code = "alarm-config-outdated" if supplied == known else "alarm-config-lost"
+            alarm(code, node.node, "warning", node=node.node, version=str(node.version.number), newest=str(known))
+        if node is local and config.edit_error is not None:
+            alarm("alarm-config-invalid", node.node, "warning", node=node.node, error=config.edit_error.coded)
+        elif node.proposal.digest and not (is_applying and node.proposal.digest == newest.digest):
+            alarm("alarm-config-edited", node.node, "warning", node=node.node, version=str(node.version.number))
+
+
+def _conflicts(state: EngineState, peer: NodeVersion) -> bool:
+    """True if the peer has other contents under this node's number. First versions may differ in their comments."""
+    has_same_settings = state.peers[peer.node].report.config_digest == state.config_sync.digest
+    return are_siblings(state.config.version, peer.version) and not (peer.version.number == 1 and has_same_settings)

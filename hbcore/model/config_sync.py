@@ -1,0 +1,106 @@
+"""The rules by which nodes agree on one committed configuration (docs/decisions/0047).
+
+The functions are pure. `hbcore.daemon.config_follower` acts on them, and tests/sim/model/versions.py searches their
+interleavings.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from enum import StrEnum
+
+from msgspec import Struct
+
+from hbcore.model.config import ConfigVersion, GroupDef
+from hbcore.model.group_change import has_same_resources
+from hbcore.model.heartbeat import Proposal
+
+MAX_ANCESTORS = 1000  # a node that has missed more versions counts as diverged
+
+
+class NodeVersion(Struct, frozen=True):
+    """What a node's heartbeats say about its shared files."""
+
+    node: str
+    version: ConfigVersion
+    proposal: Proposal = Proposal()
+    is_witness: bool = False
+
+    @property
+    def files_digest(self) -> int:
+        return self.proposal.digest or self.version.digest
+
+
+class SyncAction(StrEnum):
+    ADOPT = "adopt"  # commit a peer's version, whose contents this node has already
+    FETCH = "fetch"  # copy a peer's version, and commit it if it descends from this node's
+    PROPOSE = "propose"  # commit the edited files, which all nodes have
+
+
+class SyncStep(Struct, frozen=True):
+    """One way to reach a newer `version`. `node` is the peer that has it, and `parents` are a proposal's parents."""
+
+    action: SyncAction
+    version: ConfigVersion
+    node: str = ""
+    parents: tuple[ConfigVersion, ...] = ()
+
+
+def is_ancestor(version: ConfigVersion, lineage: Iterable[ConfigVersion]) -> bool:
+    """True if a version with this `lineage` may replace `version`.
+
+    Equal contents under a higher number count, as for a reinstalled node. Under a lower number they do not, because
+    `version` then undoes a change that the lineage still has.
+    """
+    return any(entry.digest == version.digest and entry.number >= version.number for entry in lineage)
+
+
+def merge_lineages(*lineages: Iterable[ConfigVersion]) -> tuple[ConfigVersion, ...]:
+    """Return the newest MAX_ANCESTORS of all these versions, newest first."""
+    versions = {version for lineage in lineages for version in lineage}
+    return tuple(sorted(versions, key=lambda version: (-version.number, version.digest))[:MAX_ANCESTORS])
+
+
+def are_siblings(first: ConfigVersion, second: ConfigVersion) -> bool:
+    """True if the heartbeats alone show that two histories have diverged."""
+    return first.number == second.number and first.digest != second.digest
+
+
+def list_steps(local: NodeVersion, peers: Sequence[NodeVersion], node_count: int) -> list[SyncStep]:
+    """Return the steps that a node may take, best first. `peers` are the live ones of `node_count` nodes."""
+    newer = [peer for peer in peers if peer.version.number > local.version.number]
+    newer.sort(key=lambda peer: -peer.version.number)
+    steps = []
+    for peer in newer:
+        if peer.version.digest in (local.version.digest, local.files_digest):
+            steps.append(SyncStep(SyncAction.ADOPT, peer.version, peer.node))
+        elif not peer.is_witness:
+            steps.append(SyncStep(SyncAction.FETCH, peer.version, peer.node))
+    nodes = [local, *peers]
+    is_unanimous = len(nodes) == node_count and all(_supports(node, local.proposal.digest) for node in nodes)
+    # Nobody could fetch a version that only a witness has.
+    has_source = not local.is_witness or any(not peer.is_witness and not peer.proposal.digest for peer in peers)
+    if is_unanimous and has_source and not any(step.action is SyncAction.ADOPT for step in steps):
+        parents = merge_lineages(node.version for node in nodes)
+        version = ConfigVersion(parents[0].number + 1, local.proposal.digest)
+        steps.append(SyncStep(SyncAction.PROPOSE, version, parents=parents))
+    return steps
+
+
+def _supports(node: NodeVersion, digest: int) -> bool:
+    return node.files_digest == digest and (node.proposal.is_ready or not node.proposal.digest)
+
+
+def list_edited_groups(committed: Iterable[GroupDef], edited: Iterable[GroupDef]) -> list[str]:
+    """Return the groups whose resources an edit changes, if they are exclusive before or after it."""
+    by_name = {group.name: group for group in edited}
+    names = []
+    for old in committed:
+        new = by_name.get(old.name)
+        if new is None:
+            is_edited = old.exclusive
+        else:
+            is_edited = (old.exclusive or new.exclusive) and not has_same_resources(old, new)
+        if is_edited:
+            names.append(old.name)
+    return names

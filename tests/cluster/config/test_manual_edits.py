@@ -1,0 +1,115 @@
+"""Files that are edited by hand, and histories that diverge (docs/decisions/0047), with real daemons."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import pytest
+
+from tests.support.cluster.database import AUTHKEYS, HA_CF
+from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.queries import start_hbcored, until, write_file
+
+NODES = ("node1", "node2")
+SECOND = "192.168.100.101"
+WEAK_AUTHKEYS = "auth 1\n1 sha1 secret\n"  # the tunnel then carries no configuration
+SERVICE = """#!/bin/sh
+case $2 in start) touch /var/log/data-$1;; stop) rm -f /var/log/data-$1;;
+*) [ -e /var/log/data-$1 ] && echo running || exit 3;; esac
+"""
+
+
+def edit(c: Cluster, node: str, data: str, more: str = "") -> None:
+    write_file(c.directory(node, "config") / "haresources", f"node1 {VIP}/24 db::{data}\n{more}")
+
+
+@contextmanager
+def start_pair(authkeys: str) -> Iterator[Cluster]:
+    with Cluster(nodes=NODES) as c:
+        for node in NODES:
+            config = c.directory(node, "config")
+            write_file(config / "ha.cf", HA_CF.format(interface="eth0", nodes=" ".join(NODES)))
+            write_file(config / "hbcore.yaml", f"schema: 1\nprofile: vm\ngroups:\n  {VIP}: {{exclusive: true}}\n")
+            write_file(config / "authkeys", authkeys)
+            write_file(config / "resource.d/db", SERVICE, 0o755)
+            edit(c, node, "old")
+        c.start()
+        until(lambda: list_running(c) == ["node1 old"], 60)
+        yield c
+
+
+def list_running(c: Cluster) -> list[str]:
+    names = ((node, name) for node in NODES for name in c.run(node, "ls", "/var/log").out.split())
+    return [f"{node} {name.removeprefix('data-')}" for node, name in names if name.startswith("data-")]
+
+
+def list_alarms(c: Cluster, node: str) -> set[str]:
+    return {alarm["code"] for alarm in c.status(node)["alarms"]}
+
+
+def list_versions(c: Cluster) -> list[int]:
+    return [(node["config_version"] or {}).get("number", 0) for node in c.status("node1")["nodes"]]
+
+
+def run(c: Cluster, node: str, line: str) -> set[str]:
+    """Run a command that must succeed, and return the codes of its messages."""
+    result = c.hbctl(node, *line.split(), "--json", "--yes")
+    assert result.code == 0, result
+    return {message["code"] for message in json.loads(result.out)["messages"]}
+
+
+def stop_hbcored(c: Cluster, node: str) -> None:
+    c.kill(node, "pulse", "TERM")
+    until(lambda: not c.pids(node, "hbcore"), 30)
+
+
+@pytest.mark.system
+def test_identical_files_need_no_tunnel_but_a_restart_needs_an_operator() -> None:
+    with start_pair(WEAK_AUTHKEYS) as c:
+        for node in NODES:
+            edit(c, node, "old", f"node2 {SECOND}/24\n")
+        until(lambda: "alarm-config-edited" in list_alarms(c, "node1"))
+        assert list_versions(c) == [1, 1]
+        for node in NODES:
+            c.kill(node, "pulse", "USR2")
+        until(lambda: list_versions(c) == [2, 2], 60)
+
+        for node in NODES:
+            edit(c, node, "new")
+        c.kill("node2", "pulse", "USR2")
+        assert "edits-proposed" in run(c, "node1", "system reload")
+        assert (list_versions(c), list_running(c)) == ([2, 2], ["node1 old"])
+        run(c, "node2", "config apply")
+        assert (list_versions(c), list_running(c)) == ([3, 3], ["node1 new"])
+        until(lambda: not list_alarms(c, "node1"))
+
+
+@pytest.mark.slow
+def test_edit_found_at_startup_holds_the_group_and_diverged_histories_wait_for_a_choice() -> None:
+    with start_pair(AUTHKEYS) as c:
+        stop_hbcored(c, "node2")
+        edit(c, "node2", "new", "nobody 300.1.1.1\n")
+        start_hbcored(c, "node2")
+        until(lambda: {"alarm-config-invalid", "why-edited-here"} <= list_alarms(c, "node2"), 30)
+        assert any("haresources:2" in alarm["text"] for alarm in c.status("node2")["alarms"])
+        stop_hbcored(c, "node1")
+        until(lambda: c.status("node2")["nodes"][0]["state"] == "offline")
+        assert c.hbctl("node2", "system", "reload").code == 1
+        assert list_running(c) == []
+        run(c, "node2", "config discard")
+        until(lambda: list_running(c) == ["node2 old"], 30)
+
+        for node, data in (("node1", "other"), ("node2", "new"), ("node2", "newer")):
+            edit(c, node, data)
+            run(c, node, "config apply --local")
+        until(lambda: list_running(c) == ["node2 newer"], 30)
+        start_hbcored(c, "node1")
+        until(lambda: "alarm-config-diverged" in list_alarms(c, "node1"), 30)
+        until(lambda: [c.hbctl(node, "health").code for node in NODES] == [2, 2], 30)
+        assert c.hbctl("node1", "config", "apply", "--yes").code == 1
+        assert (list_versions(c), list_running(c)) == ([2, 3], ["node2 newer"])
+        run(c, "node1", "config apply --force")
+        until(lambda: (list_versions(c), list_running(c)) == ([4, 4], ["node1 other"]), 30)
+        assert "db::newer" in c.hbctl("node2", "config", "show", "3").out
