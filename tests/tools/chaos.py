@@ -3,7 +3,7 @@
 Each round builds a cluster (two nodes, two and a witness, or three) with fence devices and default timing, injects a
 few faults, repairs them, and waits for the database. A round fails if two instances ever wrote at the same time, if a
 resource was started out of order, if the database does not come back, or if a daemon logged a traceback.
-`--seed N` repeats a round's faults.
+Rounds with an odd seed edit the configuration instead (chaos_edits.py). `--seed N` repeats a round's faults.
 
 Rounds are appended to build/measurements/chaos.jsonl, so an interrupted run resumes. Logs of failed rounds are saved
 next to it. docs/internals/verification/chaos.md is replaced once the rounds add up to two hours.
@@ -29,6 +29,7 @@ from tests.support.cluster.faulty_agent import SERVICES, UNWRAPPED_DIR, AgentFau
 from tests.support.cluster.harness import VIP, LabError
 from tests.support.cluster.ledger import find_overlaps
 from tests.support.paths import ROOT
+from tests.tools.chaos_edits import EditRound
 from tests.tools.digest import RAW_RESULTS, current_commit
 
 RESULTS = RAW_RESULTS / "chaos.jsonl"
@@ -58,6 +59,8 @@ interface names, boot time and disk speed.
 The database appends to a ledger that all nodes share, so two writers are seen from outside.
 The scripts can misbehave, and check that each resource starts after its predecessors.
 In two rounds of three, the group has a health check, with `all_fail: keep` or `stop`.
+Every other round instead makes five edits, by command or by hand, each with a crash, reload, partition or power loss.
+No acknowledged edit may be lost, and exactly the configured resources must run, unless a divergence is reported.
 `make chaos ARGS="--seed N"` repeats the faults of one round.
 """
 
@@ -285,6 +288,18 @@ CHECK_FAULTS = (Round.failing_check, Round.failing_check, Round.failing_check, R
 
 def run_round(seed: int) -> Result:
     """Run one round and return its record."""
+    return run_edit_round(seed) if seed % 2 else run_fault_round(seed)
+
+
+def run_edit_round(seed: int) -> Result:
+    started = time.monotonic()
+    with DatabaseCluster(TOPOLOGIES[seed % len(TOPOLOGIES)]) as cluster:
+        current = EditRound(cluster, random.Random(seed))
+        current.run()
+        return conclude_round(seed, cluster, started, current.history, current.refused, current.problems)
+
+
+def run_fault_round(seed: int) -> Result:
     rng, started = random.Random(seed), time.monotonic()
     topology = TOPOLOGIES[seed % len(TOPOLOGIES)]
     faults, refused, problems = [], [], []
@@ -323,22 +338,28 @@ def run_round(seed: int) -> Result:
         elif not current.wait_for_active_hook():
             problems.append("the last hook on the database's node was not `active`")
         problems += current.agents.list_order_violations()
-        records, fences = cluster.ledger.records(), cluster.fence_count()
-        logs = "".join(f"--- {node}\n{cluster.read_logs('hbcored.err', [node])}" for node in cluster.nodes)
-    problems += [f"{older} wrote after {newer} had started" for older, newer in sorted(find_overlaps(records))]
+        overlaps = sorted(find_overlaps(cluster.ledger.records()))
+        problems += [f"{older} wrote after {newer} had started" for older, newer in overlaps]
+        return {**conclude_round(seed, cluster, started, faults, refused, problems), "all_fail": all_fail}
+
+
+def conclude_round(
+    seed: int, cluster: DatabaseCluster, started: float, faults: list[str], refused: list[str], problems: list[str]
+) -> Result:
+    """Check the daemons' logs, save them if the round has failed, and return its record."""
+    logs = "".join(f"--- {node}\n{cluster.read_logs('hbcored.err', [node])}" for node in cluster.nodes)
     problems += ["a daemon logged a traceback"] if "Traceback" in logs else []
     if problems:
         (RAW_RESULTS / f"chaos-{seed}.log").write_text(logs)
     return {
         "seed": seed,
         "commit": current_commit(),
-        "topology": topology.name,
-        "all_fail": all_fail,
+        "topology": TOPOLOGIES[seed % len(TOPOLOGIES)].name,
         "seconds": round(time.monotonic() - started),
         "faults": faults,
         "refused": refused,
-        "starts": len(set(records)),
-        "fences": fences,
+        "starts": len(set(cluster.ledger.records())),
+        "fences": cluster.fence_count(),
         "problems": problems,
     }
 
@@ -375,7 +396,7 @@ def render_page(results: list[Result]) -> Iterator[str]:
     yield f"- {minutes} minutes, counted per cluster; clusters running side by side: {clusters}"
     yield f"- commits: {', '.join(dict.fromkeys(result['commit'] for result in results))}"
     yield f"- {sum_field(results, 'starts')} database starts, {sum_field(results, 'fences')} fences"
-    yield f"- rounds with two writers, a wrong start order, no recovery or a traceback: {len(failed)}"
+    yield f"- rounds with two writers, a wrong start order, a lost edit, no recovery or a traceback: {len(failed)}"
     yield from (f"  - seed {result['seed']}: {'; '.join(result['problems'])}" for result in failed)
     yield ""
     yield "| fault | times |"

@@ -1,0 +1,391 @@
+"""The rounds of `make chaos` that edit the configuration while a node fails.
+
+Each step makes one edit, interrupts it at a random moment, repairs the fault, and judges the result by the nodes'
+files and addresses and by the ledgers that their services write.
+"""
+
+from __future__ import annotations
+
+import os
+import random
+import re
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from copy import deepcopy
+from enum import StrEnum
+
+import yaml
+from msgspec import Struct
+
+from tests.support.cluster.database import DatabaseCluster
+from tests.support.cluster.harness import VIP, LabError
+from tests.support.cluster.ledger import SERVICE_SCRIPT, find_overlaps
+from tests.support.cluster.queries import write_file
+
+STEPS_PER_ROUND = 5
+CONVERGENCE_LIMIT_S = 120
+ADDRESSES = tuple(f"192.168.100.{host}" for host in range(100, 104))
+VOLUMES = ("vol1", "vol2", "vol3", "vol4", "vol5")
+SERVICES = ("db", *VOLUMES)
+# A volume takes one argument. Only a stop with the same argument ends it, and its ledger records end with it.
+VOLUME_SCRIPT = (
+    SERVICE_SCRIPT.replace(".pid\n", "-$1.pid argument=$1\nshift\n", 1)
+    .replace('"$0" write', '"$0" "$argument" write')
+    .replace("$EPOCHREALTIME", "$EPOCHREALTIME/$argument")
+)
+
+
+class Group(Struct):
+    """A group as the files define it. `services` are written as in haresources."""
+
+    address: str
+    services: list[str]
+    exclusive: bool = True
+
+
+class Layout(Struct):
+    """The part of the configuration that is edited. The first group always has `db`, which has the timeouts."""
+
+    groups: list[Group]
+    start_timeout_s: int = 30
+    stop_timeout_s: int = 30
+
+
+class Method(StrEnum):
+    """How an edit is made."""
+
+    COMMAND = "by_command"
+    HAND_ON_ONE_NODE = "by_hand"
+    HAND_ON_ALL_NODES = "by_hand_everywhere"
+
+
+# -- Edits -------------------------------------------------------------------------------------------------------------
+
+# An edit changes the layout. It returns the equivalent hbctl command, or () if that is `config apply`. If it is not
+# applicable, it raises IndexError.
+Words = tuple[str, ...]
+Edit = Callable[[Layout, random.Random], Words]
+
+
+def name_of(service: str) -> str:
+    return service.partition("::")[0]
+
+
+def pick_new_volume(layout: Layout, rng: random.Random) -> str:
+    used = {name_of(service) for group in layout.groups for service in group.services}
+    return rng.choice([f"{name}::0" for name in VOLUMES if name not in used])
+
+
+def pick_new_address(layout: Layout, rng: random.Random) -> str:
+    return rng.choice(sorted({*ADDRESSES} - {group.address for group in layout.groups}))
+
+
+def pick_volume(group: Group, rng: random.Random) -> str:
+    return rng.choice([service for service in group.services if service != "db"])
+
+
+def append(layout: Layout, rng: random.Random) -> Words:
+    group = rng.choice(layout.groups)
+    group.services.append(pick_new_volume(layout, rng))
+    return "resource", "add", group.address, group.services[-1]
+
+
+def insert(layout: Layout, rng: random.Random) -> Words:
+    group = rng.choice(layout.groups)
+    group.services.insert(0, pick_new_volume(layout, rng))
+    return "resource", "add", group.address, group.services[0], "--after", group.address
+
+
+def remove(layout: Layout, rng: random.Random) -> Words:
+    group = rng.choice(layout.groups)
+    service = pick_volume(group, rng)
+    group.services.remove(service)
+    return "group", "edit", group.address, "--drop", service
+
+
+def change(layout: Layout, rng: random.Random) -> Words:
+    group = rng.choice(layout.groups)
+    old = pick_volume(group, rng)
+    name, _, argument = old.partition("::")
+    new = f"{name}::{int(argument) + 1}"
+    group.services[group.services.index(old)] = new
+    return "group", "edit", group.address, "--set", old, new
+
+
+def reorder(layout: Layout, rng: random.Random) -> Words:
+    group = rng.choice([group for group in layout.groups if len(group.services) > 1])
+    group.services.reverse()
+    return "group", "edit", group.address, *(f"--start-order={one}" for one in (group.address, *group.services))
+
+
+def change_address(layout: Layout, rng: random.Random) -> Words:
+    group = rng.choice(layout.groups)
+    old = group.address
+    group.address = pick_new_address(layout, rng)
+    return "group", "edit", old, "--set", old, f"{group.address}/24"
+
+
+def split(layout: Layout, rng: random.Random) -> Words:
+    group = rng.choice(layout.groups)
+    service = pick_volume(group, rng)
+    group.services.remove(service)
+    layout.groups.append(Group(pick_new_address(layout, rng), [service]))
+    return ()
+
+
+def merge(layout: Layout, rng: random.Random) -> Words:
+    layout.groups[0].services += layout.groups.pop(1).services
+    return ()
+
+
+def toggle_exclusive(layout: Layout, rng: random.Random) -> Words:
+    group = rng.choice([group for group in layout.groups if not group.exclusive] or layout.groups)
+    group.exclusive = not group.exclusive
+    return "group", "edit", group.address, "--exclusive" if group.exclusive else "--no-exclusive"
+
+
+def change_policy(layout: Layout, rng: random.Random) -> Words:
+    layout.stop_timeout_s += 1
+    return "resource", "set", "db", "--stop-timeout", str(layout.stop_timeout_s)
+
+
+EDITS: tuple[Edit, ...] = (
+    append,
+    insert,
+    remove,
+    change,
+    reorder,
+    change_address,
+    split,
+    merge,
+    toggle_exclusive,
+    change_policy,
+)
+SELF_COMMITTING_EDITS = (append, change_policy)  # they stop nothing, so identical files need no `config apply`
+
+
+class EditRound:
+    """One cluster and its edits. Creating this installs the services and the first layout.
+
+    Attributes:
+        history: The edits and faults so far, each followed by its node.
+        refused: The commands that have failed, with their output.
+        problems: The promises that the cluster has broken.
+    """
+
+    def __init__(self, cluster: DatabaseCluster, rng: random.Random) -> None:
+        self.history: list[str] = []
+        self.refused: list[str] = []
+        self.problems: list[str] = []
+        self._cluster = cluster
+        self._rng = rng
+        self._base_yaml = (cluster.directory("node1", "config") / "hbcore.yaml").read_text()
+        self._layout = Layout([Group(VIP, ["db", "vol1::0"]), Group(ADDRESSES[1], ["vol2::0"])])
+        for name in VOLUMES:
+            ledger, *links = (cluster.directory(node, "log") / f"{name}.ledger" for node in cluster.servers)
+            ledger.touch()
+            for link in links:
+                os.link(ledger, link)
+            for node in cluster.servers:
+                write_file(cluster.directory(node, "config") / "resource.d" / name, VOLUME_SCRIPT, 0o755)
+        for node in cluster.nodes:
+            self._write_files(node, "config", self._layout)
+
+    def run(self) -> None:
+        """Start the cluster, and edit it until the last step, the first problem or a divergence."""
+        self._cluster.start()
+        self._await_convergence([self._layout])
+        for _ in range(STEPS_PER_ROUND):
+            if self.problems or self._is_divergence_reported():
+                return
+            self._run_step()
+
+    def _run_step(self) -> None:
+        rng = self._rng
+        old = self._layout
+        edit, new, words = self._draw_edit()
+        method = rng.choice((Method.COMMAND, *Method))
+        node = rng.choice(self._cluster.servers)
+        self.history.append(f"{edit.__name__}_{method} {node}")
+        offsets = self._count_records()
+        with ThreadPoolExecutor(1) as pool:
+            editing = pool.submit(self._make_edit, edit, new, words, method, node)
+            time.sleep(rng.uniform(0, 4))
+            self._inject_fault()
+        is_acknowledged = editing.result()
+        time.sleep(rng.choice((0, 2, 9)))
+        allowed = [new] if is_acknowledged or method is not Method.COMMAND else [old, new]
+        has_competitor = method is Method.COMMAND and rng.random() < 0.5
+        if has_competitor:
+            allowed = self._make_competing_edit(allowed)
+        self._cluster.repair()
+        # A proposal waits for its author, who repeats the interrupted commands.
+        deadline = time.monotonic() + CONVERGENCE_LIMIT_S
+        while method is not Method.COMMAND and not is_acknowledged and time.monotonic() < deadline:
+            time.sleep(5)
+            is_acknowledged = self._load_proposal(edit, method, node)
+        self._await_convergence(allowed, may_diverge=has_competitor)
+        groups = (*old.groups, *new.groups)
+        may_overlap = {name_of(service) for group in groups if not group.exclusive for service in group.services}
+        for name in sorted({*SERVICES} - may_overlap):
+            for older, newer in sorted(find_overlaps(self._read_records(name)[offsets[name] :])):
+                self.problems.append(f"{name}: {older} wrote after {newer} had started")
+
+    # -- Actions -------------------------------------------------------------------------------------------------------
+
+    def _draw_edit(self) -> tuple[Edit, Layout, Words]:
+        while True:
+            edit = self._rng.choice(EDITS)
+            layout = deepcopy(self._layout)
+            with suppress(IndexError):
+                return edit, layout, edit(layout, self._rng)
+
+    def _make_edit(self, edit: Edit, new: Layout, words: Words, method: Method, node: str) -> bool:
+        """Make the edit, and return whether every command reported success."""
+        if method is not Method.COMMAND:
+            for target in self._cluster.nodes if method is Method.HAND_ON_ALL_NODES else [node]:
+                self._write_files(target, "config", new)
+            return self._load_proposal(edit, method, node)
+        if words:
+            return self._run_command(node, *words)
+        self._write_files(node, "log", new)
+        return self._run_command(node, "config", "apply", "/var/log")
+
+    def _load_proposal(self, edit: Edit, method: Method, node: str) -> bool:
+        if method is Method.HAND_ON_ALL_NODES:
+            reloaded = [self._run_command(target, "system", "reload") for target in self._cluster.nodes]
+            if edit in SELF_COMMITTING_EDITS:
+                return all(reloaded)
+        return self._run_command(node, "config", "apply", "/etc/ha.d")
+
+    def _make_competing_edit(self, allowed: list[Layout]) -> list[Layout]:
+        """Change an unrelated setting while the fault lasts, and return the layouts that may then result."""
+        node = self._rng.choice(self._cluster.servers)
+        self.history.append(f"competing_edit {node}")
+        timeout_s = self._layout.start_timeout_s + 1
+        changed = [Layout(layout.groups, timeout_s, layout.stop_timeout_s) for layout in allowed]
+        if self._run_command(node, "resource", "set", "db", "--start-timeout", str(timeout_s)):
+            return changed
+        return allowed + changed
+
+    def _inject_fault(self) -> None:
+        cluster = self._cluster
+        node = self._rng.choice(cluster.nodes)
+        faults: dict[str, Callable[[], object]] = {
+            "daemon_crash": lambda: cluster.kill(node, "daemon"),
+            "pulse_crash": lambda: cluster.kill(node, "pulse"),
+            "reload": lambda: cluster.kill(node, "pulse", "USR2"),
+            "partition": lambda: cluster.cut_link(node, silent=True),
+            "power_loss": lambda: cluster.power_off(node),
+            "blackout": lambda: [cluster.power_off(one) for one in cluster.nodes],
+        }
+        name = self._rng.choice(list(faults))
+        with suppress(LabError):  # the process is just being replaced
+            faults[name]()
+            self.history.append(f"{name}_during_edit {node}")
+
+    def _run_command(self, node: str, *words: str) -> bool:
+        try:
+            result = self._cluster.hbctl(node, *words, "--yes", timeout=60)
+        except LabError as error:  # the node has lost power
+            self.refused.append(f"{' '.join(words)} on {node}: {error}")
+            return False
+        if "Traceback" in result.err:
+            self.problems.append(f"hbctl {' '.join(words)} crashed: {result.err[-500:]}")
+        if result.code:
+            self.refused.append(f"{' '.join(words)} on {node}: {(result.err or result.out).strip()[-200:]}")
+        return result.code == 0
+
+    def _write_files(self, node: str, directory: str, layout: Layout) -> None:
+        resources = ""
+        options = "groups:\n"
+        for group in layout.groups:
+            has_database = "db" in group.services
+            resources += f"{'node1' if has_database else 'node2'} {group.address}/24 {' '.join(group.services)}\n"
+            options += f"  {group.address}:\n    exclusive: {str(group.exclusive).lower()}\n"
+            if has_database:
+                options += (
+                    f"    resources: {{db: {{start: {layout.start_timeout_s}, stop: {layout.stop_timeout_s}}}}}\n"
+                )
+        write_file(self._cluster.directory(node, directory) / "haresources", resources)
+        write_file(self._cluster.directory(node, directory) / "hbcore.yaml", self._base_yaml + options)
+
+    # -- Observations --------------------------------------------------------------------------------------------------
+
+    def _await_convergence(self, allowed: list[Layout], *, may_diverge: bool = False) -> None:
+        """Wait until all nodes have one of the `allowed` layouts, and exactly its resources run."""
+        deadline = time.monotonic() + CONVERGENCE_LIMIT_S
+        while True:
+            try:
+                difference = self._find_difference(allowed)
+            except (OSError, LabError, KeyError) as error:  # a node is booting, or has written only one of its files
+                difference = repr(error)
+            if not difference:
+                return
+            if may_diverge and self._is_divergence_reported():
+                self.history.append("reported_divergence")
+                return
+            if time.monotonic() > deadline:
+                self.problems.append(f"no convergence: {difference}")
+                return
+            time.sleep(1)
+
+    def _find_difference(self, allowed: list[Layout]) -> str:
+        """Describe what keeps the cluster from having converged, or return ""."""
+        self._layout = self._read_layout("node1")
+        if self._layout not in allowed:
+            return f"a change was discarded: node1 has {self._layout}, not one of {allowed}"
+        for node in self._cluster.nodes:
+            if self._read_layout(node) != self._layout:
+                return f"the files of {node} differ"
+            if alarms := [code for code in self._list_alarms(node) if "config" in code]:
+                return f"{node} reports {alarms}"
+        running = self._list_running()
+        nodes = dict(running)
+        expected = [
+            (resource, nodes.get(group.address, "nowhere"))
+            for group in self._layout.groups
+            for resource in (group.address, *group.services)
+        ]
+        return "" if running == sorted(expected) else f"{running} run instead of {sorted(expected)}"
+
+    def _read_layout(self, node: str) -> Layout:
+        directory = self._cluster.directory(node, "config")
+        options = yaml.safe_load((directory / "hbcore.yaml").read_text())["groups"]
+        groups = []
+        for line in (directory / "haresources").read_text().splitlines():
+            _, first, *services = line.split()
+            address = first.partition("/")[0]
+            groups.append(Group(address, services, options[address]["exclusive"]))
+        policy = options[groups[0].address]["resources"]["db"]
+        return Layout(groups, *(int(str(policy[key]).removesuffix("s")) for key in ("start", "stop")))
+
+    def _list_running(self) -> list[tuple[str, str]]:
+        """Return (resource, node) for each configured address, and each instance that writes within two seconds."""
+        offsets = self._count_records()
+        time.sleep(2)
+        running = []
+        for name in SERVICES:
+            for instance in set(self._read_records(name)[offsets[name] :]):
+                node, _, *arguments = instance.split("/")
+                running.append(("::".join((name, *arguments)), node))
+        for node in self._cluster.nodes:
+            configured = re.findall(r"inet ([\d.]+)", self._cluster.run(node, "ip", "-4", "address").out)
+            running += [(address, node) for address in configured if address in ADDRESSES]
+        return sorted(running)
+
+    def _read_records(self, service: str) -> list[str]:
+        return (self._cluster.directory("node1", "log") / f"{service}.ledger").read_text().split("\n")[:-1]
+
+    def _count_records(self) -> dict[str, int]:
+        return {name: len(self._read_records(name)) for name in SERVICES}
+
+    def _list_alarms(self, node: str) -> list[str]:
+        return [alarm["code"] for alarm in self._cluster.status(node)["alarms"]]
+
+    def _is_divergence_reported(self) -> bool:
+        with suppress(OSError, LabError):
+            return any("diverged" in code for node in self._cluster.servers for code in self._list_alarms(node))
+        return False
