@@ -44,6 +44,8 @@ CONSEQUENCE_CODES = (
     TAKEN_OVER,
     "why-vip-answers",
     "why-host-answers",
+    "why-node-list-differs",
+    "why-timing-unconfirmed",
     "why-ping-target-lost",
     "why-one-way",
     "why-takeover-delayed",

@@ -419,7 +419,7 @@ class DaemonLoop:
 
         self._drbd = self._executor.drbd = self._backend.drbd = DrbdDriver(
             self._engine.state,
-            self._runtime / "drbd",
+            self._state_dir,
             self._runtime / PID_DIR_NAME,
             step=self._step,
             spawn=self._tasks.spawn,

@@ -17,10 +17,10 @@ MAX_RECORDS = 200_000
 RECORDS_PER_BATCH = 500  # other tasks run between batches
 
 # A priority below 8 marks the kernel's own records. A split brain ends when replication begins, in the terms of DRBD
-# 8.4 or 9. A disk that is attached again may have been replaced, and DRBD compares it again at the next connection.
+# 8.4 or 9. Attaching the disk again, as after a reboot, resolves nothing.
 _RECORD = re.compile(
     rb"[0-7],[^;]*;(?:block|drbd \S+) (?P<device>drbd\d+)(?: \S+)?: "
-    rb"(?:(?P<detected>Split-Brain detected but unresolved)|attached to (?:current )?UUID"
+    rb"(?:(?P<detected>Split-Brain detected but unresolved)"
     rb"|.*(?:conn\( WFReportParams|repl\( Off) -> (?:Connected|Established|WFBitMap|WFSyncUUID))"
 )
 

@@ -153,7 +153,7 @@ class Engine:
             ConfigSync(config.digest()),
             ConstraintIndex.from_groups(config.groups),
             PulseStatus(initial_ping_sent_ns=dict(snapshot.ping_answered_ns)),
-            LocalMembership(incarnation=incarnation),
+            LocalMembership(incarnation=incarnation, known_timers=stored.known_timers),
             former_macs=stored.own_macs,
             version=version,
             exclusive_keys=stored.exclusive_keys,

@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.engine.groups.address_probe import ROUND_TIMEOUT_NS
 from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, LOCAL_CHECK_BLOCKERS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
@@ -160,7 +161,19 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         replicas_connected=bool(group.replicas) and all(replica.reported.connected for replica in group.replicas),
         stray=group.lifecycle.is_stray and not group.frozen,
         unresolved=group.phase is GroupPhase.BLOCKED and group.lifecycle.is_precautionary_stop,
+        holders_silent=_are_holders_silent(state, group, now_ns),
     )
+
+
+def _are_holders_silent(state: EngineState, group: Group, now_ns: int) -> bool:
+    """Return `GroupReport.holders_silent`, on which a witness relies because it cannot probe."""
+    probe = group.address_probe
+    if not state.uses_majority or not probe.peer_silent_since_ns or probe.vetoed:
+        return False
+    if now_ns - probe.round_end_ns > state.lease.lease_ns + ROUND_TIMEOUT_NS:
+        return False
+    holders = state.silent_holders(group, now_ns)
+    return bool(holders) and all(peer.lost_at_ns() <= probe.round_start_ns for peer in holders)
 
 
 def _is_at_risk(state: EngineState, group: Group, now_ns: int) -> bool:

@@ -46,7 +46,7 @@ from hbcore.model.heartbeat import (
     OwnershipState,
     Proposal,
 )
-from hbcore.model.timing import WATCHDOG_RESET_NS, LeaseTiming
+from hbcore.model.timing import NO_TIMERS, WATCHDOG_RESET_NS, LeaseTiming, TakeoverTimers
 
 NODE_LIST_MISMATCH_TTL_NS = 5 * SECOND  # how long a mismatch counts after it was last seen
 STEADY_STATE_TTL_NS = 1500 * MS  # how long SteadyStateBegan is valid; pulse repeats it every second
@@ -93,6 +93,7 @@ class LocalMembership(Struct):
         duplicate_seen_ns: When another host with this node's name was last seen; 0 if never.
         abstain_until_ns: This node casts no vote until then, because a vote from before its restart may still count.
         observing_since_ns: Since when this node has had quorum without a stall (`hbcore.engine.membership.grace`).
+        known_timers: See `StoredState.known_timers`, as of this daemon's start.
     """
 
     leaving: bool = False
@@ -103,6 +104,7 @@ class LocalMembership(Struct):
     duplicate_seen_ns: int = 0
     abstain_until_ns: int = 0
     observing_since_ns: int = 0
+    known_timers: TakeoverTimers = NO_TIMERS
 
     def has_duplicate_name(self, now_ns: int, deadtime_ns: int) -> bool:
         return self.refused or (bool(self.duplicate_seen_ns) and now_ns - self.duplicate_seen_ns <= deadtime_ns)
@@ -788,20 +790,21 @@ class EngineState:
                 yield Blocker.UNPROBED
             if vote and any(node != vote for node in self.active_nodes(group, now_ns)):
                 yield Blocker.ACTIVE_ELSEWHERE
-            if self._is_confirmation_disproved(group, now_ns):
-                yield Blocker.STILL_ANSWERS
+            if self._rests_on_confirmation(group, now_ns):
+                if group.address_probe.address_status(now_ns) is VipStatus.PEER:
+                    yield Blocker.STILL_ANSWERS
+                elif group.environment.device and not group.address_probe.next_round_ns:
+                    yield Blocker.HOST_NOT_INSPECTED  # the first probe, as after a reload, has not ended
         # In two-node mode, the claim is what accounts for a silent peer.
         is_pending = not group.is_applied or (self.uses_majority and not group.is_cleared)
         if is_pending and group.lifecycle.stopped:
             yield Blocker.CHANGE_PENDING
 
-    def _is_confirmation_disproved(self, group: Group, now_ns: int) -> bool:
-        """True if an operator confirmed that the group's lost owner is off, but it still answers for the address.
+    def _rests_on_confirmation(self, group: Group, now_ns: int) -> bool:
+        """True if only an operator has confirmed that the group's lost owner is off, which a probe can disprove.
 
         See docs/decisions/0018.
         """
-        if group.address_probe.address_status(now_ns) is not VipStatus.PEER:
-            return False
         confirmations = (self.overrides.get("off", peer.name) for peer in self.silent_holders(group, now_ns))
         return any(off is not None and off.value and off.by not in self.config.nodes for off in confirmations)
 
@@ -1001,6 +1004,13 @@ class EngineState:
 
     # -- Persistence ---------------------------------------------------------------------------------------------------
 
+    @property
+    def known_timers(self) -> TakeoverTimers:
+        """This node's deadtime and grace period as the peer knows them. A majority learns them before it votes."""
+        if self.uses_majority or self.peer.report_as_of_ns or self.membership.known_timers == NO_TIMERS:
+            return self.lease.takeover_timers
+        return self.membership.known_timers
+
     def to_stored(self) -> StoredState:
         """Return the part of the state that is persisted across restarts."""
         macs = tuple(dict.fromkeys((*self.own_macs, *self.former_macs)))[:MAX_STORED_MACS]
@@ -1009,7 +1019,9 @@ class EngineState:
         if not self.uses_majority and (peer := self.peer).fenced:  # a majority replicates this as an override
             peer_off = StoredConfirmation(peer.name, self.membership.incarnation, peer.fenced_ns, peer.fenced_by_device)
         keys = self.exclusive_keys + self.former_exclusive_keys
-        return StoredState(groups, self.overrides.all(), self.peer_macs, self.peer_base_ips, macs, peer_off, keys)
+        return StoredState(
+            groups, self.overrides.all(), self.peer_macs, self.peer_base_ips, macs, peer_off, keys, self.known_timers
+        )
 
 
 def definition_differs(peer: PeerView, group: Group) -> bool:

@@ -16,6 +16,7 @@ from msgspec import Struct
 from hbcore.model.config import GroupDef, Hook, HookEvent, Resource
 from hbcore.model.events import Actor
 from hbcore.model.heartbeat import NodeReport, Override
+from hbcore.model.timing import NO_TIMERS, TakeoverTimers
 
 # Logs an event on behalf of a component outside the engine: message code, its arguments, severity.
 LogCallback = Callable[[str, Mapping[str, str], str], None]
@@ -110,7 +111,8 @@ class StoredGroup(Struct, frozen=True):
     hook_state: str = ""  # see GroupHooks.state; ignored after a restart of hbcored, like the next field
     failed_hooks: tuple[HookEvent, ...] = ()
     frozen: bool = False  # see Group.frozen
-    peer_protected: bool = False  # see Replica.peer_protected; ignored after a restart of hbcored
+    peer_protected: bool = False  # see Replica.peer_protected; survives a restart of hbcored only with the next field
+    replicas_disconnected: bool = False  # every replica was UpToDate, and had no connection
     unverified_replicas: tuple[str, ...] = ()  # see Replica.unverified
     failed_before_restart: bool = False  # see GroupLifecycle; ignored after another restart of hbcored
 
@@ -137,6 +139,7 @@ class StoredState(Struct, frozen=True):
     own_macs: tuple[bytes, ...] = ()  # newest first; includes interfaces that no longer exist
     peer_off: StoredConfirmation | None = None
     exclusive_keys: tuple[int, ...] = ()  # see EngineState.exclusive_keys; includes the former ones
+    known_timers: TakeoverTimers = NO_TIMERS  # this node's deadtime and grace period when its peer last heard it
 
 
 class PersistState(Struct, frozen=True, tag="persist-state"):

@@ -141,7 +141,7 @@ class GroupReport(Struct, frozen=True):
 
     Attributes:
         group: The group's ID, which is the CRC-32 of its name.
-        epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 39 bits of it.
+        epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 38 bits of it.
         digest: `GroupDef.digest()`, by which nodes compare definitions, or NOT_APPLIED.
         failed: A start failed on the sender, and that has not expired. See also `failed_earlier`.
         ready: The sender has probed the group and is allowed and able to run it, apart from its health checks.
@@ -159,6 +159,7 @@ class GroupReport(Struct, frozen=True):
         replicas_connected: The group has DRBD resources, and all are connected on the sender.
         stray: Resources run on the sender, but the cluster has neither started nor adopted any of them.
         unresolved: The state remains UNKNOWN because a probe has failed, and so has the stop that followed it.
+        holders_silent: The sender has probed the lost nodes that may be running the group, and none has answered.
     """
 
     group: int
@@ -180,6 +181,7 @@ class GroupReport(Struct, frozen=True):
     replicas_connected: bool = False
     stray: bool = False
     unresolved: bool = False
+    holders_silent: bool = False
 
     @property
     def is_blocked(self) -> bool:

@@ -727,6 +727,8 @@ SEVERITY_BY_BLOCKER = {
     "vip-answers": "critical",
     "host-answers": "critical",
     "vip-foreign": "critical",
+    "node-list-differs": "critical",
+    "timing-unconfirmed": "critical",
     "ping-target-lost": "critical",
     "start-failed-here": "critical",
     "config-differs": "warning",

@@ -67,7 +67,7 @@ class DrbdDriver:
 
         Args:
             state: The engine's state.
-            marker_dir: A runtime directory, in which split brains are recorded for the next daemon.
+            marker_dir: The state directory, in which split brains are recorded until DRBD connects again.
             pid_dir: Where the resource runner registers its scripts, so that the next daemon finds a hung promotion.
             step: Reports events to the engine.
             spawn: Starts a background task.
@@ -83,7 +83,6 @@ class DrbdDriver:
         self._removals: dict[str, asyncio.Event] = {}  # by watched resource; set when the engine no longer has it
         self._all_removed = asyncio.Event()
         self._stepped = asyncio.Event()
-        marker_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
 
     # -- Monitoring ----------------------------------------------------------------------------------------------------
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -19,6 +20,7 @@ from hbcore.drbd.details import ReplicaDetails
 from hbcore.drbd.kernel_log import read_split_brain
 from hbcore.drbd.state import DOWN, StateChange, read_state
 from hbcore.drbd.tools import DrbdError
+from hbcore.host.storage import atomic_file
 from hbcore.messages.coded_text import coded
 from hbcore.model.replication import DiskState, ReplicaState
 
@@ -42,13 +44,14 @@ class ReplicaMonitor:
 
         Args:
             name: The name of the resource.
-            marker: A file that exists during a split brain, which the kernel log may no longer show to the next daemon.
+            marker: A file that exists during a split brain, which neither DRBD nor the kernel log remembers.
             report: Takes the name and the states that the resource has gone through, the current one last.
         """
         self.name = name
         self.details: ReplicaDetails | None = None
         self._marker, self._report = marker, report
         self._split_brain = marker.exists()
+        self._marker_writer = ThreadPoolExecutor(1)  # a hung disk must not delay a reading
         self._reading = ReplicaDetails()  # without what is known from the configuration
         self._protected, self._config_error = False, ""
         self._config_problems: tuple[str, ...] | None = None  # None until the configuration has been examined
@@ -168,18 +171,23 @@ class ReplicaMonitor:
         return self.details
 
     async def _update_split_brain(self, reading: ReplicaDetails) -> None:
-        logged = False if reading.state.connected or reading == DOWN else await read_split_brain(reading.devices)
+        if reading == DOWN:
+            return
+        logged = False if reading.state.connected else await read_split_brain(reading.devices)
         if logged is not None:
             self._set_split_brain(logged)
 
     def _set_split_brain(self, split_brain: bool) -> None:
         if split_brain != self._split_brain:
             self._split_brain = split_brain
-            with contextlib.suppress(OSError):
-                if split_brain:
-                    self._marker.touch()
-                else:
-                    self._marker.unlink()
+            self._marker_writer.submit(self._write_marker, split_brain)
+
+    def _write_marker(self, split_brain: bool) -> None:
+        with contextlib.suppress(OSError):  # an unusable state disk has its own alarm
+            if split_brain:
+                atomic_file.write_bytes(self._marker, b"")
+            else:
+                atomic_file.remove(self._marker)
 
     def describe_error(self, error: DrbdError) -> str:
         """Return the error as a coded message."""

@@ -281,6 +281,7 @@ class Group:
             failed_hooks=self.hooks.failed,
             frozen=self.frozen,
             peer_protected=any(replica.peer_protected for replica in self.replicas),
+            replicas_disconnected=bool(self.replicas) and all(one.is_disconnected_and_current for one in self.replicas),
             unverified_replicas=tuple(replica.name for replica in self.replicas if replica.unverified),
             failed_before_restart=self.lifecycle.failed_before_restart,
         )
@@ -322,12 +323,12 @@ class Group:
             self.lifecycle.restore_records(record.resources)
         for replica in self.replicas:
             replica.unverified = replica.name in stored.unverified_replicas
+            # A peer that is still connected may be reconfigured while hbcored is stopped here (safety.md 13).
+            replica.peer_protected = stored.peer_protected and (resumed or stored.replicas_disconnected)
         if stored.frozen:
             self.lifecycle.enter_phase(GroupPhase.MAINTENANCE, 0)
         if resumed:
             self.lifecycle.failed = stored.failed
-            for replica in self.replicas:  # the peer may have failed just before this daemon started
-                replica.peer_protected = stored.peer_protected
             self.is_located = stored.is_located
 
     # -- Events --------------------------------------------------------------------------------------------------------

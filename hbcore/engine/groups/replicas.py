@@ -68,6 +68,10 @@ class Replica(Struct):
         return self.reported
 
     @property
+    def is_disconnected_and_current(self) -> bool:
+        return not self.state.connected and self.state.disk is DiskState.UP_TO_DATE
+
+    @property
     def is_handler_waiting(self) -> bool:
         return self.request is not None and self.request.result is None
 

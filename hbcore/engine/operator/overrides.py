@@ -14,6 +14,9 @@ import msgspec
 from hbcore.model.heartbeat import MAX_GROUPS, MAX_NAME, MAX_OVERRIDES, MAX_REASON, Override, is_valid_name
 
 MAX_STORED_OVERRIDES = 8 * MAX_GROUPS  # every kind for every group, and room for those of the nodes
+# A new value skips this many versions of the one that it replaces. A node that has missed it can still amend the old
+# one twice, by canceling a move and letting the restored pin expire, and must not outrank it.
+RESERVED_VERSIONS = 2
 FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE = "frozen", "maint"
 
 
@@ -78,7 +81,13 @@ class OverrideSet:
         """
         for override in self.all():
             if override.value and override.expires_s and now_s >= override.expires_s:
-                self.put(override.kind, override.subject, "", now_s=now_s, by=by)
+                self.withdraw(override.kind, override.subject, now_s=now_s, by=by)
+
+    def withdraw(self, kind: str, subject: str, *, now_s: int, by: str) -> None:
+        """Remove an override that has become obsolete, without outranking a newer one that this node has missed."""
+        current = self.get(kind, subject)
+        if current is not None and current.value:
+            self.merge([Override(kind, subject, "", current.version + 1, now_s, by=by[:MAX_NAME])])
 
     def put(
         self, kind: str, subject: str, value: str, *, now_s: int, by: str = "", reason: str = "", expires_s: int = 0
@@ -108,9 +117,10 @@ class OverrideSet:
         A node that returns must not end a maintenance that began in its absence. The beginning is therefore numbered by
         the Unix time, and the end gets the lowest version that replaces it.
         """
-        if kind not in (FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE):
-            return self.max_version + 1
         current = self.get(kind, subject)
+        if kind not in (FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE):
+            reserved = current.version + RESERVED_VERSIONS if current is not None and current.value else 0
+            return max(self.max_version, reserved) + 1
         return max(current.version + 1 if current is not None else 1, now_s if value.startswith("on") else 0)
 
     def amend(self, kind: str, subject: str, value: str, *, by: str = "") -> None:

@@ -7,6 +7,8 @@ the same reason and expiry. It outlasts that pin during a later move, so that ca
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.model.heartbeat import Override
 
@@ -36,15 +38,18 @@ def complete_move(overrides: OverrideSet, pin: Override, now_s: int) -> None:
 
 
 def cancel_move(overrides: OverrideSet, group: str, *, now_s: int, by: str) -> None:
-    """Restore the pin that the group had before its pending move, or remove the pin if it had none."""
+    """Restore the pin that the group had before its pending move, or remove the pin if it had none.
+
+    This never outranks a later command that this node has missed.
+    """
+    pin = overrides.get(PIN_OVERRIDE, group)
     earlier = overrides.get(MOVED_OVERRIDE, group)
-    if earlier is None or not earlier.value:
-        overrides.put(PIN_OVERRIDE, group, "", now_s=now_s, by=by)
+    if pin is None or earlier is None or not earlier.value:
+        overrides.withdraw(PIN_OVERRIDE, group, now_s=now_s, by=by)
         return
-    overrides.put(
-        PIN_OVERRIDE, group, earlier.by, now_s=now_s, by=by, reason=earlier.reason, expires_s=earlier.expires_s
-    )
-    _put_moved(overrides, group, earlier.by, overrides.max_version, earlier, now_s)
+    restored = replace(earlier, kind=PIN_OVERRIDE, value=earlier.by, version=pin.version + 1, at_s=now_s, by=by)
+    overrides.merge([restored])
+    overrides.amend(MOVED_OVERRIDE, group, str(restored.version))
 
 
 def inherit_progress(overrides: OverrideSet, group: str, old_name: str, *, now_s: int, by: str) -> None:

@@ -851,6 +851,8 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
     # Forced quorum and the end of a maintenance need a confirmation for a node that has left, too.
     if peer_state not in (PeerState.LOST, PeerState.LEFT):
         raise CommandRefusedError("fence-node-alive", node=command.node, contact=peer_state.value)
+    if state.is_witness and not _is_probed_by_server(state, command.node, now_ns):
+        raise CommandRefusedError("fence-witness-unprobed", node=command.node)
     for group in state.groups.values():
         if state.uses_majority and state.peers[command.node] not in state.silent_holders(group, now_ns):
             continue
@@ -905,6 +907,18 @@ def _list_replica_obstacles(state: EngineState, lost_node: str, now_ns: int) -> 
         for group in state.groups.values()
         if lost_node in group.definition.prefer and (obstacle := replication.find_start_obstacle(state, group, now_ns))
     ]
+
+
+def _is_probed_by_server(state: EngineState, node: str, now_ns: int) -> bool:
+    """True if servers that have lost `node` too have probed it in vain, for every group that it may be running."""
+    index = state.encode_vote(node) - 1
+    observers = [
+        peer for peer in quorum.two_way_peers(state, now_ns) if peer.echo_age_ns(index) >= state.lease.deadtime_ns
+    ]
+    probed = {report.group for peer in observers for report in peer.report.groups if report.holders_silent}
+    target = state.peers[node]
+    held = {group.wire_id for group in state.groups.values() if target in state.silent_holders(group, now_ns)}
+    return bool(held) and held <= probed
 
 
 def _is_first_probe_pending(state: EngineState, group: Group, node: str, now_ns: int) -> bool:

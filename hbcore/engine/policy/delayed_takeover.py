@@ -27,7 +27,7 @@ def update_reservation(state: EngineState, group: Group, now_ns: int) -> None:
     if group.is_owner or not group.definition.takeover_delay_ns:
         group.takeover_delayed = False
         if reserved_for:
-            state.overrides.put(RESERVED_OVERRIDE, group.name, "", now_s=state.unix_s(now_ns), by=state.node_name)
+            state.overrides.withdraw(RESERVED_OVERRIDE, group.name, now_s=state.unix_s(now_ns), by=state.node_name)
         return
     lost_owner = find_lost_owner(state, group, now_ns)
     end_s = reservation_end_s(state, group)

@@ -49,7 +49,7 @@ def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode | 
     _revoke_confirmations(state, now_ns)
     for name in state.config.fenceable_nodes:
         if state.is_being_fenced(name) and _is_attempt_over(state, name, now_ns):
-            state.overrides.put(FENCING_OVERRIDE, name, "", now_s=state.unix_s(now_ns), by=state.node_name)
+            state.overrides.withdraw(FENCING_OVERRIDE, name, now_s=state.unix_s(now_ns), by=state.node_name)
         peer = state.peers.get(name)
         if peer is None:
             continue

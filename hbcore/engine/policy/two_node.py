@@ -239,7 +239,7 @@ def find_claim_blocker(state: EngineState, group: Group, inputs: DecisionInputs,
     """Return the message code of what prevents a takeover that the decision table allows, or "" if nothing does."""
     if group.phase not in UNSTARTED_PHASES:
         return "stopping"
-    code = state.find_local_blocker(group, now_ns)
+    code = state.find_local_blocker(group, now_ns) or _find_startup_doubt(state)
     if code:
         return code
     if _may_still_be_stopping(state, group, inputs, now_ns):
@@ -253,6 +253,25 @@ def find_claim_blocker(state: EngineState, group: Group, inputs: DecisionInputs,
     if defers_to_peer and _claimable_for_ns(state, inputs, now_ns) < state.lease.deadtime_ns:
         return "less-preferred-waits"
     return ""
+
+
+def _find_startup_doubt(state: EngineState) -> str:
+    """Return the code of the reason why a node that has not met its peer must not act alone, or ""."""
+    if may_have_been_removed(state):
+        return "node-list-differs"
+    is_longer = any(own > known for own, known in zip(state.lease.takeover_timers, state.known_timers, strict=True))
+    # The peer would not wait for the end of the longer leases (docs/decisions/0040).
+    return "timing-unconfirmed" if is_longer and not state.peer.fenced else ""
+
+
+def may_have_been_removed(state: EngineState) -> bool:
+    """True if this node has never heard its peer, but has heard a host with the same key and another node list.
+
+    A fence device cannot settle that: the former peer may be off while this node's replacement runs the groups.
+    """
+    peer = state.peer
+    is_confirmed = peer.fenced and peer.confirmed_by_operator
+    return state.config_sync.node_list_mismatch_ns > 0 and not peer.heard_ns and not is_confirmed
 
 
 def _may_still_be_stopping(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:

@@ -70,7 +70,8 @@ _OWNERSHIP, _CONNECTIVITY, _STATE, _FAILED, _READY, _VOTE, _ARMED = (
 _LOCATED, _UNHEALTHY, _FROZEN, _UNCHECKED = 0x1, 0x2, 0x4, 0x8
 _REPLICAS_PROTECTED, _REPLICAS_BLOCKED, _REPLICAS_CONNECTED = 0x10, 0x20, 0x40
 _STRAY, _UNRESOLVED = 0x80, 0x100
-_EPOCH_SHIFT = 9
+_HOLDERS_SILENT = 0x200
+_EPOCH_SHIFT = 10
 
 # The low bits of the number from `pack_config_version`.
 _HAS_PROPOSAL, _PROPOSAL_READY = 0x1, 0x2
@@ -154,6 +155,7 @@ def pack_epoch(report: GroupReport) -> int:
     flags |= _REPLICAS_BLOCKED * report.replicas_blocked
     flags |= _REPLICAS_CONNECTED * report.replicas_connected
     flags |= _STRAY * report.stray | _UNRESOLVED * report.unresolved
+    flags |= _HOLDERS_SILENT * report.holders_silent
     return clamp(report.epoch, U48 >> _EPOCH_SHIFT) << _EPOCH_SHIFT | flags
 
 
@@ -244,6 +246,7 @@ def decode_group(group: int, digest: int, bits: int, packed_epoch: int) -> Group
         replicas_connected=bool(packed_epoch & _REPLICAS_CONNECTED),
         stray=bool(packed_epoch & _STRAY),
         unresolved=bool(packed_epoch & _UNRESOLVED),
+        holders_silent=bool(packed_epoch & _HOLDERS_SILENT),
     )
 
 

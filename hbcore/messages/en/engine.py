@@ -393,6 +393,10 @@ MESSAGES: dict[str, str] = {
     "why-ping-target-unstable": "no failover yet: ping target {ping_target} must first respond for one full deadtime",
     "why-host-answers": "no failover: {peer} sends no heartbeats, but the host still responds; power it off, then run "
     "`hbctl fence confirm {peer}`",
+    "why-node-list-differs": "not started: {peer} has not been heard, and a host with the same key has another node "
+    "list. If this node is still a member and {peer} is off: `hbctl fence confirm {peer}`",
+    "why-timing-unconfirmed": "not started: {peer} has not confirmed this node's longer deadtime or grace period. "
+    "Restore the heartbeats or, if it is off: `hbctl fence confirm {peer}`",
     "why-vip-foreign": "no failover yet: an unknown host (MAC {mac}) answers for {ip}",
     "why-initdead": "waiting for {peer} to join, until the startup timeout (initdead) expires",
     "why-one-way": "no failover: {peer} sends heartbeats but does not receive them",
@@ -528,6 +532,8 @@ MESSAGES: dict[str, str] = {
     "fence-self": "{node} is the local node and cannot fence itself",
     "fence-node-alive": "{node} is not off: it is sending heartbeats ({contact})",
     "fence-probing": "{node} has just become unreachable and is still being probed. Try again in a second",
+    "fence-witness-unprobed": "a witness cannot check whether {node} still responds, and no server reports that it "
+    "does not. Run this command on a server",
     "fence-vip-responds": "{node} is not off: it still responds on virtual IP {ip}",
     "fence-host-responds": "{node} responded a moment ago and may still be running {group}: failover waits until it "
     "stops responding",

@@ -251,6 +251,7 @@ class NodeCodec:
             (
                 encode_fields(Lease, lease, now),
                 lease.spec.alone,
+                lease.spec.owned,
                 encode_age(lease.spec.opened_ns, now, MAX_AGE_TICKS + 1),
             )
             for lease in by_group.values()
@@ -262,7 +263,7 @@ class NodeCodec:
         pulse.leases = decode_fields(LeaseTable, generic, self._pulse_templates[index].leases)
         pulse.leases.by_group = {}
         settings, group = self.settings, self.settings.group
-        for lease_code, alone, opened in held:
+        for lease_code, alone, owned, opened in held:
             lease: Lease = decode_fields(Lease, lease_code, None)
             lease.spec = HeldLease(
                 group.name,
@@ -273,6 +274,7 @@ class NodeCodec:
                 settings.gated,
                 decode_time(opened),
                 grace_ns=settings.lease.grace_ns if settings.exclusive else 0,
+                owned=owned,
             )
             pulse.leases.by_group[group.name] = lease
         leases = () if undetermined else tuple(r.spec for r in pulse.leases.by_group.values())

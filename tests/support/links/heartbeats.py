@@ -58,7 +58,7 @@ def largest_heartbeat() -> Heartbeat:
     group = GroupReport(
         2**32 - 1,
         OwnershipState.RELEASED,
-        2**39 - 1,
+        2**38 - 1,
         2**32 - 1,
         True,
         GroupRunState.UNKNOWN,

@@ -85,5 +85,6 @@ def test_split_brain_lasts_until_replication_begins() -> None:
     assert find_split_brain(resolved, ["/dev/drbd0"]) is False
     assert find_split_brain(split, ["/dev/drbd1"]) is None
     assert find_split_brain(split[-3:], ["/dev/drbd0"]) is None, "the record has been overwritten"
-    forged = b"14,300,1,-;block drbd0: attached to UUIDs"  # written by a process
+    assert find_split_brain([*split, b"6,300,1,-;block drbd0: attached to UUIDs"], ["/dev/drbd0"]) is True
+    forged = b"14,300,1,-;block drbd0: conn( WFReportParams -> Connected )"  # written by a process
     assert find_split_brain([*split, forged], ["/dev/drbd0"]) is True

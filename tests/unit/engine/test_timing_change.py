@@ -69,3 +69,23 @@ def test_unfenced_takeover_waits_for_an_owner_with_a_longer_deadtime() -> None:
         stopped_s += 0 if nodes_running(sim) else 0.25
         sim.world.run(0.25)
     assert stopped_s * SECOND >= PAIR.timing.stop_allowance_ns
+
+
+@pytest.mark.parametrize("is_heard", [False, True])
+def test_node_that_starts_with_a_longer_deadtime_claims_nothing_until_its_peer_knows(is_heard: bool) -> None:
+    config = build_cluster(2)
+    sim = MajoritySim(config)
+    for number in (1, 2):
+        sim.node(number).power_off()
+    sim.node(1).config = with_deadtime(config, 1)
+    for _ in range(2):  # another start must not make it forget
+        sim.node(1).power_off()
+        sim.node(1).boot()
+        sim.world.run(15)
+        assert sim.owners() == []
+    if is_heard:
+        sim.node(2).boot()
+    else:
+        assert sim.node(1).run_command("fence", "node2") == ""
+    sim.world.run(3)
+    assert sim.owners() == ["node1"]

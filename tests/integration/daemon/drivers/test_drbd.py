@@ -60,9 +60,7 @@ class Host:
 
     def restart_driver(self) -> None:
         state, directory = self.node.engine.state, self.drbd.directory
-        self.driver = DrbdDriver(
-            state, directory / "drbd", directory, step=self.step, spawn=self.tasks.spawn, log=print
-        )
+        self.driver = DrbdDriver(state, directory, directory, step=self.step, spawn=self.tasks.spawn, log=print)
 
     def step(self, *events: Event) -> None:
         self.events += events
@@ -265,15 +263,20 @@ async def test_split_brain_outlasts_the_log_and_the_daemon(host: Host) -> None:
     host.drbd.become("connecting")
     shutil.copy(CAPTURED / "kmsg-split-brain.txt", log := host.drbd.directory / "kmsg")
     assert (await host.run("start"))[0] is OperationOutcome.NOT_READY and host.replica.reported.split_brain
-    log.write_text("")
-    host.restart_driver()
-    await host.run("status")
-    assert host.details.state.split_brain
+    marker = host.drbd.directory / "r0.split-brain"
+    await async_until(marker.exists)
+    log.write_text("6,300,1,-;block drbd0: attached to UUIDs\n")  # as after a reboot
+    for state in ("down", "connecting"):
+        host.drbd.become(state)
+        host.restart_driver()
+        await host.run("status")
+        assert host.details.state.split_brain
     for state in ("connected", "connecting"):
         host.drbd.become(state)
         host.restart_driver()
         await host.run("status")
         assert not host.details.state.split_brain
+        await async_until(lambda: not marker.exists())
 
 
 @pytest.mark.parametrize(

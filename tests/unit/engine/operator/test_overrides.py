@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import pytest
+
+from hbcore.engine.operator import pins
 from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES, OverrideSet
 from hbcore.model.heartbeat import MAX_OVERRIDES, MAX_REASON, Override
 
@@ -15,16 +18,16 @@ def test_put_assigns_the_next_version_and_truncates_long_fields() -> None:
     assert overrides.put("pin", "web", "node2", now_s=100)
     assert overrides.get("pin", "web") == Override("pin", "web", "node2", 8, 100, 0, "", "")
     assert overrides.put("pin", "web", "node1", now_s=101, by="b" * 99, reason="r" * 999, expires_s=200)
-    assert overrides.get("pin", "web") == Override("pin", "web", "node1", 9, 101, 200, "b" * 64, "r" * MAX_REASON)
+    assert overrides.get("pin", "web") == Override("pin", "web", "node1", 11, 101, 200, "b" * 64, "r" * MAX_REASON)
     assert overrides.put("pin", "web", "node1", now_s=102), "repeating an override renews it"
-    assert overrides.max_version == 10
+    assert overrides.max_version == 14
 
 
 def test_clearing_an_unset_override_changes_nothing() -> None:
     overrides = OverrideSet()
     assert not overrides.put("pin", "web", "", now_s=100) and overrides.all() == ()
     assert overrides.put("pin", "web", "node1", now_s=100) and overrides.put("pin", "web", "", now_s=101)
-    assert not overrides.put("pin", "web", "", now_s=102) and overrides.max_version == 2
+    assert not overrides.put("pin", "web", "", now_s=102) and overrides.max_version == 4
     assert overrides.value("pin", "web") == overrides.value("pin", "mail") == ""
 
 
@@ -65,6 +68,26 @@ def test_expired_override_is_cleared_with_a_newer_version() -> None:
     assert overrides.max_version == 5 and overrides.value("mode", "node1") == "standby", (
         "an override without an expiry time stays"
     )
+
+
+@pytest.mark.parametrize("is_canceled", [False, True])
+def test_expiry_and_cancellation_never_outrank_a_newer_pin(is_canceled: bool) -> None:
+    stale = OverrideSet()
+    pins.set_pin(stale, "web", "node3", now_s=100, by="root", expires_s=200)
+    pins.complete_move(stale, stale.all()[0], 100)
+    if is_canceled:
+        pins.set_pin(stale, "web", "node2", now_s=110, by="root")
+    current = OverrideSet(stale.all())
+    pins.set_pin(current, "web", "node1", now_s=120, by="root")
+    stale.merge([mode_override(50)])
+    if is_canceled:
+        pins.cancel_move(stale, "web", now_s=130, by="node2")
+        assert stale.value("pin", "web") == "node3"
+        current.merge(stale.all())
+    stale.expire(200, "node2")
+    assert stale.value("pin", "web") == ""
+    current.merge(stale.all())
+    assert current.value("pin", "web") == "node1"
 
 
 def test_large_set_is_sent_in_rotating_batches_that_cover_every_override() -> None:

@@ -1,7 +1,10 @@
-"""With two nodes, the confirmation that the peer is off survives a reload, but nothing that could invalidate it."""
+"""The confirmation that a node is off: when it is needed, when it is refused, and how long it lasts."""
 
 from __future__ import annotations
 
+from hbcore.model.events import NodeListMismatch
+from hbcore.sim.majority_scenario import build_cluster, with_fence_devices
+from tests.support.engine.majority import MajoritySim, database_config, nodes_running, run_exclusively
 from tests.support.engine.plan_states import A, sim_in_state
 from tests.support.engine.two_nodes import TwoNodeSim
 
@@ -66,3 +69,57 @@ def test_stored_confirmation_is_void_after_a_crash_of_pulse() -> None:
     sim.nodes[1].machine.kill_pulse()
     sim.run(2)
     assert not is_confirmed(sim)
+
+
+def test_witness_accepts_a_confirmation_only_after_a_server_has_probed_the_node() -> None:
+    sim = MajoritySim(database_config(3, witnesses=1))
+    sim.partition(1)
+    sim.world.run(2)
+    assert sim.node(3).run_command("fence", "node1") == "fence-witness-unprobed"
+    sim.node(1).power_off()
+    sim.world.run(2)
+    assert sim.node(3).run_command("fence", "node1") == ""
+    sim.world.run(2)
+    assert nodes_running(sim) == ["node2"]
+
+
+def test_disproved_confirmation_stays_disproved_after_a_reload() -> None:
+    sim = MajoritySim(database_config(3, witnesses=1))
+    sim.partition(1)
+    sim.world.run(2)
+    witness = sim.node(3).engine
+    assert witness is not None
+    witness.state.overrides.put("off", "node1", str(witness.state.peers["node1"].incarnation), now_s=1, by="root")
+    run_exclusively(sim, 2)
+    assert sim.node(2).hot_restart(sim.node(2).config) == ""
+    run_exclusively(sim, 3)
+
+
+def test_node_that_may_have_been_replaced_takes_no_free_address() -> None:
+    sim = MajoritySim(build_cluster(2))
+    sim.node(2).send_event(NodeListMismatch(sim.node(2).now))
+    sim.node(1).power_off()
+    sim.world.run(2)
+    assert sim.owners() == ["node2"], "a node that has heard its peer is a member"
+    sim.node(2).power_off()
+    sim.node(2).boot()
+    sim.world.run(2)
+    sim.node(2).send_event(NodeListMismatch(sim.node(2).now))
+    sim.world.run(15)
+    assert sim.owners() == []
+    assert sim.node(2).run_command("fence", "node1") == ""
+    sim.world.run(1)
+    assert sim.owners() == ["node2"]
+
+
+def test_target_waits_out_an_announced_fence_unless_the_fencer_is_confirmed_off() -> None:
+    sim = MajoritySim(with_fence_devices(database_config(2)))
+    target = sim.node(2).engine
+    assert target is not None
+    sim.node(1).power_off()
+    target.state.overrides.put("fencing", "node2", "node1", now_s=1, by="node1")
+    sim.world.run(10)
+    assert (nodes_running(sim), sim.checker.counts["fencing"]) == ([], 0)
+    assert sim.node(2).run_command("fence", "node1") == ""
+    sim.world.run(2)
+    assert nodes_running(sim) == ["node2"]

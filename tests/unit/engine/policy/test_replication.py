@@ -229,6 +229,19 @@ def test_disk_stays_unverified_if_the_connection_ends_while_hbcored_is_down(resu
     assert any(isinstance(effect, OutdateReplica) for effect in effects)
 
 
+@pytest.mark.parametrize("saw_the_loss", [True, False])
+def test_restarted_survivor_takes_over_only_if_it_saw_a_protected_peer_disconnect(saw_the_loss: bool) -> None:
+    sim = ReplicatedSim(replicated_config())
+    if not saw_the_loss:
+        sim.node(2).kill_hbcored()
+    sim.lose(1)
+    sim.run(1)
+    sim.node(2).kill_hbcored()
+    sim.node(2).start_hbcored()
+    sim.run(20)
+    assert sim.writers() == ([2] if saw_the_loss else [])
+
+
 def test_only_copy_is_not_outdated_because_a_primary_without_a_disk_runs_the_group() -> None:
     sim = ReplicatedSim(replicated_config())
     sim.drbd(1).disk = DiskState.DISKLESS

@@ -323,7 +323,7 @@ def test_ages_and_epochs_are_capped() -> None:
     decoded = receive(encode(replace(heartbeat, header=replace(SAMPLE_HEARTBEAT.header, echoes=(echo,))), SHA1))
     assert isinstance(decoded, Heartbeat)
     assert decoded.header.echoes[0].age_us == 65_504_000
-    assert decoded.report.groups[0].epoch == 2**39 - 1
+    assert decoded.report.groups[0].epoch == 2**38 - 1
 
 
 def test_free_text_is_sanitized_and_truncated_when_encoding() -> None:
@@ -423,6 +423,7 @@ group_reports = st.builds(
     replicas_connected=st.booleans(),
     stray=st.booleans(),
     unresolved=st.booleans(),
+    holders_silent=st.booleans(),
 )
 macs = st.binary(min_size=6, max_size=6).filter(lambda mac: not mac[0] & 1)
 ipv4_interfaces = st.builds(
