@@ -24,6 +24,7 @@ from hbcore.host.process.fork_client import MAX_CALL_BYTES, HelperCall
 
 # By helper, the modules that most of its calls would import later.
 PRELOADED = {
+    "hbcore.admin.worker": ("hbcore.admin.check.commands",),
     "hbcore.admin.serve": (
         "hbcore.admin.check.addresses",
         "hbcore.admin.handlers.group",

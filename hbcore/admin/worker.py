@@ -14,12 +14,8 @@ from typing import Any
 
 import msgspec
 
-from hbcore.admin import inventory
 from hbcore.admin.change import ha_cf_change, version_sync
-from hbcore.admin.change.rollout import Rollout
 from hbcore.admin.change.staging import validate_files
-from hbcore.admin.dispatch import AdminContext
-from hbcore.admin.groups.file_editor import read_group_definition
 from hbcore.api.client.public import ControlError
 from hbcore.api.methods import decode_params
 from hbcore.api.schema import (
@@ -66,6 +62,9 @@ def _handle_request(store: VersionStore, config_dir: Path, params: Any) -> Any:
     store.complete_pending()
     match params:
         case GroupConfigParams(group=name):
+            from hbcore.admin.dispatch import AdminContext
+            from hbcore.admin.groups.file_editor import read_group_definition  # slow to load
+
             return read_group_definition(AdminContext(config_dir=config_dir), name)
         case InventoryParams(local_only=local_only):
             return survey_nodes(config_dir, local_only=local_only)
@@ -92,6 +91,9 @@ def _handle_request(store: VersionStore, config_dir: Path, params: Any) -> Any:
 
 
 def survey_nodes(config_dir: Path, *, local_only: bool) -> list[NodeInventory]:
+    from hbcore.admin import inventory  # slow to load
+    from hbcore.admin.change.rollout import Rollout
+
     rollout = None if local_only else Rollout.from_config_dir(config_dir)
     node = rollout.local_node if rollout else os.environ.get("HBCORE_NODE", "")
     return [inventory.survey_node(node, config_dir), *(rollout.survey_peers() if rollout else [])]

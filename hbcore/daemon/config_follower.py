@@ -274,9 +274,11 @@ class ConfigFollower:
 
 
 def needs_operator(state: EngineState, proposed: ClusterConfig, now_ns: int) -> bool:
-    """True if a change would stop an exclusive resource that may run on this node, or alter a group in maintenance."""
+    """True if a change would stop or lock out an exclusive resource on this node, or alter a group in maintenance."""
     definitions = {group.name: group for group in proposed.groups}
+    locks_out = bool(state.config.list_reserving_nodes(proposed) - {state.node_name})
     for name, group in state.groups.items():
-        if group.exclusive and not group.lifecycle.stopped and list_stops(group.definition, definitions.get(name)):
+        is_at_risk = group.exclusive and not group.lifecycle.stopped
+        if is_at_risk and (locks_out or list_stops(group.definition, definitions.get(name))):
             return True
     return bool(find_frozen_change(state, proposed.groups, proposed.voters, now_ns))

@@ -722,6 +722,11 @@ class ClusterConfig(Struct, frozen=True):
         """The nodes that have a fence device."""
         return tuple(dict.fromkeys(device.node for device in self.fencing))
 
+    def list_reserving_nodes(self, new: ClusterConfig) -> set[str]:
+        """Return the nodes that would be the first to reserve a disk, which locks out others until they register."""
+        reserved = {disk for device in self.fencing for disk in device.reserved_disks}
+        return {device.node for device in new.fencing if not reserved.issuperset(device.reserved_disks)}
+
     def has_power_fencing(self, node: str) -> bool:
         """True if a successful fence of the node means that it was powered off or reset."""
         devices = [device for device in self.fencing if device.node == node]

@@ -407,14 +407,16 @@ def prepare(
         raise ControlError("config-has-edits", node=rollout.local_node)
     if rollout is not None and policy is not EditPolicy.REFUSE and before["ha.cf"] == after["ha.cf"]:
         rollout.detach_unreachable(compute_wire_digest(after))
-    if rollout is not None and not parse_draft(before).storage_fenced_nodes:
-        _require_no_lockout(rollout, parse_draft(after))
-    running_digest = rollout.config_digest if rollout else ""
-    validations = {rollout.local_node if rollout else "": validate_files(config_dir, after, running_digest)}
     if rollout is not None:
-        validations |= rollout.validate_on_peers(
-            {node: _select_files(config_dir, after, node) for node in rollout.peers}, node_change, ha_cf
-        )
+        _require_no_lockout(rollout, parse_draft(before), parse_draft(after))
+    if rollout is None:
+        validations = {"": validate_files(config_dir, after)}
+    else:
+        files = {node: _select_files(config_dir, after, node) for node in rollout.peers}
+        with ThreadPoolExecutor(1) as pool:
+            remote = pool.submit(rollout.validate_on_peers, files, node_change, ha_cf)
+            validations = {rollout.local_node: validate_files(config_dir, after, rollout.config_digest)}
+        validations |= remote.result()
     draft = Changeset(
         store,
         before,
@@ -490,15 +492,16 @@ def _add_other_versions(draft: Changeset, head: StoredVersion, policy: EditPolic
     return msgspec.structs.replace(draft, lost_number=newest)
 
 
-def _require_no_lockout(rollout: Rollout, new_config: ClusterConfig) -> None:
-    """Refuse the first SCSI reservation if it could come from another node than the owner of an exclusive group.
+def _require_no_lockout(rollout: Rollout, old_config: ClusterConfig, new_config: ClusterConfig) -> None:
+    """Refuse a disk's first SCSI reservation if it could come from another node than the owner of an exclusive group.
 
     From then on, the owner's writes would fail until it has registered a key of its own.
     """
     exclusive_after = _find_exclusive_groups(new_config)
+    reserving = old_config.list_reserving_nodes(new_config)
     for group in rollout.groups.values():
         is_exclusive = group.exclusive or group.name in exclusive_after
-        if is_exclusive and group.node and (others := new_config.storage_fenced_nodes - {group.node}):
+        if is_exclusive and group.node and (others := reserving - {group.node}):
             raise ControlError("fence-storage-in-use", node=min(others), owner=group.node, group=group.display_name)
 
 

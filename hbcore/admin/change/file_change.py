@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
 
@@ -60,10 +61,14 @@ def plan_file_change(
         )
 
     def complete(plan: ChangePlan) -> ChangePlan:
-        return add_adoption(plan, context, draft).add_findings([*_check_new_addresses(draft), *_list_warnings(draft)])
+        return add_adoption(plan, context, draft).add_findings([*used_addresses, *_list_warnings(draft)])
 
-    draft = prepare(after, ha_cf).add_forecast()
-    preview = build_preview(draft, context)
+    draft = prepare(after, ha_cf)
+    with ThreadPoolExecutor(1) as pool:  # the probe only waits for replies
+        probe = pool.submit(_check_new_addresses, draft, context)
+        draft = draft.add_forecast()
+        preview = build_preview(draft, context)
+    used_addresses = probe.result()
     timing = draft.transition.find_intermediate_timing() if draft.transition else None
     if timing is None:
         return complete(ChangePlan(preview, lambda on_progress: _apply(draft, context, on_progress)))
@@ -81,8 +86,8 @@ def plan_file_change(
     return complete(plan)
 
 
-def _check_new_addresses(draft: Changeset) -> list[ConfigFinding]:
-    if draft.has_errors or not (addresses := draft.new_addresses):
+def _check_new_addresses(draft: Changeset, context: AdminContext) -> list[ConfigFinding]:
+    if context.is_confirmed or draft.has_errors or not (addresses := draft.new_addresses):
         return []
     from hbcore.admin.check.addresses import find_used_addresses  # slow to load
 

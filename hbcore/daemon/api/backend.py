@@ -268,6 +268,7 @@ class DaemonBackend:
 
     async def handle_config_request(self, method: str, params: schema.ApiStruct) -> Any:
         if isinstance(params, schema.ForecastParams):
+            self._config_worker.expect_change()
             return self._forecast_config(params)
         if isinstance(params, schema.RecoveryEventParams):
             self._log_recovery(params)

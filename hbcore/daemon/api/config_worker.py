@@ -109,6 +109,10 @@ class ConfigWorkerClient:
         """Record that another configuration is in use."""
         self._environment["HBCORE_RUNNING"] = active_digest
 
+    def expect_change(self) -> None:
+        """Get ready to load a change that is being previewed."""
+        self._helpers.prepare("hbcore.admin.worker")
+
     async def call(self, method: str, params: ApiStruct) -> msgspec.Raw | ApiStruct:
         """Execute one of `hbcore.api.methods.CONFIG_METHODS` and return its result.
 

@@ -86,7 +86,7 @@ def assert_undisturbed(c: Cluster) -> Iterator[None]:
 
 
 def wait_for_answer(c: Cluster, ip: str) -> None:
-    until(lambda: c.run("node2", "ping", "-c1", "-W1", ip).code == 0)
+    until(lambda: c.run("node2", "timeout", "2", "bash", "-c", f": </dev/tcp/{ip}/80").code == 0)
 
 
 def get_passing_since(c: Cluster, name: str) -> Any:

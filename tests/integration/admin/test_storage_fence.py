@@ -11,6 +11,10 @@ from hbcore.admin.change import changeset
 from hbcore.admin.dispatch import AdminContext, run_query
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.fence import ListFenceDevices
+from hbcore.config.load import parse_draft
+from hbcore.daemon.monitors import host_facts
+from hbcore.engine.groups.blockers import DISK_LOCKED
+from hbcore.host.net.interface_table import InterfaceTable
 from tests.support.api.hbctl import ServerThread, runtime, served
 from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.tui.memory_cluster import healthy_status
@@ -20,15 +24,22 @@ __all__ = ["runtime", "served"]  # fixtures
 FILES = {**BASE, "ha.cf": "bcast eth0\nnode node1 node2\n", "haresources": "node1 192.168.100.100\n"}
 
 
+@pytest.mark.parametrize("has_other_disk", [True, False])
 @pytest.mark.parametrize("was_exclusive", [True, False])
 @pytest.mark.parametrize("nodes", [["node1"], ["node1", "node2"]])
 def test_first_reservation_is_refused_while_another_node_runs_an_exclusive_group(
-    served: ServerThread, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, nodes: list[str], was_exclusive: bool
+    served: ServerThread,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    nodes: list[str],
+    was_exclusive: bool,
+    has_other_disk: bool,
 ) -> None:
     status = healthy_status()
     group = replace(status.groups[0], name="192.168.100.100", exclusive=was_exclusive, node="node2")
     served.cluster.current_status = replace(status, groups=[group])
-    context = AdminContext(config_dir=write_config(tmp_path, FILES))
+    fencing = "fencing: {node1: {agent: fence_scsi, devices: /dev/sdb}}" if has_other_disk else ""
+    context = AdminContext(config_dir=write_config(tmp_path, {**FILES, "hbcore.yaml": f"schema: 1\n{fencing}\n"}))
     monkeypatch.setenv("HBCORE_CONFIG", str(context.config_dir))
     monkeypatch.setenv("HBCORE_RUNTIME", str(served.runtime))
     devices = "".join(f"  {node}: {{agent: fence_scsi, devices: /dev/sda}}\n" for node in nodes)
@@ -44,3 +55,13 @@ def test_node_without_storage_fence_device_is_reported(tmp_path: Path) -> None:
     files = {**FILES, "hbcore.yaml": "schema: 1\nfencing: {node1: {agent: fence_scsi, devices: /dev/sda}}\n"}
     findings = run_query(ListFenceDevices(), AdminContext(config_dir=write_config(tmp_path, files))).findings
     assert "fence-storage-no-key" in {finding.code for finding in findings}
+
+
+def test_node_without_a_key_blocks_only_the_groups_with_storage(tmp_path: Path) -> None:
+    (tmp_path / "resource.d").mkdir()
+    for name in ("Filesystem", "mailer"):
+        (tmp_path / "resource.d" / name).symlink_to("/bin/true")
+    haresources = b"node1 Filesystem::/dev/sda::/srv::ext4\nnode1 mailer\n"
+    config = parse_draft({"ha.cf": FILES["ha.cf"].encode(), "haresources": haresources})
+    facts = host_facts.gather(config, config.groups, InterfaceTable([], [], frozenset(), 0), tmp_path, lacks_key=True)
+    assert [group.problem for group in facts.event.groups] == [DISK_LOCKED, ""]
