@@ -19,7 +19,7 @@ from __future__ import annotations
 from typing import assert_never
 
 from hbcore.engine import reconcile
-from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import (
     ACTIVE_PHASES,
@@ -42,6 +42,7 @@ from hbcore.model.replication import DiskState
 
 STOPPABLE_PHASES = (*ACTIVE_PHASES, GroupPhase.SUSPENDED)
 RESUMABLE_PHASES = (GroupPhase.RUNNING, GroupPhase.FOUND)
+ADOPTION_IGNORES = frozenset({Blocker.STANDBY_HERE, Blocker.CONFIG_DIFFERS, Blocker.FENCING, *CONSTRAINT_BLOCKERS})
 PASS_ON_INTERVAL_DEADTIMES = 2  # limits the rate at which nodes that disagree pass a stopped group back and forth
 
 
@@ -159,13 +160,20 @@ def _start(state: EngineState, group: Group, now_ns: int) -> None:
         return
     # Adopting a group that runs completely starts nothing, so it need not wait for the other nodes.
     allowed = group.ownership.verified if group.lifecycle.fully_running else can_start_resources(state, group, now_ns)
-    if not allowed or not state.is_eligible(group, now_ns):
+    if not allowed or not (state.is_eligible(group, now_ns) or _can_resume_monitoring(state, group, now_ns)):
         return
     if group.phase is GroupPhase.FOUND:
         # The daemon that added the addresses may have died before announcing them.
         state.pending_announcements.add(group.name)
     group.failback.record_start(state.unix_s(now_ns), unplanned=_is_displaced_by_fault(state, group))
     group.lifecycle.begin_start(now_ns)
+
+
+def _can_resume_monitoring(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a group that an earlier daemon has started may be adopted, although it could not start here now."""
+    if not group.lifecycle.fully_running or group.lifecycle.is_stray:
+        return False
+    return not state.find_local_blocker(group, now_ns, ignore=ADOPTION_IGNORES)
 
 
 def _is_displaced_by_fault(state: EngineState, group: Group) -> bool:

@@ -64,6 +64,17 @@ def test_stopped_group_keeps_its_owner(replace_daemon: Replacement) -> None:
     assert state_of(sim.node(1)).groups[GROUP].is_owner
 
 
+def test_owner_that_could_not_start_the_group_still_adopts_it() -> None:
+    sim = MajoritySim(PAIR)
+    sim.node(2).power_off()
+    sim.world.run(1)
+    state_of(sim.node(1)).overrides.put("mode", "node1", "standby", now_s=1)
+    sim.world.run(1)
+    reload(sim.node(1))
+    sim.world.run(3)
+    assert state_of(sim.node(1)).groups[GROUP].phase is GroupPhase.RUNNING
+
+
 def test_reload_does_not_confirm_a_group_that_was_only_found_running() -> None:
     sim = MajoritySim(PAIR)
     sim.partition(1)
