@@ -27,6 +27,7 @@ PRELOADED = {
     "hbcore.admin.worker": ("hbcore.admin.check.commands",),
     "hbcore.admin.serve": (
         "hbcore.admin.check.addresses",
+        "hbcore.admin.check.commands",
         "hbcore.admin.handlers.group",
         "hbcore.admin.handlers.resource",
     ),

@@ -7,7 +7,9 @@ a traceback.
 
 from __future__ import annotations
 
+import atexit
 import errno
+import gc
 import io
 import os
 import sys
@@ -32,6 +34,7 @@ from hbcore.messages import format_message, i18n
 
 _EXIT_INTERRUPTED = 130  # 128 + SIGINT, as in shells
 _EXIT_NAGIOS_UNKNOWN = 3
+_GC_THRESHOLD = 100_000  # new objects between collections
 
 EXIT_CODES = {
     "bad-target": EXIT_USAGE,
@@ -82,6 +85,9 @@ def main(argv: Sequence[str] | None = None, tool: str = "hbctl") -> int:
         tool: The name under which the command was invoked, for messages and for the actor recorded in events.
     """
     reopen_closed_streams()
+    if argv is None:  # in a process of its own, collections would mostly scan the imported modules
+        gc.set_threshold(_GC_THRESHOLD)
+        atexit.register(gc.freeze)
     arguments = tree.expand_alias(sys.argv[1:] if argv is None else argv)
     i18n.set_language({} if "--json" in arguments else os.environ)  # programs that read JSON expect English
     if isinstance(sys.stdout, io.TextIOWrapper):

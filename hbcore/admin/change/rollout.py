@@ -169,8 +169,13 @@ class Rollout:
         params = ForecastParams(groups=msgspec.msgpack.encode(proposed))
         effects = local_daemon.query(lambda client: client.forecast_config(params))
         holders = {group.node for group in self.groups.values()}
-        for node in [node for node in self.peers if node in holders]:
-            effects += self._call_peer(node, lambda client: client.forecast_config(params))
+        with ThreadPoolExecutor(len(self.nodes)) as pool:
+            calls = [
+                pool.submit(self._call_peer, node, lambda client: client.forecast_config(params))
+                for node in list(self.peers)
+                if node in holders
+            ]
+        effects += [effect for call in calls for effect in call.result()]
         remaining = msgspec.structs.replace(params, moves={effect.subject: effect.to or "" for effect in effects})
         effects += local_daemon.query(lambda client: client.forecast_config(remaining))
         return sorted(effects, key=lambda effect: EFFECT_ORDER.index(effect.kind))

@@ -15,7 +15,6 @@ from collections.abc import Callable
 from ipaddress import IPv4Address, IPv4Network, IPv6Address
 from typing import Any
 
-import regex
 from msgspec import Struct, field
 from msgspec.structs import fields, replace
 
@@ -102,6 +101,8 @@ def _parse_checktype(word: str) -> object:
 
 def _parse_pattern(word: str) -> str | ParseFailure:
     """Validate a regular expression. ldirectord uses Perl syntax."""
+    import regex  # slow to load, and every edit imports this module
+
     try:
         regex.compile(word.encode("utf-8", "surrogateescape"))
     except (regex.error, OverflowError, RecursionError) as error:

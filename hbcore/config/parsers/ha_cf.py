@@ -76,7 +76,7 @@ class HaCf(Struct, frozen=True):
         return [LocatedWord(word, ping.line) for ping in self.pings for word in members.get(ping.word, (ping.word,))]
 
 
-@functools.lru_cache(maxsize=2)  # a change parses its old and new text many times
+@functools.lru_cache(maxsize=4)  # a change parses its old and new text many times
 def parse(text: str, file: str = "ha.cf") -> tuple[HaCf, tuple[Problem, ...]]:
     """Parse ha.cf, and return its valid settings and its problems, sorted by line."""
     report = ProblemReport(file)

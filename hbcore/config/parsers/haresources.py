@@ -65,7 +65,7 @@ class ResourceToken(Struct, frozen=True):
     line: int
 
 
-@functools.lru_cache(maxsize=2)  # a change parses its old and new text many times
+@functools.lru_cache(maxsize=4)  # a change parses its old and new text many times
 def parse(text: str, file: str = "haresources") -> tuple[tuple[GroupLine, ...], tuple[Problem, ...]]:
     """Parse haresources, and return the valid groups in file order and the problems, sorted by line."""
     report = ProblemReport(file)

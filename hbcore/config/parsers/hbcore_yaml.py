@@ -181,7 +181,7 @@ class HbcoreYaml(Struct, frozen=True):
     accepted_risks: tuple[AcceptedRisk, ...] = ()
 
 
-@functools.lru_cache(maxsize=2)  # a change parses its old and new text many times
+@functools.lru_cache(maxsize=4)  # a change parses its old and new text many times
 def parse(text: str, file: str = "hbcore.yaml") -> tuple[HbcoreYaml, tuple[Problem, ...]]:
     """Parse hbcore.yaml, and return its valid settings and its problems, sorted by line."""
     report = ProblemReport(file)

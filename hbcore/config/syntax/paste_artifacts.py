@@ -26,6 +26,7 @@ ASCII_EQUIVALENTS = str.maketrans(
 )  # fmt: skip
 # Cyrillic letters that look like Latin ones. Next to an ASCII letter or digit, they are treated as typos.
 HOMOGLYPHS = str.maketrans("асеорхуіјѕАВСЕНКМОРТХ", "aceopxyijsABCEHKMOPTX")
+_PLAIN_LINE = re.compile(r"(?!rem )[a-z](?:[\w.:=, \t-]|/(?!/))*", re.ASCII)  # cannot contain an artifact
 _HTML_ENTITY = re.compile(r"&(?:amp|lt|gt|nbsp|quot|apos|#[0-9]{1,5});")
 _MARKDOWN_ESCAPED = "_*-.[](){}<>~`!|+#"  # characters that Markdown escapes with a backslash
 _MAX_PASSES = 8  # escapes can be nested
@@ -60,6 +61,8 @@ def find_artifact(raw: str, *, inline_comments: bool = True, quoted: bool = Fals
             after the first non-blank character only has to be printable ASCII.
         quoted: Ignore text between double quotes.
     """
+    if _PLAIN_LINE.fullmatch(raw):
+        return None
     first: tuple[str, int, dict[str, str]] | None = None
     line = raw
     for _ in range(_MAX_PASSES):

@@ -17,7 +17,7 @@ from typing import TypeVar
 
 import msgspec
 
-from hbcore import low_priority_argv
+from hbcore import python_argv
 from hbcore.api.client.public import (
     ApiClient,
     ClientSession,
@@ -258,7 +258,7 @@ class PeerClients:
             reader, writer = await asyncio.open_unix_connection(sock=parent_sock)
             try:
                 process = await asyncio.create_subprocess_exec(
-                    *low_priority_argv("hbcore.tunnel"), stdin=child_sock.fileno(), start_new_session=True
+                    *python_argv("hbcore.tunnel"), stdin=child_sock.fileno(), start_new_session=True
                 )
             except OSError:
                 writer.transport.abort()

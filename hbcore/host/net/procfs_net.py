@@ -146,7 +146,8 @@ def has_proxy_arp_pvlan(device: str, proc: Path = PROC) -> bool:
 def _read_effective_sysctl(setting: str, device: str, proc: Path) -> int:
     """Return the greater of the values for `all` and for the interface, which is the one that the kernel uses."""
     conf = proc / "sys" / "net" / "ipv4" / "conf"
-    values = [read_text(conf / name / setting).strip() for name in ("all", device)]
+    # For a sysctl, the kernel allocates and clears as much memory as the reader asks for.
+    values = [read_text(conf / name / setting, max_bytes=32).strip() for name in ("all", device)]
     return max((int(text) for text in values if text.isdigit()), default=0)
 
 

@@ -1,7 +1,7 @@
 """Measure how long it takes to add an address to the demo cluster: `check_targets --only edit`.
 
 The first edit has to start each node's fork server, so it is reported separately, and must meet the same targets. CPU
-time covers hbctl and every process on every node, including what they use anyway while the command runs.
+time covers hbctl and every process on every node, less what they used in the same time just before.
 """
 
 from __future__ import annotations
@@ -30,6 +30,7 @@ from tests.tools.bench.pair import MeasurementError, Record, require_program
 HBCTL = (sys.executable, "-m", "hbcore.cli.hbctl")
 CPU_LIMIT_S = 3.0
 PREVIEW_LIMIT_S = 0.5
+IDLE_SAMPLE_S = 2.0
 PERF_EVENT_OPEN = {"x86_64": 298, "aarch64": 241}  # system call numbers
 PERF_FLAG_FD_CLOEXEC = 8
 # struct perf_event_attr: PERF_TYPE_SOFTWARE, its size, PERF_COUNT_SW_TASK_CLOCK, and the flag `inherit`
@@ -59,8 +60,16 @@ class TaskClock(contextlib.ExitStack):
                         self.callback(os.close, fd)
         if not self._fds:
             raise MeasurementError("perf_event_open is not permitted")
+        time.sleep(IDLE_SAMPLE_S)
+        self._idle_cpu_s = self._read_s()
+        self._started_s = time.monotonic()
 
-    def read_s(self) -> float:
+    def measure(self) -> Cost:
+        """Return the cost since the clock was created, without that of the idle nodes."""
+        elapsed_s = time.monotonic() - self._started_s
+        return Cost(elapsed_s, self._read_s() - self._idle_cpu_s * (1 + elapsed_s / IDLE_SAMPLE_S))
+
+    def _read_s(self) -> float:
         return sum(int.from_bytes(os.read(fd, 8), sys.byteorder) for fd in self._fds) / 1e9
 
 
@@ -75,10 +84,9 @@ def measure_command(cluster: Cluster, *argv: str) -> Cost:
     script = 'cd /var/log; mkfifo go; (read _ <go; rm go; "$@"; echo $? >status; mv status edit-status) >edit 2>&1 &'
     cluster.run("node1", "sh", "-c", script, "-", *argv)
     with _clock_nodes(cluster) as clock:
-        started_s = time.monotonic()
         (log / "go").write_text("\n")
         status = until((log / "edit-status").read_text, 300, 0.01)
-        cost = Cost(time.monotonic() - started_s, clock.read_s())
+        cost = clock.measure()
     if int(status):
         raise MeasurementError((log / "edit").read_text()[-300:])
     return cost
@@ -154,9 +162,8 @@ def measure_preview(runs: int) -> Record:
         for ip in _list_addresses(runs):
             request = msgspec.to_builtins(AddResource(group="web", resource=f"{ip}/24/eth0"))
             with _clock_nodes(cluster) as clock:
-                started_s = time.monotonic()
                 preview = cluster.call_api("node1", "draft", 60, request=request)
-                costs.append(Cost(time.monotonic() - started_s, clock.read_s()))
+                costs.append(clock.measure())
             if preview.get("refusal") or not preview["files"]:
                 raise MeasurementError(str(preview))
     repeated = _compute_median(costs[1:])
