@@ -87,7 +87,7 @@ def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
     if state.membership.leaving:
         _shut_down(state, group, now_ns)
         return
-    if group.is_removed and group.phase in STOPPABLE_PHASES and not reconcile.is_frozen(state, group, now_ns):
+    if group.is_removed and group.phase in STOPPABLE_PHASES and reconcile.may_interrupt(state, group, now_ns):
         group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, "group-removed")
     match verdict := policy.decide(state, group, now_ns):
         case Keep():
@@ -212,7 +212,7 @@ def _follow_placement(state: EngineState, group: Group, now_ns: int) -> None:
     """Start, recover, move or stop a group that this node owns."""
     if group.phase in UNSTARTED_PHASES and _must_wait_for_maintenance(state, group, now_ns):
         return
-    if group.is_removed and group.phase in ACTIVE_PHASES:  # its maintenance has begun
+    if group.is_removed and group.phase in ACTIVE_PHASES:  # its stop has to wait
         return
     if group.lifecycle.has_deferred and group.phase in RESUMABLE_PHASES and can_start_resources(state, group, now_ns):
         reconcile.resume(state, group, now_ns)

@@ -11,7 +11,7 @@ The probes wait until no other local group has the resources, and the starts unt
 from __future__ import annotations
 
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, GroupPhase
 from hbcore.engine.policy import clearance, replication
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.interface import OwnershipPolicy
@@ -30,7 +30,7 @@ def create_group(state: EngineState, definition: GroupDef) -> Group:
     """Return a group that has not been probed yet, and to which no earlier cleanup applies."""
     group = Group.from_definition(definition, state.lease.deadtime_ns)
     if cleanup := state.overrides.get("clear", group.name):
-        group.cleared_version = cleanup.version
+        group.cleanup_version = cleanup.version
     return group
 
 
@@ -75,11 +75,10 @@ def _link_groups(state: EngineState, now_ns: int) -> None:
             name for name in services if name != group.name and services[name] & services[group.name]
         )
         own_keys = list_resource_keys(group.configured.resources)
-        waits_for_all = group.configured.exclusive and not group.is_cleared
         group.donors = tuple(
             name
             for name, keys in leaving.items()
-            if name != group.name and (keys & own_keys or (waits_for_all and state.groups[name].exclusive))
+            if name != group.name and (keys & own_keys or (group.awaits_all_servers and state.groups[name].exclusive))
         )
         if group.donors:
             group.lifecycle.postpone_probes(now_ns)
@@ -130,13 +129,13 @@ def advance(state: EngineState, group: Group, policy: OwnershipPolicy, now_ns: i
         return
     if group.definition_seq <= state.durable_seq:
         group.definition_seq = 0
+    clearance.update(state, group, now_ns)
     # A change that has begun is completed, so that the old resources do not start again.
     if not group.is_current and (lifecycle.has_obsolete or not is_frozen(state, group, now_ns)):
         _replace_resources(state, group, policy, now_ns)
     donors = (state.groups[name] for name in group.donors if name in state.groups)
     group.donors = tuple(donor.name for donor in donors if _holds_old_resources(state, donor))
-    clearance.update(state, group, now_ns)
-    if group.phase is GroupPhase.FOUND and lifecycle.is_managed and not group.is_cleared:
+    if group.phase is GroupPhase.FOUND and lifecycle.is_managed and not (group.is_cleared or lifecycle.has_obsolete):
         lifecycle.defer_stopped_resources()  # as the previous daemon did
     if lifecycle.has_deferred and not group.donors and group.phase in UNMANAGED_PHASES:
         lifecycle.probe_deferred(now_ns)
@@ -149,13 +148,21 @@ def is_frozen(state: EngineState, group: Group, now_ns: int) -> bool:
     return group.frozen or state.is_held_for_maintenance(group, now_ns)
 
 
+def may_interrupt(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the stops that a change requires may begin. A group that may be serving first waits for the others."""
+    if is_frozen(state, group, now_ns):
+        return False
+    if group.phase is GroupPhase.FOUND and not group.lifecycle.fully_running:
+        return True
+    is_active = group.lifecycle.is_managed and group.phase in (*ACTIVE_PHASES, GroupPhase.PROBING)
+    return not is_active or clearance.may_stop_obsolete(state, group, now_ns)
+
+
 def resume(state: EngineState, group: Group, now_ns: int) -> None:
     """Let the deferred resources start if they are probed and cleared. The caller has verified the ownership."""
     if not group.is_applied or not group.is_cleared or group.lifecycle.has_unprobed or is_frozen(state, group, now_ns):
         return
-    if state.uses_majority and group.exclusive and state.active_nodes(group, now_ns):
-        return
-    if not replication.find_local_blocker(state, group, now_ns):
+    if not clearance.list_obstacles(state, group, now_ns) and not replication.find_local_blocker(state, group, now_ns):
         group.lifecycle.start_deferred(now_ns)
 
 
@@ -176,7 +183,10 @@ def _replace_resources(state: EngineState, group: Group, policy: OwnershipPolicy
     if group.phase is GroupPhase.CLAIMING and not lifecycle.has_instance:
         policy.withdraw_claim(state, group, now_ns)
     running = [entry.resource for entry in lifecycle.resources if entry.may_run]
-    lifecycle.mark_obsolete(list_stops(group.definition, group.configured, running), now_ns)
+    stops = list_stops(group.definition, group.configured, running)
+    if stops and not lifecycle.has_obsolete and not may_interrupt(state, group, now_ns):
+        return
+    lifecycle.mark_obsolete(stops, now_ns)
     if any(entry.is_obsolete and entry.may_run for entry in lifecycle.resources):
         return
     becomes_exclusive = group.configured.exclusive and not group.exclusive

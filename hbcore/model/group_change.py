@@ -83,13 +83,13 @@ def list_resource_ids(group: GroupDef) -> tuple[int, ...]:
 
 
 def list_resource_keys(resources: Iterable[Resource]) -> set[int]:
-    """Return numbers for the addresses, devices and services that the resources use, to compare them across groups."""
+    """Return numbers for the addresses and services that the resources use, to compare them across groups."""
     keys = set()
     for resource in resources:
         if resource.address is not None:
             keys.add(_hash(resource.address.ip))
         elif resource.is_service:
-            keys |= {_hash(resource.key), _hash(resource.service_id)}
+            keys.add(_hash(resource.service_id))
     return keys
 
 

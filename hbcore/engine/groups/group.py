@@ -69,7 +69,7 @@ class Group:
         default_factory=lambda: GroupEnvironment("", problem=Blocker.HOST_NOT_INSPECTED)
     )
     restart: AcceptedRestart | None = None
-    cleared_version: int = 0  # version of the last `hbctl group cleanup` that was applied
+    cleanup_version: int = 0  # version of the last `hbctl group cleanup` that was applied
     decision: str = ""  # the last matching row of the two-node decision table, or the state of the vote
     # The peer has been lost for so long, with connectivity OK, that it cannot be taking over (row O7).
     settled: bool = False
@@ -111,7 +111,7 @@ class Group:
             AddressProbe((), deadtime_ns),
         )
         group.configure(definition, 0)
-        group.clear_resources()
+        group.grant_clearance()
         return group
 
     # -- Definitions ---------------------------------------------------------------------------------------------------
@@ -121,11 +121,13 @@ class Group:
         self.configured = strip_check_locations(definition)
         self.digest = definition.digest()
         self.configured_ns = now_ns
+        if self.is_removed and self.phase is GroupPhase.IDLE:  # it has not been watched since its removal
+            for entry in self.lifecycle.resources:
+                entry.postpone_probe(now_ns)
         self.is_removed = False
         self.resource_ids = list_resource_ids(definition)
         cleared_ids = set(self.cleared_ids)
         self.cleared_ids = tuple(number for number in self.resource_ids if number in cleared_ids)
-        self.is_located = self.is_located and self.is_cleared
         self.hooks.use_definitions(definition.hooks)
         if has_same_resources(self.definition, definition):
             self._use_definition(self.configured, now_ns)
@@ -168,12 +170,17 @@ class Group:
         if ips != self.address_probe.ips:
             self.address_probe = AddressProbe(ips, self.deadtime_ns)
 
-    def clear_resources(self) -> None:
+    def grant_clearance(self) -> None:
         self.cleared_ids = self.resource_ids
 
     @property
     def is_cleared(self) -> bool:
         return self.cleared_ids == self.resource_ids
+
+    @property
+    def awaits_all_servers(self) -> bool:
+        """True while new resources that need exclusion are not cleared."""
+        return self.needs_all_servers and not self.is_cleared
 
     @property
     def uncleared_resources(self) -> list[Resource]:

@@ -7,7 +7,7 @@ decided in `hbcore.engine.controller`. A stop that keeps failing blocks the grou
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from itertools import dropwhile, takewhile
@@ -27,6 +27,7 @@ from hbcore.model.commands import MessageArgs
 from hbcore.model.config import NEVER, SECOND, Resource
 from hbcore.model.effects import RecordStage, ResourceRecord, RunOperation
 from hbcore.model.events import CheckChanged, OperationFinished, OperationOutcome
+from hbcore.model.group_change import subtract
 from hbcore.model.heartbeat import GroupRunState
 
 STOP_RETRY_NS = SECOND
@@ -131,19 +132,20 @@ class GroupLifecycle:
     stray_since_ns: int = 0  # when they were found
     seeks_stray_copies: bool = False  # whatever the current probe finds is stopped, not adopted
 
-    def use_resources(self, resources: Iterable[Resource], now_ns: int) -> None:
+    def use_resources(self, resources: Sequence[Resource], now_ns: int) -> None:
         """Replace the resource list, none of whose dropped members may be running. The others keep their state.
 
-        The new resources are deferred, and so are the stopped ones after them.
+        The new resources are deferred, and so are the stopped ones after a new service or a replaced address.
         """
         previous, self.resources = self.resources, []
         follows_new = False
+        drops_address = any(old.address for old in subtract([entry.resource for entry in previous], resources))
         for resource in resources:
             entry = next((entry for entry in previous if entry.resource.identity == resource.identity), None)
             if entry is None:
                 entry = ResourceState(resource)
                 entry.postpone_probe(now_ns)
-                follows_new = True
+                follows_new |= resource.is_service or drops_address
             else:
                 previous.remove(entry)
                 has_new_action = entry.resource.policy.on_fail is not resource.policy.on_fail
@@ -188,6 +190,11 @@ class GroupLifecycle:
     @property
     def has_unprobed(self) -> bool:
         return any(entry.is_unprobed for entry in self.resources)
+
+    @property
+    def is_restarting(self) -> bool:
+        """True if the group is to stay active here, even while a recovery or an edit has stopped all its resources."""
+        return self.phase in ACTIVE_PHASES and (self.has_started or self.has_obsolete or self.has_deferred)
 
     @property
     def _startable(self) -> list[ResourceState]:

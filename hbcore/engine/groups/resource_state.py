@@ -2,7 +2,7 @@
 
 The agent is believed. A resource has a record from before its start, or from when it is first seen running, until a
 stop succeeds. The record replaces a status that is unusable, but never overrules one that says "running". An unknown
-state is never treated as stopped.
+state is never reported as stopped.
 """
 
 from __future__ import annotations

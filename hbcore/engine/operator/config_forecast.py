@@ -29,9 +29,9 @@ from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandVerb, PlanStep
-from hbcore.model.config import NEVER, GroupDef
+from hbcore.model.config import NEVER, GroupDef, Resource
 from hbcore.model.events import GroupEnvironment
-from hbcore.model.group_change import list_resource_keys, list_stops, subtract
+from hbcore.model.group_change import list_stops, subtract
 from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
 
 LONG_AGO_NS = -NEVER // 2  # makes every wait for a stable peer count as over
@@ -133,44 +133,59 @@ def _forecast_resources(
     state: EngineState, new: GroupDef, proposed: ProposedGroups, current: Mapping[str, str], node: str, now_ns: int
 ) -> Iterator[PlanStep]:
     """Yield the steps for the resources of a new or running group, which will run on `node` ("" for nowhere)."""
-    old = state.groups[new.name].configured if new.name in current else None
+    old = state.groups[new.name].definition if new.name in current else None
     stops = list_stops(old, new) if old else []
     added = subtract(new.resources, old.resources if old else ())
     sources = _find_sources(state, proposed, current)
-    moved = [resource for resource in added if list_resource_keys([resource]) & sources.keys()]
-    is_interrupted = bool(moved or (stops and added) or current.get(proposed.renamed.get(new.name, "")))
-    exclusive_keys = {*state.exclusive_keys, *state.former_exclusive_keys}
-    if added and (new.exclusive or list_resource_keys(added) & exclusive_keys):
-        nodes = ", ".join(_list_unaccounted_servers(state, now_ns))
-        if nodes and is_interrupted:
+    moved = [resource for resource in added if _get_kind(resource) in sources]
+    is_running = bool(old or moved or current.get(proposed.renamed.get(new.name, "")))
+    nodes = ", ".join(_list_unaccounted_servers(state, now_ns))
+    if nodes and _needs_all_servers(state, new, proposed):
+        if is_running:
             raise CommandRefusedError("change-needs-nodes", group=new.name, nodes=nodes)
-        if nodes:
-            yield PlanStep("blocked", new.name, code="change-awaits-nodes", args=(("nodes", nodes),))
-    if is_interrupted and not node:
+        yield PlanStep("blocked", new.name, code="change-awaits-nodes", args=(("nodes", nodes),))
+    if is_running and added and not node:
         raise CommandRefusedError("change-cannot-start", group=new.name)
     owner = current.get(new.name, "")
     for resource in reversed(subtract(stops, new.resources)):
-        if list_resource_keys([resource]).isdisjoint(list_resource_keys(added)):
+        if resource.name not in {successor.name for successor in moved}:
             yield PlanStep("stop", resource.name, owner, group=new.name)
     for resource in new.resources:
         if resource in moved:
-            source = sources[min(list_resource_keys([resource]) & sources.keys())]
+            is_from_here = _get_kind(resource) in map(_get_kind, stops)
+            source = owner if is_from_here else sources[_get_kind(resource)]
             yield PlanStep("move", resource.name, source, node, group=new.name)
         elif resource.identity in {stopped.identity for stopped in stops}:
             yield PlanStep("move", resource.name, owner, owner, group=new.name)
-        elif old and node and resource in added:
+        elif old and resource in added:
             yield PlanStep("start", resource.name, node, group=new.name)
 
 
-def _find_sources(state: EngineState, proposed: ProposedGroups, current: Mapping[str, str]) -> dict[int, str]:
-    """Return, by resource key, the node of each running resource that the change alters or takes from its group."""
+def _get_kind(resource: Resource) -> str:
+    """Return what a resource has in common with its predecessor after a change of its parameters."""
+    return resource.address.ip if resource.address else resource.base_kind
+
+
+def _find_sources(state: EngineState, proposed: ProposedGroups, current: Mapping[str, str]) -> dict[str, str]:
+    """Return, by `_get_kind`, the node of each running resource that the change alters or takes from its group."""
     wanted = {group.name: group.resources for group in proposed.groups}
     return {
-        key: current[group.name]
+        _get_kind(resource): current[group.name]
         for group in state.config.groups
         if current[group.name]
-        for key in list_resource_keys(subtract(group.resources, wanted.get(group.name, ())))
+        for resource in subtract(state.groups[group.name].definition.resources, wanted.get(group.name, ()))
+        if not resource.is_notifier
     }
+
+
+def _needs_all_servers(state: EngineState, new: GroupDef, proposed: ProposedGroups) -> bool:
+    """True if the change could not be completed while a server is unaccounted for."""
+    group = state.groups.get(new.name)
+    added = list(new.resources)
+    if group is not None and (group.exclusive or not new.exclusive):
+        added = subtract(added, group.definition.resources)
+    earlier_keys = {*state.exclusive_keys, *state.former_exclusive_keys}
+    return clearance.needs_all_servers(new, added, earlier_keys, clearance.list_exclusive_keys(proposed.groups))
 
 
 def _list_unaccounted_servers(state: EngineState, now_ns: int) -> list[str]:

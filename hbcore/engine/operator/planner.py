@@ -138,8 +138,8 @@ def apply_clear_overrides(state: EngineState, now_ns: int) -> None:
     """
     for group in state.groups.values():
         override = state.overrides.get("clear", group.name)
-        if override is not None and override.version > group.cleared_version:
-            group.cleared_version = override.version
+        if override is not None and override.version > group.cleanup_version:
+            group.cleanup_version = override.version
             _clear_failures(group, now_ns, confirms_stop=override.value == STOP_CONFIRMED)
 
 

@@ -1,15 +1,18 @@
 """Decide when the other nodes permit a changed group to start (docs/decisions/0047, rule 4, and 0048, rules 7 to 11).
 
 Votes and leases belong to a group, so they say nothing about a resource that another version of the configuration had
-in another group. Such a resource is *cleared* once no node can be running it under that version.
+in another group. Such a resource is *cleared* once no node can be running it under that version. In two-node
+mode, the takeover of an exclusive group from a lost peer also clears its resources (`two_node`).
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
+
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState, definition_differs
+from hbcore.model.config import GroupDef, Resource
 from hbcore.model.group_change import list_resource_keys
 from hbcore.model.heartbeat import NOT_APPLIED, GroupReport, GroupRunState
 
@@ -25,17 +28,40 @@ def note_newer_version(state: EngineState, peer: PeerView) -> None:
             group.superseded_by = number if has_other_config and definition_differs(peer, group) else 0
 
 
+def list_exclusive_keys(groups: Iterable[GroupDef]) -> set[int]:
+    return list_resource_keys(resource for group in groups if group.exclusive for resource in group.resources)
+
+
+def needs_all_servers(group: GroupDef, new: Sequence[Resource], earlier_keys: set[int], current_keys: set[int]) -> bool:
+    """True if the group's `new` resources must not start while a server is unaccounted for.
+
+    A changed parameter hides that two services are the same, so any new one may be one that is no longer exclusive.
+
+    Args:
+        group: The new definition.
+        new: Its resources that are not cleared.
+        earlier_keys: The `list_exclusive_keys` of the earlier versions that a node may still be running.
+        current_keys: Those of the new version.
+    """
+    if any(resource.is_service for resource in new) and (group.exclusive or earlier_keys - current_keys):
+        return True
+    if group.exclusive and len(new) == len(group.resources):
+        return True
+    return not earlier_keys.isdisjoint(list_resource_keys(new))
+
+
 def note_exclusive_resources(state: EngineState) -> None:
     """After a change of the configuration, update the resources that are or were exclusive."""
-    definitions = [definition for group in state.groups.values() for definition in group.definitions]
-    exclusive = list_resource_keys(r for group in state.config.groups if group.exclusive for r in group.resources)
-    known = list_resource_keys(r for definition in definitions if definition.exclusive for r in definition.resources)
-    known.update(state.exclusive_keys, state.former_exclusive_keys)
-    state.exclusive_keys = tuple(sorted(exclusive))
-    state.former_exclusive_keys = tuple(sorted(known - exclusive))
+    current_keys = list_exclusive_keys(state.config.groups)
+    earlier_keys = list_exclusive_keys(group.definition for group in state.groups.values() if not group.is_applied)
+    earlier_keys.update(state.exclusive_keys, state.former_exclusive_keys)
+    state.exclusive_keys = tuple(sorted(current_keys))
+    state.former_exclusive_keys = tuple(sorted(earlier_keys - current_keys))
     for group in state.groups.values():
-        was_exclusive = not list_resource_keys(group.uncleared_resources).isdisjoint(state.former_exclusive_keys)
-        group.needs_all_servers = group.configured.exclusive or was_exclusive
+        group.needs_all_servers = needs_all_servers(
+            group.configured, group.uncleared_resources, earlier_keys, current_keys
+        )
+        group.is_located = group.is_located and not group.needs_all_servers
 
 
 def forget_former_resources(state: EngineState) -> None:
@@ -54,19 +80,14 @@ def update(state: EngineState, group: Group, now_ns: int) -> None:
     """Clear the group's resources if no other node needs to be waited for."""
     if group.is_cleared:
         return
-    if _has_been_cleared(state, group, now_ns) or not list_awaited_nodes(state, group, now_ns):
-        group.clear_resources()
-
-
-def _has_been_cleared(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if this node or a live peer runs the whole new definition, or that peer has located its resources."""
-    if group.is_applied and group.lifecycle.is_serving:
-        return True
-    for node in state.live_peers(now_ns):
-        report = _find_applied_report(state, state.peers[node], group)
-        if report is not None and (report.located or _is_serving(report)):
-            return True
-    return False
+    live_peers = state.live_peers(now_ns)
+    reports = [report for node in live_peers if (report := _find_applied_report(state, state.peers[node], group))]
+    is_serving = (group.is_applied and group.lifecycle.is_serving) or any(map(_is_serving, reports))
+    awaited = set(list_awaited_nodes(state, group, now_ns))
+    if any(report.located for report in reports):  # that peer has accounted for the silent nodes, but not for itself
+        awaited &= live_peers
+    if is_serving or not awaited:
+        group.grant_clearance()
 
 
 def _is_serving(report: GroupReport) -> bool:
@@ -90,7 +111,7 @@ def list_awaited_nodes(state: EngineState, group: Group, now_ns: int) -> list[st
         return [name for name in sorted(state.live_peers(now_ns)) if _may_overlap(state, name, group, now_ns)]
     outdated = [name for name, peer in state.peers.items() if _find_applied_report(state, peer, group) is None]
     if state.uses_majority and len(state.config.nodes) - len(outdated) < state.majority:
-        return outdated
+        return [name for name in outdated if not runs_nothing(state, state.peers[name], now_ns)] or outdated
     servers = [peer for name, peer in state.peers.items() if name not in state.config.witnesses]
     unfenced = state.unfenced_nodes(now_ns)
     return [peer.name for peer in servers if peer.name in unfenced or not _is_accounted_for(state, peer, group, now_ns)]
@@ -144,14 +165,46 @@ def may_become_exclusive(state: EngineState, group: Group) -> bool:
     return not state.uses_majority or votes >= state.majority
 
 
+def may_stop_obsolete(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True unless stopping the group's obsolete resources now could leave a service down.
+
+    A group that other groups wait for cannot wait for their clearance in turn. It only waits until the servers have the
+    version, after which they need nothing else to apply it.
+    """
+    recipients = [other for other in state.groups.values() if group.name in other.donors]
+    if not any(other.awaits_all_servers for other in (group, *recipients)):
+        return True
+    return bool(recipients) and not _list_outdated_servers(state, now_ns)
+
+
+def _list_outdated_servers(state: EngineState, now_ns: int) -> list[str]:
+    return [
+        name
+        for name, peer in state.peers.items()
+        if peer.report.config_version.number < state.config.version.number
+        and name not in state.config.witnesses
+        and not runs_nothing(state, peer, now_ns)
+    ]
+
+
+def list_obstacles(state: EngineState, group: Group, now_ns: int) -> list[str]:
+    """Return the nodes that keep this one from starting new resources that need exclusion."""
+    if group.awaits_all_servers:
+        return list_awaited_nodes(state, group, now_ns)
+    if not any(entry.is_deferred and entry.resource.is_service for entry in group.lifecycle.resources):
+        return []
+    # As for any start. In two-node mode, the ownership accounts for a silent peer.
+    live_peers = state.live_peers(now_ns)
+    return [node for node in state.nodes_not_stopped(group, now_ns) if state.uses_majority or node in live_peers]
+
+
 def list_nodes_to_fence(state: EngineState, group: Group, now_ns: int) -> list[str]:
     """Return the unreachable nodes whose fencing would let this node start the group's new resources."""
-    if group.is_cleared or not group.needs_all_servers or group.donors:
+    live_peers = state.live_peers(now_ns)
+    if not live_peers.isdisjoint(state.active_nodes(group, now_ns)):
         return []
-    is_active_elsewhere = not state.live_peers(now_ns).isdisjoint(state.active_nodes(group, now_ns))
-    if is_active_elsewhere or not (group.phase in UNSTARTED_PHASES or group.lifecycle.has_deferred):
-        return []
-    peers = [state.peers[node] for node in list_awaited_nodes(state, group, now_ns)]
-    if not all(peer.name in state.config.fenceable_nodes and peer.unreachable_since_ns for peer in peers):
-        return []
-    return [peer.name for peer in peers if not state.is_known_off(peer)]
+    peers = [state.peers[node] for node in list_obstacles(state, group, now_ns) if node not in live_peers]
+    peers = [peer for peer in peers if peer.name not in state.config.witnesses and not state.is_known_off(peer)]
+    if all(peer.name in state.config.fenceable_nodes and peer.unreachable_since_ns for peer in peers):
+        return [peer.name for peer in peers]
+    return []

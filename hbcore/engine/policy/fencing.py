@@ -206,7 +206,7 @@ def _find_causes(state: EngineState, peer: PeerView, now_ns: int) -> list[tuple[
 
 def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> FenceCause | None:
     """Return why the peer keeps an exclusive group from running, provided that this node could run it."""
-    is_exclusive = group.exclusive or (group.needs_all_servers and not group.is_cleared)
+    is_exclusive = group.exclusive or group.awaits_all_servers
     if not is_exclusive or state.maintenance_of(group.name) is not None:
         return None
     if replication.needs_fencing(state, group, peer, now_ns):
@@ -218,7 +218,7 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
         cause = FenceCause.STOP_FAILED if _is_expendable(state, peer, now_ns) else None
     elif grace.has_expired(state, peer, group, now_ns) and _may_be_running_on(state, peer, group, now_ns):
         cause = FenceCause.SILENT if peer.state(now_ns) is PeerState.LOST else FenceCause.DEAF
-    if cause is None or state.find_local_blocker(group, now_ns, ignore=NOT_STOPPED_BLOCKERS):
+    if cause is None or not _is_wanted_here(state, group, now_ns):
         return None
     # This node could not start the group either. Of two copies that do not stop, however, one must go.
     if group.lifecycle.is_precautionary_stop or (
@@ -227,6 +227,12 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
         return None
     # A delayed takeover reserves the group only once its owner is silent, so fencing would merely begin that wait.
     return cause if cause is FenceCause.SILENT or not group.definition.takeover_delay_ns else None
+
+
+def _is_wanted_here(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if this node could run the group or, for a removed one, a group that waits for its resources."""
+    groups = [other for other in state.groups.values() if other.awaits_all_servers] if group.is_removed else [group]
+    return any(not state.find_local_blocker(other, now_ns, ignore=NOT_STOPPED_BLOCKERS) for other in groups)
 
 
 def _is_blocked_on(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
@@ -253,7 +259,8 @@ def _would_fail_again(group: Group, uptime_ns: int) -> bool:
 
 def _is_start_waiting(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if only nodes that must be fenced, and can all be spared, keep this node from starting the group."""
-    if group.phase not in UNSTARTED_PHASES or group.lifecycle.fully_running:
+    is_unstarted = group.phase in UNSTARTED_PHASES and not group.lifecycle.fully_running
+    if not is_unstarted and not (group.is_owner and clearance.list_obstacles(state, group, now_ns)):
         return False
     blocked = {name for name, report in state.peer_reports(group).items() if report.is_blocked}
     if not quorum.is_quorate(state, [peer for peer in quorum.contact_peers(state, now_ns) if peer.name not in blocked]):

@@ -37,7 +37,7 @@ class Placement(Struct, frozen=True):
 
 def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement:
     """Return where a group that this node holds should run now."""
-    is_stopped = group.lifecycle.stopped and not group.lifecycle.has_started  # not in the middle of a restart
+    is_stopped = group.lifecycle.stopped and not group.lifecycle.is_restarting
     local_blocker = state.find_local_blocker(group, now_ns, ignore=() if is_stopped else START_ONLY_BLOCKERS)
     if local_blocker == Blocker.STOPPED:
         return Placement(None, local_blocker)

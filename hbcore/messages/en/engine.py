@@ -494,8 +494,8 @@ MESSAGES: dict[str, str] = {
     "by-failback": "fails back once its preferred node has been stable for two deadtimes",
     "why-cannot-start-yet": "no node can start it at present",
     "change-cannot-start": "the change would interrupt {group}, and no node could start it again. See `hbctl status`",
-    "change-needs-nodes": "the change would interrupt {group}, which could not start again while {nodes} cannot be "
-    "reached. Bring that node back, or run `hbctl node fence NODE` first",
+    "change-needs-nodes": "the changed group {group} could not start while {nodes} cannot be reached. Bring that "
+    "node back, or run `hbctl node fence NODE` first",
     "plan-moves-by-constraint": "to satisfy a constraint between groups",
     "plan-moves-to-preferred": "switches over to its preferred node automatically",
     "move-may-fail": "it failed on {node} recently, and may fail there again",

@@ -223,7 +223,7 @@ FIELDS: dict[type, FieldSpec] = {
             "written_record": lambda: None,
             "hooks": GroupHooks,
             "replicas": tuple,
-            "cleared_version": int,
+            "cleanup_version": int,
             "is_located": bool,
             "configured_ns": int,
             "maintenance_version": int,

@@ -182,7 +182,7 @@ def test_new_hbcored_stops_what_its_predecessor_started(base: ClusterConfig, aft
         ("ip db", "ip db ~"),
         ("ip fs db", "ip fs | ip2 db"),
         ("ip db | ip2 fs", "ip2 fs db"),
-        ("ip db | ip2 web", "ip2 web db ~"),
+        ("ip db:old | ip2 web", "ip2 web db:new ~"),
     ],
 )
 def test_unreachable_owner_is_fenced_before_its_resource_starts_under_a_new_definition(
@@ -229,10 +229,10 @@ def test_change_is_refused_if_the_group_could_not_start_again(base: ClusterConfi
     cluster = Cluster(base, "ip db:old")
     cluster.second.power_off()
     cluster.run(5)
-    for layout in ("ip db:new", "ip2 db:old", "ip fs db:old"):
+    for layout in ("ip db:new", "ip2 db:old", "ip db:old web"):
         with pytest.raises(CommandRefusedError, match="change-needs-nodes"):
             cluster.forecast(layout)
-    assert cluster.forecast("ip db:old web")[0].kind == "blocked"
+    assert [step.kind for step in cluster.forecast("ip alias db:old MailTo")] == ["start", "start"]
     assert cluster.first.run_command("fence", "node2") == ""
     cluster.run(1)
     assert [step.kind for step in cluster.forecast("ip db:new")] == ["move"]
@@ -254,9 +254,37 @@ def test_change_that_overlaps_with_maintenance_waits_for_its_end(base: ClusterCo
     assert [item.removesuffix("@2") for item in cluster.operations if "db" in item] == ["-db:old", "+db:new"]
 
 
-def test_owner_that_cannot_stop_an_obsolete_resource_is_fenced(base: ClusterConfig) -> None:
+@pytest.mark.parametrize("address", ["ip", "ip2"])
+def test_owner_that_cannot_stop_an_obsolete_resource_is_fenced(base: ClusterConfig, address: str) -> None:
     cluster = Cluster(base, "ip db:old")
     cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
     cluster.first.can_boot = False
-    cluster.commit("ip db:new")
-    assert cluster.run(20).endswith("-db:old +ip@2 +db:new@2")
+    cluster.commit(f"{address} db:new")
+    assert cluster.run(20).endswith(f"-db:old +{address}@2 +db:new@2")
+
+
+@pytest.mark.parametrize("after", ["ip db:new", "ip2 db:new"])
+def test_nothing_stops_while_a_server_lacks_the_version(base: ClusterConfig, after: str) -> None:
+    cluster = Cluster(base, "ip db:old")
+    cluster.commit(after, without=cluster.second)
+    assert cluster.run(8) == ""
+    cluster.commit("ip db:old")
+    assert cluster.run(3) == ""
+
+
+def test_standby_that_cannot_probe_a_new_service_is_fenced_before_it_starts(base: ClusterConfig) -> None:
+    cluster = Cluster(base, "ip db")
+    cluster.second.kernel.services.add(("ip", "fs"))
+    cluster.second.agents["ip", "fs"] = AgentBehavior(failing=frozenset({"stop", "status"}))
+    cluster.second.can_boot = False
+    cluster.commit("ip fs db")
+    assert cluster.run(20).endswith("-fs@2 -db +fs +db")
+
+
+def test_address_and_notifier_do_not_wait_for_an_absent_standby(base: ClusterConfig) -> None:
+    cluster = Cluster(base, "ip db")
+    cluster.second.kill_hbcored()
+    cluster.run(10)
+    cluster.commit("ip alias db MailTo")
+    assert cluster.run(3) == "+alias +MailTo"
+    assert cluster.second.powered

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from hbcore.engine.groups.lifecycle import AfterStop, GroupLifecycle, GroupPhase
 from hbcore.engine.groups.log_buffer import GroupLog
+from hbcore.engine.groups.resource_state import ResourceState
 from hbcore.model.config import Address, Resource
 from hbcore.model.effects import RunOperation
 from hbcore.model.events import OperationFinished, OperationOutcome
@@ -20,8 +21,7 @@ class _LifecycleDriver:
     """A driver that completes a lifecycle's operations. `steps` lists the resource names of each parallel batch."""
 
     def __init__(self, *failing_starts: str) -> None:
-        self.sequence = GroupLifecycle(GroupLog("web"))
-        self.sequence.use_resources(map(_resource, ORDER))
+        self.sequence = GroupLifecycle(GroupLog("web"), resources=[ResourceState(_resource(name)) for name in ORDER])
         self.steps: list[list[str]] = []
         self._refuse = failing_starts
         self._op = 0

@@ -54,7 +54,6 @@ def test_each_local_blocker_is_reported_on_its_own(code: str) -> None:
         group.environment = replace(group.environment, problem=code)
     assert list(state._local_blockers(group, node.now)) == [code] * bool(code)
     if code == "config-differs":
-        group.last_shared = group.configured
         assert list(state._local_blockers(group, node.now)) == [], "the last shared definition may be taken over"
 
 
