@@ -388,12 +388,6 @@ class Resource(Struct, frozen=True):
         """True if its agent is looked up in resource.d or init.d. A host may resolve a plain name to another agent."""
         return self.agent in ("script", "lsb") and not self.drbd_resource
 
-    @property
-    def key(self) -> str:
-        """The key that identifies the resource across groups: a file system's device, otherwise the resource name."""
-        device, _, _ = self.filesystem or ("", "", "")
-        return device or self.name
-
 
 RELATIONS = ("together", "apart", "after")  # the constraint fields of GroupDef
 
@@ -443,11 +437,6 @@ class GroupDef(Struct, frozen=True):
     def display_name(self) -> str:
         """The group's title, or its name if it has none."""
         return self.title or self.name
-
-    @property
-    def resource_keys(self) -> frozenset[str]:
-        """The `Resource.key` of every resource except notifiers."""
-        return frozenset(resource.key for resource in self.resources if not resource.is_notifier)
 
     @property
     def services(self) -> frozenset[tuple[str, ...]]:

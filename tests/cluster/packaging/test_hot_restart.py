@@ -15,9 +15,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster.audit import Auditor
-from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import (
-    GROUP,
     HOST,
     assert_no_split_brain,
     assert_nothing_lost,
@@ -25,15 +24,12 @@ from tests.support.cluster.queries import (
     event_codes,
     events,
     group_status,
-    has_address,
     last_event_id,
     peer_contact,
-    read_ha_log,
     reset_cluster,
     until,
     wait_event,
     wait_two_way,
-    web_pids,
     write_file,
 )
 
@@ -104,42 +100,6 @@ def test_hot_restart_loads_a_valid_configuration_and_rejects_an_invalid_one(c: C
     wait_two_way(c)
 
 
-@pytest.mark.system
-def test_hot_restart_never_orphans_running_resources(c: Cluster) -> None:
-    """A resource that is removed from its group keeps running until the group's next start.
-
-    If the whole group is removed, the restart is refused with instructions.
-    """
-    haresources = c.directory("node1", "config") / "haresources"
-    original, preferred = haresources.read_text(), HOST["node1"]
-    started_at = time.monotonic()
-    try:
-        write_file(haresources, original.replace(" httpd", ""), 0o644)
-        service_pids = web_pids(c)
-        assert c.hbctl("node1", "restart").code == 0
-        until(lambda: group_status(c, "node1")["state"] == "started")
-        assert service_pids and web_pids(c) == service_pids and len(group_status(c, "node1")["resources"]) == 2
-        assert "takes effect at its next start" in read_ha_log(c, "node1")
-
-        write_file(haresources, original.replace(VIP, "192.168.100.123"), 0o644)
-        (pulse,), after = c.pids("node1", "pulse"), last_event_id(c, "node1")
-        result = c.hbctl("node1", "restart")
-        assert result.code == 1 and "the new configuration removes" in result.err
-        message = wait_event(c, "node1", "reload-orphaned-resources", after)["text"]
-        assert f"removes {VIP}, httpd from {GROUP}" in message and f"hbctl group stop {GROUP}" in message
-        assert c.pids("node1", "pulse") == [pulse] and group_status(c, "node1")["node"] == preferred
-        assert_nothing_lost(c.report(started_at))
-        # Follow the instructions in the message to load the second configuration.
-        assert c.hbctl("node1", "group", "stop", GROUP, "--wait").code == 0
-        assert c.hbctl("node1", "restart").code == 0
-        until(lambda: group_status(c, "node1")["name"] == "192.168.100.123", 20)
-        assert not web_pids(c) and not has_address(c, "node1")
-    finally:
-        write_file(haresources, original, 0o644)
-        until(lambda: len(c.pids("node1", "pulse")) == 1)  # the old pulse exits last
-        hot_restart(c, "node1")
-
-
 def is_idle(c: Cluster, excluded: set[int]) -> bool:
     """True if node1's pulse and daemon processes, except `excluded`, are neither running nor runnable for 0.5 s."""
 
@@ -172,22 +132,17 @@ def stop_daemon_with_successor_ready(c: Cluster, pulse: int, daemon: int) -> int
 
 @pytest.mark.system
 def test_daemon_crash_cancels_a_pending_hot_restart(c: Cluster) -> None:
-    """The successor is ready, but its configuration lacks a running resource. The daemon dies before it can object."""
-    haresources = c.directory("node1", "config") / "haresources"
-    original, started_at = haresources.read_text(), time.monotonic()
-    try:
-        write_file(haresources, original.replace(" httpd", ""), 0o644)
-        (pulse,) = c.pids("node1", "pulse")
-        (daemon,) = c.pids("node1", "daemon")
-        stop_daemon_with_successor_ready(c, pulse, daemon)
-        os.kill(daemon, signal.SIGKILL)
-        assert "70 MB" in wait_event(c, "node1", "reload-process-died")["text"], (
-            "the replacement daemon must log the cancellation"
-        )
-        until(lambda: c.pids("node1", "pulse") == [pulse])
-        assert_nothing_lost(c.report(started_at))
-    finally:
-        write_file(haresources, original, 0o644)
+    """The successor is ready, but the daemon dies before it can agree."""
+    started_at = time.monotonic()
+    (pulse,) = c.pids("node1", "pulse")
+    (daemon,) = c.pids("node1", "daemon")
+    stop_daemon_with_successor_ready(c, pulse, daemon)
+    os.kill(daemon, signal.SIGKILL)
+    assert "70 MB" in wait_event(c, "node1", "reload-process-died")["text"], (
+        "the replacement daemon must log the cancellation"
+    )
+    until(lambda: c.pids("node1", "pulse") == [pulse])
+    assert_nothing_lost(c.report(started_at))
 
 
 @pytest.mark.system

@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
 
 from hbcore.daemon.hot_restart import PEER_READY_TIMEOUT_NS, HandoverCoordinator
-from hbcore.daemon.state_writer import StateWriter
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.ipc.protocol import HandoverRequest
-from hbcore.model.config import SECOND, GroupDef
+from hbcore.model.config import SECOND
 from hbcore.model.effects import LogEvent, StoredState
 from hbcore.model.heartbeat import NodeReport
 from tests.support.engine.two_nodes import NAMES, two_node_config
@@ -30,65 +28,34 @@ class OldDaemon:
         self.engine = Engine(two_node_config(), NAMES[0], StoredState(), 0)
         for resource in self.engine.state.groups["web"].lifecycle.resources:
             resource.state = ResourcePhase.STARTED
-        self.disk = StateWriter(folder, 1, lambda *_: None)
-        self.hand_over = HandoverCoordinator(self.engine, self.disk, folder, self.notes.append)
+        self.hand_over = HandoverCoordinator(self.engine, folder, self.notes.append)
 
 
 @pytest.fixture
-async def old(tmp_path: Path) -> AsyncIterator[OldDaemon]:
-    daemon = OldDaemon(tmp_path)
-    yield daemon
-    daemon.disk.close()
+def old(tmp_path: Path) -> OldDaemon:
+    return OldDaemon(tmp_path)
 
 
-async def test_pending_request_is_taken_only_once(old: OldDaemon) -> None:
+def test_pending_request_is_taken_only_once(old: OldDaemon) -> None:
     """Two iterations of the daemon's loop may both find it idle. The second must have nothing to answer."""
     assert old.hand_over.take_due(0) is None
     old.hand_over.request = ALL_GROUPS
     assert (old.hand_over.take_due(0), old.hand_over.take_due(0)) == ((ALL_GROUPS, None), None)
 
 
-async def test_request_is_requeued_if_an_operation_began_meanwhile(old: OldDaemon) -> None:
-    assert await old.hand_over.decide(ALL_GROUPS, lambda: 1) is None
+def test_request_is_requeued_if_an_operation_began_meanwhile(old: OldDaemon) -> None:
+    assert old.hand_over.decide(ALL_GROUPS, lambda: 1) is None
     assert old.hand_over.take_due(0) == (ALL_GROUPS, None)
-    assert await old.hand_over.decide(ALL_GROUPS, lambda: 0) is True
+    assert old.hand_over.decide(ALL_GROUPS, lambda: 0) is True
 
 
-async def test_requeued_request_does_not_replace_a_newer_one(old: OldDaemon) -> None:
+def test_requeued_request_does_not_replace_a_newer_one(old: OldDaemon) -> None:
     old.hand_over.request = NO_GROUPS
-    assert await old.hand_over.decide(ALL_GROUPS, lambda: 1) is None
+    assert old.hand_over.decide(ALL_GROUPS, lambda: 1) is None
     assert old.hand_over.take_due(0) == (NO_GROUPS, None)
 
 
-async def test_request_is_refused_if_its_config_lacks_a_running_resource(old: OldDaemon) -> None:
-    assert await old.hand_over.decide(NO_GROUPS, lambda: 0) is False
-    assert [event.code for event in old.notes] == ["reload-orphaned-resources"]
-
-
-@pytest.mark.parametrize(
-    ("source", "target", "phase", "code"),
-    [
-        (True, False, ResourcePhase.STARTED, "reload-exclusive-resource-moved"),
-        (True, False, ResourcePhase.STOPPED, None),
-        (True, True, ResourcePhase.STARTED, None),
-        (False, False, ResourcePhase.STARTED, None),
-    ],
-)
-async def test_running_resource_may_not_move_from_an_exclusive_to_a_non_exclusive_group(
-    old: OldDaemon, source: bool, target: bool, phase: ResourcePhase, code: str | None
-) -> None:
-    (web,) = two_node_config(source).groups
-    group = old.engine.state.groups["web"]
-    group.use_definition(web)
-    for resource in group.lifecycle.resources:
-        resource.state = phase
-    split = (replace(web, resources=web.resources[:1]), GroupDef("other", NAMES, web.resources[1:], target))
-    old.hand_over.request = replace(ALL_GROUPS, groups=split)
-    due = old.hand_over.take_due(0)
-    assert due is not None and (due[1] and due[1].code) == code
-
-
-async def test_request_with_new_voters_waits_for_the_peer_until_the_timeout(old: OldDaemon) -> None:
+def test_request_with_new_voters_waits_for_the_peer_until_the_timeout(old: OldDaemon) -> None:
     state, new_config = old.engine.state, replace(two_node_config(), majority=True)
     request = HandoverRequest(new_config.groups, 9, new_config.voters, new_config.digest())
     state.peer.heard_ns = now = 9 * SECOND
@@ -98,7 +65,7 @@ async def test_request_with_new_voters_waits_for_the_peer_until_the_timeout(old:
     state.peer.heard_ns = late = now + PEER_READY_TIMEOUT_NS + 1
     due = old.hand_over.take_due(late)
     assert due is not None and due[1] is not None and due[1].code == "reload-timeout"
-    assert await old.hand_over.decide(*due[:1], lambda: 0, due[1]) is False
+    assert old.hand_over.decide(*due[:1], lambda: 0, due[1]) is False
     assert (old.hand_over.ready_digest, old.notes[-1].code) == (0, "reload-timeout")
     old.hand_over.request = request
     assert old.hand_over.take_due(late) is None

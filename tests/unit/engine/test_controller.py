@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.model.config import SECOND, ClusterConfig, GroupDef, Resource, ResourcePolicy
+from hbcore.model.config import SECOND, ClusterConfig, ConfigVersion, GroupDef, Resource, ResourcePolicy
 from hbcore.model.effects import GroupRecord, RecordStage, ResourceRecord
 from hbcore.model.events import AlarmsChanged
 from hbcore.model.heartbeat import AlarmFlag
@@ -40,6 +40,8 @@ UNFENCED_TAKEOVER_S = 17.5
 def reload(sim: MajoritySim, config: ClusterConfig, *numbers: int) -> None:
     """Load `config` on the given nodes, or on all, one after the other. The database is the same in any group."""
     sim.world.shared_services = {"mysqld": DB}
+    versions = {machine.config.digest(): machine.config.version.number for machine in sim.world.machines}
+    config = replace(config, version=ConfigVersion(versions.get(config.digest(), max(versions.values()) + 1)))
     for machine in map(sim.node, numbers) if numbers else sim.world.machines:
         assert machine.hot_restart(config) == ""
         run_exclusively(sim, 0.5)
@@ -131,41 +133,13 @@ def test_owner_that_cannot_send_does_not_resume(nodes: int, witnesses: int) -> N
     assert (sim.owners(), sim.checker.counts["lease-reacquired"]) == (["node2"], 0)
 
 
-@every_topology
-def test_edited_group_uses_its_new_definition_after_a_stop(nodes: int, witnesses: int) -> None:
-    config = database_config(nodes, witnesses=witnesses)
-    sim = MajoritySim(config)
-    reload(sim, replace(config, groups=(without_database(config),)))
-    assert (nodes_running(sim), sim.checker.downtimes) == (["node1"], [])
-    command(sim, 1, "group-stop")
-    command(sim, 1, "group-start")
-    assert (nodes_running(sim), nodes_running(sim, PROXY)) == ([], ["node1"])
-
-
-@every_topology
-def test_resource_moved_out_of_a_running_group_waits_for_that_group_to_stop(nodes: int, witnesses: int) -> None:
-    config = database_config(nodes, witnesses=witnesses)
-    sim = MajoritySim(config)
-    reload(sim, replace(config, groups=(without_database(config), other_group(config))))
-    run_exclusively(sim, 3)
-    engine = sim.node(1).engine
-    assert engine is not None
-    assert nodes_running(sim) == ["node1"]
-    assert not engine.state.groups["other"].is_owner, "two groups would manage the database"
-    command(sim, 1, "group-stop")
-    assert nodes_running(sim) == ["node2"]
-
-
 @pytest.mark.parametrize(
     ("reloads", "keeps_proxy"),
     [(True, True), (True, False), (False, True)],
-    ids=["reloads", "reloads and keeps the old definition", "keeps the old configuration"],
+    ids=["reloads", "reloads and stops the proxy", "keeps the old configuration"],
 )
 def test_node_that_missed_a_split_does_not_complete_the_old_group(reloads: bool, keeps_proxy: bool) -> None:
-    """node1 returns with its proxy running, and wins the contest for the group that used to contain the database.
-
-    A reload keeps the old definition only if the edit drops a running resource, in this case the proxy.
-    """
+    """node1 returns with its proxy running, and wins the contest for the group that used to contain the database."""
     config = with_fence_devices(database_config(2))
     remainder = without_database(config)
     remainder = remainder if keeps_proxy else replace(remainder, resources=remainder.resources[:1])
@@ -187,10 +161,6 @@ def test_node_that_missed_a_split_does_not_complete_the_old_group(reloads: bool,
     run_exclusively(sim, 1)
     if reloads:
         reload(sim, split, 1)
-    else:  # otherwise node2 falls back to the last shared definition, and reports an unknown state
-        engine = sim.node(2).engine
-        assert engine is not None
-        engine.state.groups[GROUP].last_shared = None
     sim.world.network.heartbeats_cut.clear()
     run_exclusively(sim, PAST_INITDEAD_S)
     assert (nodes_running(sim), nodes_running(sim, PROXY)) == (["node2"], ["node1"] if keeps_proxy else [])
@@ -265,23 +235,6 @@ def test_server_that_only_one_node_hears_is_not_presumed_idle() -> None:
     boot(sim, 1, 2, 3, 4, 5)
     sim.node(1).kernel.services.add(DB)
     run_exclusively(sim, 4)
-    assert nodes_running(sim) == ["node1"]
-
-
-def test_probe_result_ends_when_another_local_group_starts_the_resource() -> None:
-    """node2 finds the new group stopped, and only then takes over the old group under its last shared definition."""
-    config = database_config(2)
-    sim = MajoritySim(config)
-    split = replace(config, groups=(without_database(config), replace(other_group(config), prefer=config.nodes)))
-    reload(sim, split, 2)
-    sim.node(1).power_off()
-    run_exclusively(sim, UNFENCED_TAKEOVER_S + 1)
-    assert nodes_running(sim) == ["node2"]
-    sim.node(1).config = split
-    boot(sim, 1)
-    run_exclusively(sim, 3)
-    assert nodes_running(sim) == ["node2"]
-    command(sim, 2, "group-stop")
     assert nodes_running(sim) == ["node1"]
 
 
@@ -442,26 +395,6 @@ def test_outdated_non_exclusive_group_does_not_start_a_second_database(nodes: in
 
 
 @with_majority
-def test_waiting_group_made_non_exclusive_does_not_start_a_second_database(nodes: int, witnesses: int) -> None:
-    """The edit that a reload refuses is made in two steps. The group whose exclusivity changes has never run."""
-    config = with_fence_devices(database_config(nodes, witnesses=witnesses))
-    config = replace(config, groups=(monitored(config.groups[0], 1),))
-    remainder, other = without_database(config), other_group(config)
-    sim = MajoritySim(config)
-    run_exclusively(sim, 2)
-    reload(sim, replace(config, groups=(remainder, other)))
-    run_exclusively(sim, 2)
-    relaxed = replace(config, groups=(remainder, replace(other, exclusive=False)))
-    for machine in reversed(sim.world.machines):
-        while (code := machine.hot_restart(relaxed)) == "busy":
-            run_exclusively(sim, 0.05)
-        assert code == "reload-exclusive-resource-moved"
-        run_exclusively(sim, 3)
-    run_exclusively(sim, 8)
-    assert nodes_running(sim) == ["node1"]
-
-
-@with_majority
 def test_confirmation_is_refused_from_the_moment_that_initdead_expires(nodes: int, witnesses: int) -> None:
     sim = MajoritySim(database_config(nodes, witnesses=witnesses))
     sim.partition(1)
@@ -507,19 +440,6 @@ def test_group_starts_although_the_disk_of_the_preferred_node_hangs() -> None:
     daemon.send_events(AlarmsChanged(AlarmFlag.DISK_HANGS))
     run_exclusively(sim, 3)
     assert nodes_running(sim) == ["node2"]
-
-
-def test_updated_node_does_not_return_to_a_definition_that_has_a_non_exclusive_resource() -> None:
-    """node2 loads the edit while node1 runs the group, so node1 must not run the database in it."""
-    config = with_fence_devices(database_config(2))
-    split = replace(config, groups=(without_database(config), replace(other_group(config), exclusive=False)))
-    sim = MajoritySim(config)
-    command(sim, 1, "group-stop")
-    reload(sim, split, 1)
-    command(sim, 1, "group-start")
-    reload(sim, split, 2)
-    run_exclusively(sim, 5)
-    assert (nodes_running(sim, PROXY), nodes_running(sim)) == (["node1"], ["node2"])
 
 
 def test_non_exclusive_group_fails_over_while_one_node_has_not_reloaded() -> None:

@@ -8,7 +8,6 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.policy.two_node_table import DecisionInputs
 from hbcore.engine.state import NEIGHBOUR_FRESH_NS
 from hbcore.model.config import MS, SECOND
@@ -33,7 +32,6 @@ def test_peer_without_config_digest_is_not_a_mismatch(has: str, config: int, dif
         report = replace(report, groups=())
     node.step(replace(received, heartbeat=replace(received.heartbeat, report=report)))
     assert node.engine.state.has_definition_mismatch(node.group) is differs
-    assert (node.group.last_shared == node.group.configured) is (has == "same")
 
 
 def test_first_claim_has_epoch_one() -> None:
@@ -198,36 +196,3 @@ def test_connectivity_is_not_stable_right_after_startup() -> None:
 
 
 # -- Group definitions -------------------------------------------------------------------------------------------------
-
-
-def test_idle_group_uses_the_last_shared_definition_until_the_nodes_agree() -> None:
-    node = non_owner_node()
-    configured = node.group.configured
-    shared = replace(configured, resources=configured.resources[:1])
-    node.group.last_shared = shared
-    assert (node.group.to_stored().last_shared, node.group.to_stored().active_definition) == (shared, None)
-    heartbeat = node.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED, digest=7)
-    node.step(heartbeat)
-    assert node.group.definition == shared and not node.resources_run("status")[2:], (
-        "the remaining resource has already been probed"
-    )
-    assert (
-        node.group.to_stored().active_definition == shared
-        and node.group.environment.problem == Blocker.HOST_NOT_INSPECTED
-    )
-    node.group.last_shared, node.group.lifecycle.resources[0].op = configured, 99
-    node.step(heartbeat)
-    assert node.group.definition == shared, "the definition must not change during an operation"
-    node.group.lifecycle.resources[0].op, node.slow = 0, True
-    node.step(node.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
-    assert node.group.definition == configured and node.resources_run("status")[2:] == ["httpd"], (
-        "the added resource must be probed"
-    )
-
-
-@pytest.mark.parametrize("agreed", [False, True])
-def test_definition_mismatch_blocks_a_start_unless_a_shared_definition_exists(agreed: bool) -> None:
-    node = SingleNode(stored=StoredState())
-    node.run(100, node.heartbeat(OwnershipState.RELEASED, 4, digest=7))
-    node.group.last_shared = node.group.configured if agreed else None
-    assert node.engine.state.find_local_blocker(node.group, node.now) == ("" if agreed else "config-differs")

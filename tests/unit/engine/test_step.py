@@ -327,7 +327,7 @@ def test_stored_state_has_peer_addresses_overrides_and_group_ownership() -> None
     assert (stored.peer_macs, stored.peer_base_ips) == ((PEER_MAC,), (PEER_IP,))
     assert [(override.kind, override.value) for override in stored.overrides] == [("moved", "1"), ("pin", "node1")]
     (group,) = stored.groups
-    assert (group.name, group.epoch, group.assigned, group.last_shared) == ("web", 4, True, node.group.configured)
+    assert (group.name, group.epoch, group.assigned) == ("web", 4, True)
 
 
 def test_unix_time_is_monotonic_time_plus_the_wall_clock_offset() -> None:

@@ -443,7 +443,7 @@ def test_hung_disk_delays_a_takeover_by_at_most_200_ms() -> None:
 
 
 @pytest.mark.rule("0003.11", "order")
-def test_config_mismatch_allows_only_a_takeover_of_the_last_shared_definition() -> None:
+def test_group_that_differs_between_two_first_versions_does_not_start() -> None:
     sim = TwoNodeSim()
     config = two_node_config()
     changed = replace(config.groups[0], resources=(*config.groups[0].resources, Resource("new", "script", "new")))
@@ -462,9 +462,8 @@ def test_config_mismatch_allows_only_a_takeover_of_the_last_shared_definition() 
     sim.run(3)
     assert sim.command(1, "takeover").refused == "cannot-move"
     sim.shut_down(0)
-    sim.until(lambda: sim.vip_owners() == (1,), 5)
-    sim.run(1)
-    assert sim.nodes[1].running.names() == {VIP, "httpd"}, "the last shared definition must be used"
+    sim.run(3)
+    assert sim.vip_owners() == ()
 
 
 OTHER_ADDRESS = Resource("10.0.0.9", "address", "10.0.0.9", (), Address("10.0.0.9", 24, "eth0"))
@@ -480,17 +479,6 @@ def sim_with_differing_configs() -> TwoNodeSim:
     sim.run(3)
     assert sim.vip_owners() == (0,)
     return sim
-
-
-@pytest.mark.rule("0003.11")
-def test_takeover_probes_the_address_of_the_last_shared_definition() -> None:
-    """If node2 probed its newly configured address, which is free, it would take a group that node1 still runs."""
-    sim = sim_with_differing_configs()
-    sim.cut()
-    sim.run(10)
-    assert sim.vip_owners() == (0,) and not sim.had_two_owners()
-    sim.power_off(0)
-    sim.until(lambda: sim.vip_owners() == (1,), 5)
 
 
 @pytest.mark.rule("0003.11")
@@ -515,13 +503,11 @@ def test_new_definition_blocks_a_start_until_the_host_is_inspected() -> None:
     engine = sim.nodes[1].engine
     assert engine is not None
     group = engine.state.groups["web"]
-    group.use_definition(READDRESSED_GROUP)
+    group.configure(READDRESSED_GROUP, sim.now)
+    group.switch_definition(sim.now, keeps_lease=False)
     assert (
         engine.definitions == (READDRESSED_GROUP,)
         and engine.state.find_local_blocker(group, sim.now) == Blocker.HOST_NOT_INSPECTED
-    )
-    assert VIP in {a.ip for d in group.definitions for a in d.addresses}, (
-        "the old address is still known as a virtual IP address"
     )
 
 

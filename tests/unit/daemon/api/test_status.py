@@ -18,7 +18,7 @@ from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.membership.peer import PeerLink
 from hbcore.model.config import FenceDevice
-from hbcore.model.heartbeat import AlarmFlag, GroupRunState, OwnershipState
+from hbcore.model.heartbeat import NOT_APPLIED, AlarmFlag, GroupRunState, OwnershipState
 from tests.support.daemon.incidents import IncidentCollector
 from tests.support.engine.majority import MajoritySim, cold_start, database_config
 from tests.support.engine.single_node import SingleNode, non_owner_node, owner_node
@@ -133,20 +133,14 @@ def test_resource_keeps_its_uptime_while_another_one_is_down() -> None:
     assert group.resources[0].since == 1000.0 and group.resources[-1].since != 1001.0
 
 
-def test_resource_that_runs_although_disabled_is_an_alarm_and_not_stopped_for_the_peer() -> None:
-    owner, peer = owner_node(), non_owner_node()
-    group = owner.engine.state.groups["web"]
-    *kept, last = group.definition.resources
-    group.configured = replace(group.definition, resources=tuple(kept), disabled=(last,))
-    assert [a.code for a in build_status(owner.engine, StatusInputs(), owner.now).alarms] == ["alarm-disabled-running"]
-    peer.engine.state.groups["web"].definition = group.configured
-    view = peer.engine.state.peer
-    for flags, expected in (
-        (0, "stopped"),
-        (compute_alarm_flags(owner.engine.state, StatusInputs(), owner.now), "unknown"),
-    ):
-        view.report = replace(view.report, alarm_flags=flags)
-        assert build_status(peer.engine, StatusInputs(), peer.now).groups[0].resources[-1].state == expected
+def test_disabled_resource_is_unknown_until_the_owner_has_applied_the_change() -> None:
+    node = non_owner_node()
+    *kept, last = node.group.definition.resources
+    edited = replace(node.group.definition, resources=tuple(kept), disabled=(last,))
+    node.engine.load_config(replace(node.engine.state.config, groups=(edited,)), node.now)
+    for digest, expected in ((NOT_APPLIED, "unknown"), (edited.digest(), "stopped")):
+        node.step(node.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED, digest=digest))
+        assert build_status(node.engine, StatusInputs(), node.now).groups[0].resources[-1].state == expected
 
 
 def test_link_alarm_precedes_node_loss_only_if_all_links_lost_carrier() -> None:

@@ -469,8 +469,7 @@ def test_resource_is_stopped_by_its_record_after_a_crash_and_an_edit(config: Clu
         machine.config = with_resources(config, *config.groups[0].resources[:2])
         restart_hbcored(machine)
     c.run(8)
-    c.run(3, "group-move", "node2")
-    assert c.operations == ["node1 stop db", "node1 stop disk", "node2 start disk"]
+    assert c.operations == ["node1 stop db"]
 
 
 # -- Stray copies ------------------------------------------------------------------------------------------------------

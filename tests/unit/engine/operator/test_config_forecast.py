@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from hbcore.engine import checkpoint
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change, forecast_local_moves
-from hbcore.model.config import MS, AllFail, CheckDef, CheckKind, GroupDef, Resource
+from hbcore.model.config import MS, AllFail, CheckDef, CheckKind, ConfigVersion, GroupDef, Resource
 from hbcore.sim.majority_scenario import build_cluster
 from tests.support.engine.majority import MajoritySim
 from tests.support.engine.replicated import replicated_config
@@ -31,7 +31,10 @@ def prefer_node2(group: GroupDef) -> GroupDef:
 CASES: dict[str, tuple[Callable[[GroupDef, GroupDef], Groups], list[Step]]] = {
     "preferred node": (lambda a, b: (prefer_node2(a), b), [("move", "a", "node1", "node2")]),
     "manual failback": (lambda a, b: (replace(prefer_node2(a), failback=False), b), []),
-    "deferred": (lambda a, b: (replace(prefer_node2(a), resources=make_group("x", ()).resources), b), []),
+    "replaced resource": (
+        lambda a, b: (make_group("a", a.prefer, "x"), b),
+        [("stop", "a", "node1", ""), ("start", "x", "node1", "")],
+    ),
     "follower": (
         lambda a, b: (prefer_node2(a), replace(b, together=("a",))),
         [("move", "a", "node1", "node2"), ("move", "b", "node1", "node2")],
@@ -67,12 +70,12 @@ def forecast(sim: MajoritySim, proposed: ProposedGroups) -> list[Step]:
 def test_cluster_does_what_the_forecast_says(case: str, nodes: int, witnesses: int) -> None:
     sim = start_cluster(nodes, witnesses)
     edit, expected = CASES[case]
-    config = replace(sim.node(1).config, groups=edit(*sim.node(1).config.groups))
+    config = replace(sim.node(1).config, groups=edit(*sim.node(1).config.groups), version=ConfigVersion(1))
     assert forecast(sim, ProposedGroups(config.groups, config.auto_failback)) == expected
     world = sim.world  # knows only the groups that it was created with
     world.ips["c"], world.is_gated["c"], world.can_be_gated["c"] = frozenset(), False, False
     for machine in sim.world.machines:
-        assert machine.hot_restart(config) == ""
+        assert machine.load_config(config)
         sim.world.run(0.5)
     sim.world.run(4)
     predicted = dict.fromkeys(NAMES, "node1") | {subject: to or node for _, subject, node, to in expected}
@@ -96,7 +99,11 @@ def test_forecast_follows_standby_and_the_overrides_that_a_renamed_group_inherit
     renamed = ProposedGroups((prefer_node2(a), replace(prefer_node2(b), name="c")), True, {"c": "b"})
     assert sim.node(1).run_command("standby", "node2", "") == ""
     sim.run(1)
-    assert forecast(sim, renamed) == [("stop", "b", "node1", ""), ("start", "c", "node1", "")]
+    assert forecast(sim, renamed) == [
+        ("stop", "b", "node1", ""),
+        ("start", "c", "node1", ""),
+        ("move", "b", "node1", "node1"),
+    ]
     assert sim.node(1).run_command("group-stop", "", "b") == ""
     sim.run(1)
     assert forecast(sim, renamed) == []

@@ -331,13 +331,3 @@ def test_stop_applies_when_it_is_configured_while_every_node_fails(topology: Top
         sim.run(1)
     assert sim.owners() == []
     assert owners_after(sim, 1, 3, seconds=1) == ["node2"]
-
-
-def test_new_check_applies_while_the_removal_of_a_resource_is_pending() -> None:
-    sim = start((2, 0), checks=())
-    resources = sim.node(1).config.groups[0].resources[:1]
-    for machine in sim.world.machines:
-        assert machine.hot_restart(configure((2, 0), resources=resources)) == ""
-        sim.run(1)
-    assert not engine_of(sim, 1).state.groups[GROUP].is_current
-    assert owners_after(sim, 1) == ["node2"]

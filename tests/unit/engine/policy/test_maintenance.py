@@ -8,7 +8,6 @@ from msgspec.structs import replace
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.daemon.api.status import StatusInputs, build_status
 from hbcore.engine.engine import Engine
-from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
 from hbcore.engine.operator.postconditions import PendingCommand
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, AllFail, CheckDef, CheckKind
@@ -16,9 +15,8 @@ from hbcore.model.effects import StoredState
 from hbcore.model.events import OperationOutcome
 from hbcore.sim import lifecycle_scenario
 from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.majority_scenario import DEVICE, build_cluster, with_constraint, with_fence_devices, with_ping_node
+from hbcore.sim.majority_scenario import build_cluster, with_constraint, with_fence_devices, with_ping_node
 from tests.support.engine.majority import DB, PROXY, MajoritySim, database_config, nodes_running, run_exclusively
-from tests.support.sim.health_observer import status_of
 
 every_topology = pytest.mark.parametrize(
     ("nodes", "witnesses"),
@@ -439,34 +437,3 @@ def test_witness_runs_no_status_action() -> None:
         for node in (2, 3)
     ]
     assert operations == [{True}, {False}]
-
-
-def test_forecast_of_a_change_starts_nothing_in_a_frozen_group() -> None:
-    sim = database_in_maintenance(2, 0)
-    (group,) = database_config(2, services=("mysqld", "proxy", "added")).groups
-    assert forecast_change(engine(sim, 1).state, ProposedGroups((group,), True), {}, sim.node(1).now) == []
-
-
-def test_status_names_the_group_whose_moved_resource_prevents_the_exit() -> None:
-    scenario = lifecycle_scenario.LifecycleScenario(3767)  # three servers
-    world, (owner, other, _) = scenario.world, scenario.servers
-    for machine in world.machines:
-        machine.boot()
-        scenario.roll_out(machine)
-    world.run(1.5)
-    scenario.desired_config = scenario.build_config(lifecycle_scenario.LAYOUTS[1])
-    world.run(1.5)
-    world.network.interface_faults[owner.index, DEVICE] = "silent"  # the command is refused while a live node probes
-    world.run(1)
-    assert other.run_command("maintenance-on", "", "second") == ""
-    world.network.heal()
-    world.run(0.5)
-    assert other.run_command("maintenance-off") == ""
-    world.run(0.5)
-    status = status_of(owner)
-    assert status is not None
-    reasons = {group.name: [reason.code for reason in group.reasons] for group in status.groups}
-    assert reasons["second"] == ["maintenance-probing", "why-resource-held"]
-    assert other.run_command("group-stop", "", "first") == ""
-    world.run(1)
-    assert [bool(world.active_nodes("second")), world.checker.violations] == [True, []]

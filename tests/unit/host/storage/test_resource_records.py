@@ -38,11 +38,3 @@ def test_failed_write_is_reported_until_a_retry_succeeds(tmp_path: Path) -> None
     (tmp_path / "runtime").mkdir()
     store.retry_writes()
     assert (store.error, store.is_written(GROUP.name), store.load()) == ("", True, [RECORD])
-
-
-def test_record_of_a_removed_group_matters_unless_a_probe_would_find_its_service(tmp_path: Path) -> None:
-    store = RecordStore(tmp_path)
-    store.write(RECORD)
-    assert (store.find_orphan([GROUP.name]), store.find_orphan(["renamed"])) == (None, RECORD)
-    store.write(GroupRecord(GROUP, (ResourceRecord("db", RecordStage.STARTED, has_said_running=True),)))
-    assert store.find_orphan(["renamed"]) is None
