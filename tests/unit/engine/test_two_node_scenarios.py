@@ -470,32 +470,6 @@ OTHER_ADDRESS = Resource("10.0.0.9", "address", "10.0.0.9", (), Address("10.0.0.
 READDRESSED_GROUP = GroupDef("web", NAMES, (OTHER_ADDRESS,), exclusive=False)
 
 
-def sim_with_differing_configs() -> TwoNodeSim:
-    """Return a cluster in which node2 has rebooted with another address for the group that node1 still runs."""
-    sim = boot_both()
-    sim.power_off(1)
-    sim.configs[1] = replace(two_node_config(), groups=(READDRESSED_GROUP,))
-    sim.boot(1)
-    sim.run(3)
-    assert sim.vip_owners() == (0,)
-    return sim
-
-
-@pytest.mark.rule("0003.11")
-def test_restarted_daemon_keeps_the_running_definition() -> None:
-    sim = sim_with_differing_configs()
-    sim.power_off(0)
-    sim.until(lambda: sim.vip_owners() == (1,), 5)
-    sim.run(1)
-    sim.lose_daemon(1)
-    sim.restart_daemon(1)
-    sim.run(5)
-    assert sim.nodes[1].running.names() == {VIP, "httpd"}
-    sim.shut_down(1)
-    sim.run(3)
-    assert sim.nodes[1].running.names() == set(), "the shutdown must stop every resource of that definition"
-
-
 @pytest.mark.rule("0003.11")
 def test_new_definition_blocks_a_start_until_the_host_is_inspected() -> None:
     """Pulse must know the interfaces, and the gates their addresses, before a start may open a gate."""

@@ -18,21 +18,10 @@ from hypothesis import strategies as st
 
 from hbcore.host.storage import atomic_file, node_state
 from hbcore.messages import CATALOG, format_message
-from hbcore.model.config import Address, GroupDef, GuardMode, Resource, SourceLocation
 from hbcore.model.effects import StoredGroup, StoredState
 from hbcore.model.heartbeat import Override
 
 NOW = 1_795_698_855  # 2026-11-26T13:14:15Z
-WEB = GroupDef(
-    "192.168.100.100",
-    ("node1", "node2"),
-    (
-        Resource("192.168.100.100", "address", "IPaddr", address=Address("192.168.100.100", 24, "eth0")),
-        Resource("httpd", "script", "httpd", ("x",)),
-    ),
-    location=SourceLocation("haresources", 1),
-    guard=GuardMode.REQUIRED,
-)
 STORED = StoredState(
     (StoredGroup("192.168.100.100", 7, True, False, (1, 2), True, (4, 5), 6), StoredGroup("named", 3)),
     (Override("mode", "node2", "standby", 9, 1_795_000_000, 0, "root", "a reason"),),
