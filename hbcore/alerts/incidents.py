@@ -56,6 +56,8 @@ SEPARATE_INCIDENT_TOPICS = {"alarm-fence-failed": "power", "alarm-not-confirmed-
 PEER_ALIVE_CODES = ("why-vip-answers", "why-host-answers")  # the peer sends no heartbeats, but is alive
 SUPPRESSED_CODES = (
     "alarm-config",
+    "alarm-config-edited",
+    "alarm-config-outdated",
     "alarm-membership-change",
     "why-config-differs",
 )  # expected during a configuration change

@@ -18,8 +18,8 @@ from msgspec import Struct
 from hbcore.api.errors import RETRYABLE_ERRORS, ControlError
 from hbcore.api.schema import Message
 from hbcore.daemon.api.config_worker import DIVERGED_CODE, EditedFiles, SyncRequest, SyncResult
-from hbcore.daemon.config_progress import ConfigState, list_node_versions
-from hbcore.engine.policy.reconfiguration import find_frozen_change
+from hbcore.daemon.config_progress import ConfigState
+from hbcore.engine.policy.reconfiguration import list_node_versions, needs_operator
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
 from hbcore.host.storage import loaded_files
@@ -29,7 +29,6 @@ from hbcore.model.config import ClusterConfig
 from hbcore.model.config_sync import SyncAction, SyncStep, list_steps
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import EngineStep, ProposalChanged
-from hbcore.model.group_change import list_stops
 from hbcore.model.heartbeat import Proposal
 
 POLL_INTERVAL_S = 1.0
@@ -233,6 +232,7 @@ class ConfigFollower:
                 return
 
     def _report_failures(self) -> None:
+        self._status.committed = 0 if self._head is None else self._head.number
         self._status.diverged = []
         self._status.failure = self._inspection.failure
         for step, attempt in self._attempts.items():
@@ -271,14 +271,3 @@ class ConfigFollower:
             code = "config-partly-applied" if down else "config-applied"
         args = (("version", str(head.number)), ("user", head.by), ("nodes", ", ".join(down)))
         self._log(LogEvent(code, args, kind="config"))
-
-
-def needs_operator(state: EngineState, proposed: ClusterConfig, now_ns: int) -> bool:
-    """True if a change would stop or lock out an exclusive resource on this node, or alter a group in maintenance."""
-    definitions = {group.name: group for group in proposed.groups}
-    locks_out = bool(state.config.list_reserving_nodes(proposed) - {state.node_name})
-    for name, group in state.groups.items():
-        is_at_risk = group.exclusive and not group.lifecycle.stopped
-        if is_at_risk and (locks_out or list_stops(group.definition, definitions.get(name))):
-            return True
-    return bool(find_frozen_change(state, proposed.groups, proposed.voters, now_ns))

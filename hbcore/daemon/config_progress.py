@@ -12,6 +12,7 @@ from msgspec import Struct, field
 from hbcore.api.errors import RETRYABLE_ERRORS
 from hbcore.api.schema import ConfigProgress, Message
 from hbcore.engine.groups.group import Group
+from hbcore.engine.policy.reconfiguration import list_node_versions
 from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.config_sync import NodeVersion, are_siblings
@@ -20,17 +21,6 @@ from hbcore.model.heartbeat import CheckHealth, GroupReport, GroupRunState
 
 APPLY_TIMEOUT_NS = 30 * SECOND
 FAULTY_STATES = (GroupRunState.FAILED, GroupRunState.BLOCKED)
-
-
-def list_node_versions(state: EngineState, now_ns: int) -> list[NodeVersion]:
-    """Return the version of this node, followed by those of the live peers that have reported one."""
-    live = state.live_peers(now_ns)
-    nodes = [NodeVersion(state.node_name, state.config.version, state.config_sync.proposal, state.is_witness)]
-    for name, peer in state.peers.items():
-        report = peer.report
-        if name in live and report.config_version.number:
-            nodes.append(NodeVersion(name, report.config_version, report.proposal, name in state.config.witnesses))
-    return nodes
 
 
 def list_reconciling(state: EngineState, now_ns: int) -> list[str]:
@@ -102,7 +92,10 @@ class ProgressTracker(Struct):
         for node in nodes:
             if node.node not in self._live and node.version.number > running:
                 self.missed_version = max(self.missed_version, node.version.number)
-        self._live = {node.node for node in nodes}
+        live = {node.node for node in nodes}
+        if self._live - live:  # whatever the groups do now may be a consequence of that
+            self._deadline_ns = 0
+        self._live = live
         self.is_late = self.missed_version > running
         self._note_version(max(node.version.number for node in nodes), now_ns)
         self.current = self._measure(state, nodes, now_ns) if now_ns < self._deadline_ns else None
@@ -154,12 +147,14 @@ class ConfigState(Struct):
 
     Attributes:
         progress: The change in progress.
+        committed: The number of this node's newest stored version.
         diverged: The peers whose higher version does not descend from this node's.
         failure: Why this node cannot commit or load a version.
         edit_error: The first error in this node's edited files.
     """
 
     progress: ProgressTracker = field(default_factory=ProgressTracker)
+    committed: int = 0
     diverged: list[str] = field(default_factory=list)
     failure: Message | None = None
     edit_error: Message | None = None
@@ -175,6 +170,8 @@ def add_version_alarms(state: EngineState, config: ConfigState, now_ns: int, ala
         alarm("alarm-config-diverged", ", ".join(diverged), "critical", node=local.node, peers=", ".join(diverged))
     if config.failure is not None and not (is_applying and config.failure.code in RETRYABLE_ERRORS):
         alarm("config-sync-failed", local.node, "warning", node=local.node, error=config.failure.coded)
+    elif config.committed > local.version.number and not is_applying:
+        alarm("alarm-config-unloaded", local.node, "warning", node=local.node, version=str(config.committed))
     newest = max((node.version for node in nodes), key=lambda version: version.number)
     supplied = max((node.version.number for node in nodes if not node.is_witness), default=newest.number)
     known = max([newest.number, *(group.superseded_by for group in state.groups.values())])

@@ -72,10 +72,10 @@ def list_steps(local: NodeVersion, peers: Sequence[NodeVersion], node_count: int
     newer.sort(key=lambda peer: -peer.version.number)
     steps = []
     for peer in newer:
+        if not peer.is_witness:  # unlike a heartbeat, a fetch also brings the author and the edits of ha.cf
+            steps.append(SyncStep(SyncAction.FETCH, peer.version, peer.node))
         if peer.version.digest in (local.version.digest, local.files_digest):
             steps.append(SyncStep(SyncAction.ADOPT, peer.version, peer.node))
-        elif not peer.is_witness:
-            steps.append(SyncStep(SyncAction.FETCH, peer.version, peer.node))
     nodes = [local, *peers]
     is_unanimous = len(nodes) == node_count and all(_supports(node, local.proposal.digest) for node in nodes)
     # Nobody could fetch a version that only a witness has.

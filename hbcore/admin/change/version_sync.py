@@ -174,7 +174,7 @@ def _fetch(store: VersionStore, head: StoredVersion, runtime_dir: Path, node: st
     if not fetched or store.read_committed().id != head.id:
         raise ConcurrentChangeError(store.config_dir)
     *earlier, newest = _replay(store, fetched, ha_cf)
-    if newest.files != head.files:
+    if newest.files != {**head.files, "ha.cf": ha_cf}:
         _require_valid(validate_files(store.config_dir, {**fetched[-1].files, **newest.files}).findings)
     ancestors = [version for version in merge_lineages(newest.lineage, head.lineage) if version != newest.ref]
     newest = replace(newest, ancestors=pack_versions(ancestors))

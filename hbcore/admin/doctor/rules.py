@@ -217,7 +217,7 @@ def _diagnose_keepalived_master(facts: NodeFacts) -> Iterator[DoctorFinding]:
 
 def _compare_files(local: NodeFacts, peer: NodeFacts) -> Iterator[DoctorFinding]:
     """Yield a finding for each configuration file that differs, unless hbcored already has an alarm for that."""
-    if any(alarm.code == "alarm-config" for alarm in (*local.alarms, *peer.alarms)):
+    if any(alarm.code.startswith("alarm-config") for alarm in (*local.alarms, *peer.alarms)):
         return
     peer_digests = {file.name: file.digest for file in peer.files}
     for name, digest in ((file.name, file.digest) for file in local.files):

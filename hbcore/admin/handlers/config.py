@@ -55,6 +55,7 @@ from hbcore.config.edit import ha_cf_edit, settings_edit
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.syntax.lines import find_closest
 from hbcore.host.storage.config_versions import (
+    DISCARDED_SUFFIX,
     SHARED_FILES,
     VERSIONED_FILES,
     ConcurrentChangeError,
@@ -68,8 +69,6 @@ from hbcore.model.config import Severity, is_shared_secret
 from hbcore.model.timing import PROFILES
 from hbcore.pacemaker import options, snapshot
 from hbcore.redact import MASK, mask_config_line
-
-DISCARDED_SUFFIX = ".discarded"
 
 # -- Queries -----------------------------------------------------------------------------------------------------------
 
@@ -281,7 +280,7 @@ def plan_discard(request: DiscardEdits, context: AdminContext) -> ChangePlan:
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
         try:
-            context.store.discard_edits(current, DISCARDED_SUFFIX)
+            context.store.discard_edits(current)
         except ConcurrentChangeError as name:
             raise ControlError("review-changed", name=name) from None
         copies = ", ".join(name + DISCARDED_SUFFIX for name in diffs)

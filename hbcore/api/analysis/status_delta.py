@@ -62,6 +62,7 @@ def stabilize(current: ClusterStatus, previous: ClusterStatus | None) -> Cluster
         generation=0,
         counters={},
         pending=0,
+        reconciling=[],
         links=[_stabilize_link(item, links.get(_link_key(item))) for item in current.links],
         groups=[_stabilize_group(item, groups.get(item.name)) for item in current.groups],
         pings=[_stabilize_ping(item, pings.get(item.name)) for item in current.pings],
@@ -79,10 +80,13 @@ def compute_delta(previous: ClusterStatus, current: ClusterStatus) -> StatusDelt
     """Return the changes between two stabilized statuses, or None if there are none.
 
     Raises:
-        ValueError: The statuses do not have the same nodes, links and groups in the same order, or the same DC.
+        ValueError: The statuses do not have the same nodes, links and groups in the same order, the same DC
+            and the same configuration change in progress.
     """
     if previous.coordinator != current.coordinator:
         raise ValueError("a delta cannot change the DC")
+    if previous.applying != current.applying:
+        raise ValueError("a delta cannot begin or end a configuration change")
     parts: dict[str, Any] = {
         "nodes": _find_changed(previous.nodes, current.nodes, _name_key),
         "links": _find_changed(previous.links, current.links, _link_key),

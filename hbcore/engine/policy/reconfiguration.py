@@ -13,8 +13,31 @@ from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.maintenance import find_instances
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
-from hbcore.model.config import GroupDef, Voters
-from hbcore.model.group_change import has_same_resources
+from hbcore.model.config import ClusterConfig, GroupDef, Voters
+from hbcore.model.config_sync import NodeVersion
+from hbcore.model.group_change import has_same_resources, list_stops
+
+
+def list_node_versions(state: EngineState, now_ns: int) -> list[NodeVersion]:
+    """Return the version of this node, followed by those of the live peers that have reported one."""
+    live = state.live_peers(now_ns)
+    nodes = [NodeVersion(state.node_name, state.config.version, state.config_sync.proposal, state.is_witness)]
+    for name, peer in state.peers.items():
+        report = peer.report
+        if name in live and report.config_version.number:
+            nodes.append(NodeVersion(name, report.config_version, report.proposal, name in state.config.witnesses))
+    return nodes
+
+
+def needs_operator(state: EngineState, proposed: ClusterConfig, now_ns: int) -> bool:
+    """True if a change would stop or lock out an exclusive resource on this node, or alter a group in maintenance."""
+    definitions = {group.name: group for group in proposed.groups}
+    locks_out = bool(state.config.list_reserving_nodes(proposed) - {state.node_name})
+    for name, group in state.groups.items():
+        is_at_risk = group.exclusive and not group.lifecycle.stopped
+        if is_at_risk and (locks_out or list_stops(group.definition, definitions.get(name))):
+            return True
+    return bool(find_frozen_change(state, proposed.groups, proposed.voters, now_ns))
 
 
 def find_frozen_change(state: EngineState, definitions: Iterable[GroupDef], voters: Voters, now_ns: int) -> str:

@@ -33,6 +33,7 @@ VERSIONED_FILES = ("ha.cf", *SHARED_FILES)
 MAX_VERSIONS = 50
 MAX_FILE_BYTES = 64 * 1024
 MAX_LDIRECTORD_CF_BYTES = 256 * 1024
+DISCARDED_SUFFIX = ".discarded"  # for the copy of an edited file that an operator replaces
 FORMAT = 2
 _VERSIONS_DIR = ".versions"
 _PENDING_FILE = "next"
@@ -274,6 +275,9 @@ class VersionStore:
             if is_repeated and new.command and expected.keys() == {"ha.cf"}:
                 return  # the command's own copy of ha.cf is the better one
             self._initialize(head, new.at)
+            for name in expected.keys() & SHARED_FILES:
+                if all(files[name] != version.files[name] for version in (head, *versions)):
+                    self._keep_copy(name, files[name])
             ha_cf = old_ha_cf or files["ha.cf"]
             if not adds_details and ha_cf != head.files["ha.cf"]:  # an undo must keep earlier manual edits of it
                 versions = [replace(head, at=head.at or new.at, files={**head.files, "ha.cf": ha_cf}), *versions]
@@ -289,7 +293,7 @@ class VersionStore:
             self._finish_commit(pending)
             self._expire_versions()
 
-    def discard_edits(self, expected: FileContents, backup_suffix: str) -> None:
+    def discard_edits(self, expected: FileContents) -> None:
         """Restore the committed shared files, and keep a copy of each edited one.
 
         Raises:
@@ -302,8 +306,11 @@ class VersionStore:
                 raise ConcurrentChangeError(self.config_dir)
             for name, data in select_shared(self.read_committed().files).items():
                 if expected[name] != data:
-                    atomic_file.write_bytes(self.config_dir / (name + backup_suffix), expected[name] or b"", 0o600)
+                    self._keep_copy(name, expected[name])
                     _write_file(self.config_dir / name, data)
+
+    def _keep_copy(self, name: str, data: bytes | None) -> None:
+        atomic_file.write_bytes(self.config_dir / (name + DISCARDED_SUFFIX), data or b"", 0o600)
 
     def _expire_versions(self) -> None:
         if expired := sorted(self._list_numbers())[:-MAX_VERSIONS]:

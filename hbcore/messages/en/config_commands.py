@@ -46,7 +46,7 @@ MESSAGES: dict[str, str] = {
     "help-config-apply": "Apply the files in a directory on all nodes. They are validated, previewed, copied and "
     "loaded in one step. A file that the directory lacks stays as it is. Each node keeps its own ha.cf, and receives "
     "only the directives that change. New files in DIR/secrets are installed; authkeys never is.",
-    "example-config-apply": "hbctl config apply /etc/ha.d\nhbctl --host root@node1 config apply ./ha.d --dry-run",
+    "example-config-apply": "hbctl config apply\nhbctl --host root@node1 config apply ./ha.d --dry-run",
     "help-config-apply-dir": "A directory on this machine with ha.cf, haresources, hbcore.yaml or ldirectord.cf. "
     "Without it, the files that were edited on the node are applied.",
     "help-config-export": "Save the configuration files in a directory. Edit them there, then run `hbctl config "
@@ -183,4 +183,6 @@ MESSAGES: dict[str, str] = {
     "hbcored-edits-pending": "{path} has manual edits; starting with the committed version {version}",
     "hbcored-committed-invalid": "The errors are those of the committed version {version} with the current ha.cf. To "
     "use the edited files in {path} instead, run `hbctl config apply --local`.",
+    "alarm-config-unloaded": "{node} has committed configuration version {version}, but has not been able to load it: "
+    "see `hbctl events`",
 }

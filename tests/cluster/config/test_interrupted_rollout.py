@@ -23,7 +23,7 @@ GROUP = "192.168.100.101"
 
 def _change(c: Cluster, args: list[str]) -> RunResult:
     try:
-        return c.hbctl("node1", "group", *args)
+        return c.hbctl("node1", "group", *args, "--yes")
     except LabError as error:  # node1 is powered off
         return RunResult(1, "", str(error))
 
@@ -37,6 +37,11 @@ def _is_converged(c: Cluster) -> bool:
     node1_view, node2_view = (c.status(node)["nodes"] for node in HOST)
     digests = {node["config_digest"] for node in [*node1_view, *node2_view]}
     return len(set(_read_haresources(c))) == 1 and len(digests) == 1 and digests != {""}
+
+
+def _has_author(c: Cluster) -> bool:
+    newest = c.call_api("node2", "versions", 20)[0]  # type: ignore[index]
+    return GROUP in newest["command"] and newest["by"] == "root"
 
 
 @pytest.mark.slow
@@ -75,8 +80,7 @@ def test_interrupted_change_is_applied_on_both_nodes_or_neither(tmp_path: Path, 
                 assert after is not before, f"round {number}: {result}"
             if after is not before:
                 applied += 1
-                newest = c.call_api("node2", "versions", 20)[0]  # type: ignore[index]
-                assert GROUP in newest["command"] and newest["by"] == "root", newest
+                until(lambda: _has_author(c), 30)
             fault = f"{victim} {'off' if power else 'killed'} after {wait_s:.1f} s"
             print(f"{number}: {fault}, exit {result.code}, in the files: {after}")
     assert 0 < applied < rounds, "expected both early and late interruptions"

@@ -54,7 +54,7 @@ FAULTS = {
     "kill": ("", "kill -KILL -$client", 137),
     "ctrl-c": ("--host remote", "kill -INT -$client", 130),
     "cut-ssh": ("--host remote", f"kill -KILL $(cat {DIR}/pids)", 0),
-    "reload": ("--socket /run/hbcore/hbcore.sock", ":", 0),  # the change itself replaces the daemon
+    "reload": ("--socket /run/hbcore/hbcore.sock", "kill -USR2 $(cat /run/hbcore/hbcored.lock)", 0),
 }
 QUICK = {("kill", "written"), ("cut-ssh", "started"), ("reload", "loading")}
 

@@ -212,13 +212,13 @@ def test_drbd_is_refused_and_nothing_changes(clusters: ReusedCluster) -> None:
     with clusters.expect_no_change() as c:
         # Without its tools, the volume is down whether or not this machine has DRBD.
         c.run_everywhere("rm -f /usr/sbin/drbd* /sbin/drbd*; echo node2 drbddisk::r0 >>/etc/ha.d/haresources")
-        c.run_everywhere("hbctl system reload")
+        c.nodes[0].run("hbctl config apply --yes --no-wait")
         before = [describe_setup(node) for node in c.nodes]
         assert "export-drbd" in json.dumps(c.admin.run_json(*MIGRATE, code=1))
         assert [describe_setup(node) for node in c.nodes] == before
         assert not any(node.path(STATE_FILE).exists() or is_frozen(node) for node in c.nodes)
         c.run_everywhere("sed -i /drbddisk/d /etc/ha.d/haresources")
-        c.run_everywhere("hbctl system reload")
+        c.nodes[0].run("hbctl config apply --yes")
     assert c.list_writers() == ["node1"]
 
 

@@ -165,8 +165,7 @@ def test_added_node_is_started_with_its_secrets_and_its_missing_fence_device_is_
     yaml = f"schema: 1\nprofile: vm\ngroups: {{{VIP}: {{exclusive: true}}}}\nfencing:\n{devices}"
     node1.path("/etc/ha.d/hbcore.yaml").write_text(yaml)
     admin.run("config", "copy", "--host", "node1", "--yes")
-    for server in (node1, node2):
-        server.run("hbctl system reload")
+    node1.run("hbctl config apply --yes")
     add = ("node", "add", "node3", "--host", "alice@node1", "--sudo", "--yes")
     report = admin.run_json(*add)
     assert report["joined"] and [message["code"] for message in report["missing"]] == ["node-not-fenced"]

@@ -81,8 +81,8 @@ def test_applying_a_delta_reproduces_the_status() -> None:
 
 def test_delta_covers_every_status_field() -> None:
     """A new status field must be added to `StatusDelta` or listed here as excluded."""
-    excluded = {"api", "cluster", "node", "coordinator", "generation", "at", "counters", "pending"}
-    excluded |= {"local_settings", "versioned"}  # only configuration changes read these
+    excluded = {"api", "cluster", "node", "coordinator", "generation", "at", "counters", "pending", "applying"}
+    excluded |= {"local_settings", "reconciling"}  # only configuration changes read these
     assert (
         set(ClusterStatus.__struct_fields__) - excluded
         == set(StatusDelta.__struct_fields__)

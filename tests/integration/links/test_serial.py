@@ -29,7 +29,7 @@ from hbcore.links.codec import cobs, envelope, serial_payload
 from hbcore.links.codec.envelope import RejectReason
 from hbcore.links.link_set import LinkSet
 from hbcore.model import serial_timing
-from hbcore.model.config import MS, SECOND, ClusterConfig, LinkConfig, Media, Timing
+from hbcore.model.config import MS, SECOND, ClusterConfig, ConfigVersion, LinkConfig, Media, Timing
 from hbcore.model.effects import PublishReport
 from hbcore.model.heartbeat import (
     MAX_GROUPS,
@@ -43,6 +43,7 @@ from hbcore.model.heartbeat import (
     NodeReport,
     Override,
     OwnershipState,
+    Proposal,
 )
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from hbcore.model.timing import compute_lease_timing
@@ -119,13 +120,14 @@ def test_overrides_rotate_so_that_each_is_sent() -> None:
 
 
 def test_frame_size_is_within_the_timing_models_estimate() -> None:
-    """Assumes three months of heartbeats, 16,000 moves of every group and the longest deadtime."""
+    """Assumes three months of heartbeats, 16,000 moves of every group, 4,000 versions and the longest deadtime."""
     header = HeartbeatHeader(
         CLUSTER, 1, 2_200_000_000, 100, 2**27, 2**64 - 1, (Echo(0, 2**64 - 1, 2**27, 2_000_000),), 2
     )
     group = replace(GROUP, epoch=16_000)
     for groups in range(MAX_GROUPS + 1):
         report = replace(SAMPLE_HEARTBEAT.report, groups=(group,) * groups, deadtime_ms=3_600_000)
+        report = replace(report, config_version=ConfigVersion(4000, 1), proposal=Proposal(2))
         data = serial_payload.encode(Heartbeat(header, report, (65535,) * groups), SHA1, extended=False)
         assert len(cobs.encode(data)) <= serial_timing.frame_bytes(groups)
     assert (
@@ -141,7 +143,9 @@ def test_largest_heartbeat_fits_in_a_frame() -> None:
         full = replace(heartbeat, header=header, report=replace(heartbeat.report, overrides=(OVERRIDE,)))
         data = serial_payload.encode(full, SHA1, extended=extended)
         assert len(data) <= serial_payload.MAX_FRAME_BYTES
-        assert isinstance(decode_payload(data), Heartbeat)
+        assert isinstance(decoded := decode_payload(data), Heartbeat)
+        assert decoded.report.config_version == full.report.config_version
+        assert decoded.report.proposal == full.report.proposal
 
 
 def test_invalid_payload_is_rejected_with_its_reason() -> None:

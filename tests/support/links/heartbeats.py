@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from hbcore.model.config import ConfigVersion
 from hbcore.model.heartbeat import (
     MAX_ALARM_FLAGS,
+    MAX_CONFIG_VERSION,
     MAX_GROUPS,
     MAX_MACS,
     Connectivity,
@@ -19,6 +21,7 @@ from hbcore.model.heartbeat import (
     NodeReport,
     Override,
     OwnershipState,
+    Proposal,
 )
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 
@@ -80,6 +83,8 @@ def largest_heartbeat() -> Heartbeat:
             2**32 - 1,
             2**32 - 1,
             alarm_flags=MAX_ALARM_FLAGS,
+            config_version=ConfigVersion(MAX_CONFIG_VERSION, 2**32 - 1),
+            proposal=Proposal(2**32 - 1, is_ready=True),
         ),
         (65535,) * MAX_GROUPS,
     )

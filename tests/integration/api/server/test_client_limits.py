@@ -250,7 +250,6 @@ async def test_many_waiters_on_one_command_do_not_multiply_polling(tmp_path: Pat
             keys,
             tmp_path,
             on_event=event_log.add_peer_event,
-            on_connected=lambda _: None,
             log=lambda *_: None,
         ),
         ConfigWorkerClient(tmp_path, tmp_path, NAMES[0], "", lambda _: SecretsResult()),

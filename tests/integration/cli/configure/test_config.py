@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from hbcore.host.storage.config_versions import VersionStore
 from tests.support.config.invalid_configs import BASE, write_config
@@ -112,12 +113,27 @@ def test_invalid_edit_is_opened_again_on_a_terminal(place: Path) -> None:
     assert not list(place.parent.glob("hbctl-edit-*"))
 
 
+def test_manual_edits_are_committed_or_discarded_without_a_daemon(place: Path) -> None:
+    store = VersionStore(place)
+    store.initialize(store.read_committed(), 1.0)
+    file = place / "haresources"
+    committed = file.read_text() + "# first\n"
+    file.write_text(committed)
+    assert hbctl(place, "config", "apply", "--local")["version"] == 2
+    assert not hbctl(place, "config", "discard")["changed"]
+    file.write_text("second\n")
+    assert hbctl(place, "config", "discard")["changed"]
+    assert (file.read_text(), file.with_suffix(".discarded").read_text()) == (committed, "second\n")
+
+
 def test_history_marks_the_intermediate_step_of_a_timing_change(place: Path) -> None:
     store = VersionStore(place)
     for deadtime, continues in ((3, False), (4, True)):
         before = store.read_files()
         after = {**before, "ha.cf": f"{BASE['ha.cf']}deadtime {deadtime}\n".encode()}
-        store.commit(before, after, id=str(deadtime), at=0, by="root", command="set", ha_cf={"continues": continues})
+        head = store.read_committed()
+        version = replace(head.derive(after, 1.0), by="root", command="set", ha_cf={"continues": continues})
+        store.commit([version.attach_to(head)], before)
     assert [version["intermediate"] for version in hbctl(place, "config", "history")] == [False, True, False]
     rows = run_module("hbcore.cli.hbctl", ["config", "history", "--config", str(place)]).stdout.splitlines()[1:]
     assert ["intermediate" in row for row in rows] == [False, True, False]

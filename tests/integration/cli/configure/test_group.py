@@ -134,7 +134,7 @@ def test_generated_secret_is_deleted_with_the_last_version_that_names_it(place: 
     for number in range(MAX_VERSIONS + 1):
         assert (place / names[0]).exists()
         before, text = versions.read_files(), f"# {number or names}\n"
-        versions.commit(before, {**before, "hbcore.yaml": text.encode()}, at=0, by="me", command="change")
+        versions.commit([versions.read_committed().derive({**before, "hbcore.yaml": text.encode()}, 1.0)], before)
     assert [(place / name).exists() for name in names] == [False, True]
 
 
@@ -215,7 +215,7 @@ versions = VersionStore(Path(sys.argv[1]))
 before = versions.read_files()
 after = {**before, "haresources": b"new", "hbcore.yaml": b"new", "ha.cf": None, "ldirectord.cf": None}
 sys.addaudithook(step)
-versions.commit(before, after, at=0, by="me", command="change")
+versions.commit([versions.read_committed().derive(after, 1.0)], before)
 """
 
 
@@ -225,6 +225,7 @@ def test_commit_killed_at_any_step_is_atomic(place: Path) -> None:
     after = {**before, "haresources": b"new", "hbcore.yaml": b"new", "ha.cf": None, "ldirectord.cf": None}
     outcomes = []
     for steps in range(100):
+        VersionStore(place).reset()
         for name, data in before.items():
             assert data is not None
             (place / name).write_bytes(data)

@@ -10,43 +10,28 @@ import sys
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
+from hbcore.admin.change.version_sync import accept_version, synchronize, version_to_api
+from hbcore.daemon.api.config_worker import SyncRequest
 from hbcore.host.storage import config_versions
-from hbcore.host.storage.config_versions import (
-    ConcurrentChangeError,
-    StoredVersion,
-    VersionRef,
-    VersionRelation,
-    VersionStore,
-)
-
-A, B, C = VersionRef("a", "1"), VersionRef("b", "2"), VersionRef("c", "3")
-HAND_EDITED = VersionRef("", "9")
+from hbcore.host.storage.config_versions import StoredVersion, VersionStore, generate_version_id
+from hbcore.model.config import ConfigVersion
+from hbcore.model.config_sync import SyncAction, SyncStep, is_ancestor
 
 
 @pytest.mark.parametrize(
-    ("mine", "theirs", "relation"),
+    ("number", "digest", "expected"),
     [
-        ([B, A], [B, A], "same"),
-        ([A], [B, A], "behind"),
-        ([B, A], [C, B, A], "behind"),
-        ([C, B, A], [A], "ahead"),
-        ([B, A], [C, A], "diverged"),
-        ([HAND_EDITED, A], [B, A], "diverged"),  # edited by hand on this node
-        ([A], [HAND_EDITED, A], "diverged"),  # edited on the peer: only the operator knows if it is meant for all nodes
-        ([HAND_EDITED, A], [HAND_EDITED, B, A], "same"),
-        ([VersionRef("", "1")], [B, A], "behind"),  # a new node with the files of the first version
-        ([VersionRef("", "1")], [B], "diverged"),
-        ([VersionRef("x", "1")], [VersionRef("y", "1"), B], "same"),
-        ([A, B], [B, A, VersionRef("b", "2")], "diverged"),  # each history contains the other's head
+        (2, 22, True),
+        (1, 33, True),  # reinstalled with the files of version 3
+        (2, 99, False),
+        (3, 11, False),  # version 2 was undone there
     ],
 )
-def test_history_comparison_gives_the_same_relation_from_both_sides(
-    mine: list[VersionRef], theirs: list[VersionRef], relation: str
-) -> None:
-    assert config_versions.compare_histories(mine, theirs) == relation
-    inverse = {"behind": VersionRelation.AHEAD, "ahead": VersionRelation.BEHIND}
-    assert config_versions.compare_histories(theirs, mine) == inverse.get(relation, relation)
+def test_equal_contents_are_an_ancestor_unless_they_undo_a_change(number: int, digest: int, expected: bool) -> None:
+    lineage = [ConfigVersion(entry, 11 * entry) for entry in (4, 3, 2, 1)]
+    assert is_ancestor(ConfigVersion(number, digest), lineage) is expected
 
 
 def make_store(directory: Path, haresources: bytes = b"node1 10.0.0.1\n") -> VersionStore:
@@ -56,31 +41,55 @@ def make_store(directory: Path, haresources: bytes = b"node1 10.0.0.1\n") -> Ver
     return VersionStore(directory)
 
 
-def commit_change(store: VersionStore, text: bytes, id: str = "") -> StoredVersion:
+def commit_change(store: VersionStore, text: bytes) -> StoredVersion:
     before = store.read_files()
-    return store.commit(
-        before, {**before, "haresources": text, "hbcore.yaml": b"x"}, at=1.0, by="me", command="w", id=id
-    )
+    version = store.read_committed().derive({**before, "haresources": text, "hbcore.yaml": b"x"}, 1.0)
+    version = replace(version, id=generate_version_id(), by="me", command="w")
+    store.commit([version], before)
+    return version
 
 
-def catch_up(local: VersionStore, remote: VersionStore) -> None:
-    """Apply the remote version if the local store is behind, as `hbcore.admin.worker` does."""
-    local_refs, remote_refs = local.list_refs(), remote.list_refs()
-    if config_versions.compare_histories(local_refs, remote_refs) is VersionRelation.BEHIND:
-        local.apply_remote(remote.list_versions()[0], local_refs[0].digest)
+def offer(store: VersionStore, version: StoredVersion) -> bool:
+    """Send a version to a node, and return True if it is accepted."""
+    return accept_version(store, version_to_api(version, with_files=True)).refusal is None
 
 
-def test_remote_version_is_applied_once_and_only_to_its_base(tmp_path: Path) -> None:
+def test_only_a_descendant_is_accepted(tmp_path: Path) -> None:
     store1, store2 = make_store(tmp_path / "one"), make_store(tmp_path / "two")
-    first = commit_change(store1, b"node1 10.0.0.2\n")
-    base_digest = store2.list_refs()[0].digest
-    assert store2.apply_remote(first, base_digest).id == store2.apply_remote(first, base_digest).id == first.id
+    first = commit_change(store1, b"first")
+    assert offer(store2, first) and offer(store2, first)
     assert store2.read_files() == {**store1.read_files(), "ha.cf": b"two"}
-    second = commit_change(store2, b"node1 10.0.0.3\n")
-    with pytest.raises(ConcurrentChangeError):
-        store1.apply_remote(second, base_digest)
-    catch_up(store1, store2)
-    assert store1.list_refs()[0] == store2.list_refs()[0] and store1.read_files()["haresources"] == b"node1 10.0.0.3\n"
+    own = commit_change(store2, b"own")
+    assert not offer(store2, commit_change(store1, b"same number"))
+    assert not offer(store2, commit_change(store1, b"higher number"))
+    assert store2.read_head() == own
+
+
+def test_ancestry_outlasts_the_stored_versions(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(config_versions, "MAX_VERSIONS", 2)
+    store1, store2 = make_store(tmp_path / "one"), make_store(tmp_path / "two")
+    versions = [commit_change(store1, b"%d" % number) for number in range(4)]
+    assert store1.read_version(1) is None and offer(store2, versions[-1])
+    assert [version.number for version in store2.list_versions()] == [5, 1]
+
+
+def test_received_version_never_overwrites_a_manual_edit(tmp_path: Path) -> None:
+    store1, store2 = make_store(tmp_path / "one"), make_store(tmp_path / "two")
+    store2.initialize(store2.read_committed(), 1.0)
+    (tmp_path / "two/haresources").write_bytes(b"mine")
+    assert offer(store2, commit_change(store1, b"theirs"))
+    assert (store2.read_files()["haresources"], store2.read_committed().files["haresources"]) == (b"mine", b"theirs")
+
+
+def test_version_learned_from_heartbeats_still_receives_its_edits_of_ha_cf(tmp_path: Path) -> None:
+    store = make_store(tmp_path / "one")
+    first = store.read_committed()
+    version = replace(first.derive(first.files, 1.0), id="a", command="w", ha_cf={"edits": [{"add": ["bcast eth1"]}]})
+    synchronize(store.config_dir, tmp_path, SyncRequest(first.ref, SyncStep(SyncAction.ADOPT, version.ref)))
+    assert (store.read_committed().ref, store.read_committed().replay_after) == (version.ref, 1)
+    assert offer(store, version) and not offer(store, replace(version, id="b"))
+    assert "bcast eth1" in (tmp_path / "one/ha.cf").read_text()
+    assert (store.read_committed().parent_number, store.read_committed().replay_after) == (1, 0)
 
 
 def test_failed_write_leaves_files_and_versions_unchanged(tmp_path: Path) -> None:
@@ -129,14 +138,13 @@ def test_crash_at_any_point_leaves_both_nodes_with_the_old_or_the_new_files(tmp_
         store1, store2 = make_store(directory / "one", old), make_store(directory / "two", old)
 
         def apply_on_both(store1: VersionStore = store1, store2: VersionStore = store2) -> None:
-            base_digest = store2.list_refs()[0].digest
-            store2.apply_remote(commit_change(store1, new), base_digest)
+            offer(store2, commit_change(store1, new))
 
         crashed = _run_with_crash(apply_on_both, crash_at)
         for store in (store1, store2):
             store.complete_pending()
-        catch_up(store2, store1)
-        catch_up(store1, store2)
+        offer(store2, store1.read_committed())
+        assert not store1.has_edits() and not store2.has_edits(), crash_at
         files = store1.read_files()
         assert files == {**store2.read_files(), "ha.cf": b"one"}, crash_at
         assert (files["haresources"], files["hbcore.yaml"]) in ((old, None), (new, b"x")), crash_at

@@ -205,7 +205,6 @@ def build_status(state: State, node: str) -> ClusterStatus:
             ],
             pings=["192.168.100.254"],
         ),
-        versioned=True,
         accepted_risks=[] if state == "degraded" else [acceptance],
     )
 

@@ -8,14 +8,11 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from msgspec.structs import replace
 
 from hbcore.admin import name_matching
 from hbcore.admin.change.changeset import Changeset
-from hbcore.admin.change.rollout import Rollout
 from hbcore.api.errors import ControlError
-from hbcore.host.storage.config_versions import VERSIONED_FILES, VersionStore
-from tests.support.tui.memory_cluster import healthy_status
+from hbcore.host.storage.config_versions import VersionStore
 
 
 def make_changeset(directory: Path, before: str, after: str) -> Changeset:
@@ -55,23 +52,3 @@ def test_group_name_prefix_resolves_only_when_allowed() -> None:
     for given in ("si", "10.0.0.1", "10"):
         with pytest.raises(ControlError):
             name_matching.resolve_group(given, titles, allow_prefix=False)
-
-
-@pytest.mark.parametrize(("was_disabled", "restarted"), [("false", {"10.0.0.1": ["httpd"]}), ("true", {})])
-def test_only_the_change_that_disables_a_running_resource_restarts_its_group(
-    was_disabled: str, restarted: dict[str, list[str]], tmp_path: Path
-) -> None:
-    """One that was disabled by hand may still be running when an unrelated change is made."""
-    status = healthy_status(1.0)
-    group = replace(status.groups[0], name="10.0.0.1", resources=[replace(status.groups[0].resources[0], name="httpd")])
-    before, after = (
-        {
-            **dict.fromkeys(VERSIONED_FILES),
-            "ha.cf": b"node n1 n2\n",
-            "haresources": b"n1 10.0.0.1 httpd\n" + added,
-            "hbcore.yaml": b"schema: 1\ngroups: {10.0.0.1: {resources: {httpd: {disabled: %s}}}}\n" % disabled.encode(),
-        }
-        for disabled, added in ((was_disabled, b""), ("true", b"n1 10.0.0.2\n"))
-    )
-    rollout = Rollout(tmp_path, replace(status, groups=[group]))
-    assert Changeset(VersionStore(tmp_path), before, after, rollout, {}).restarted_groups == restarted

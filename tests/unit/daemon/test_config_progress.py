@@ -1,0 +1,73 @@
+"""Test what the status says about configuration versions, and that a change in progress hides no fault."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.analysis.summary import format_applying
+from hbcore.api.schema import ClusterStatus
+from hbcore.daemon.api.status import StatusInputs, build_status
+from hbcore.daemon.config_progress import APPLY_TIMEOUT_NS
+from hbcore.model.config import MS, ConfigVersion
+from hbcore.model.heartbeat import Proposal
+from tests.support.engine.single_node import owner_node
+
+FIRST = ConfigVersion(1, 11)
+SECOND = ConfigVersion(2, 22)
+
+
+class Observer:
+    """The owner of a group in a pair, in which both nodes run FIRST."""
+
+    def __init__(self) -> None:
+        self.node = owner_node()
+        self.inputs = StatusInputs()
+        self.node.engine.load_config(replace(self.node.config, version=FIRST), self.node.now)
+        assert evaluate_health(self.hear(FIRST)).state == "ok"
+
+    def hear(self, version: ConfigVersion, *, differs: bool = False, edited: int = 0, ms: int = 100) -> ClusterStatus:
+        event = self.node.heartbeat(epoch=4, digest=1 if differs else None)
+        report = replace(event.heartbeat.report, config_version=version, proposal=Proposal(edited))
+        report = replace(report, config_digest=report.config_digest ^ differs)
+        self.node.run(ms, replace(event, heartbeat=replace(event.heartbeat, report=report)))
+        return self.build_status()
+
+    def build_status(self) -> ClusterStatus:
+        self.inputs.config.progress.update(self.node.engine.state, self.node.now)
+        return build_status(self.node.engine, self.inputs, self.node.now)
+
+
+def list_codes(status: ClusterStatus) -> set[str]:
+    return {problem.code for problem in evaluate_health(status).problems}
+
+
+def test_change_is_no_fault_for_a_bounded_time() -> None:
+    observer = Observer()
+    status = observer.hear(SECOND, differs=True)
+    assert status.applying and (status.applying.version, status.applying.done, status.applying.total) == (2, 1, 2)
+    assert format_applying(status) and not list_codes(status)
+    status = observer.hear(SECOND, differs=True, ms=APPLY_TIMEOUT_NS // MS)
+    assert status.applying is None and "alarm-config-outdated" in list_codes(status)
+
+
+def test_loss_of_the_only_current_node_ends_the_change() -> None:
+    observer = Observer()
+    observer.hear(SECOND, differs=True)
+    observer.node.run(2000)
+    status = observer.build_status()
+    assert status.applying is None and {"alarm-lost-node", "alarm-config-lost"} <= list_codes(status)
+
+
+@pytest.mark.parametrize(("differs", "health"), [(False, "ok"), (True, "critical")])
+def test_first_versions_may_differ_only_in_comments(differs: bool, health: str) -> None:
+    assert evaluate_health(Observer().hear(ConfigVersion(1, 99), differs=differs)).state == health
+
+
+def test_edited_files_and_a_version_that_is_not_loaded_are_warnings() -> None:
+    observer = Observer()
+    observer.inputs.config.committed = SECOND.number
+    status = observer.hear(FIRST, edited=5)
+    assert list_codes(status) == {"alarm-config-edited", "alarm-config-unloaded"}
+    assert evaluate_health(status).state == "warning"
