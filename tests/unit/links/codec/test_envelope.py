@@ -69,10 +69,11 @@ def with_groups(*groups: GroupReport) -> Heartbeat:
 def test_encoding_matches_hand_computed_bytes() -> None:
     report = [
         *(1, 0xABCDEF12, 0xABCDEF01, "0.1.0", 500, 0),  # mode, two digests, release, deadtime, grace period
-        bytes.fromhex("deadbeef cafebabe 0125 0000 00000e00"),  # epoch 7, then nine flags
+        bytes.fromhex("deadbeef cafebabe 0125 0000 00001c00"),  # epoch 7, then ten flags
         bytes.fromhex("020000000001 0a000001"),
         [],
         0,  # alarm flags
+        bytes(8),  # the number and the digest of the configuration version
     ]
     payload = msgspec.msgpack.encode(
         [
@@ -156,12 +157,12 @@ def test_crc_is_plain_crc32() -> None:
 def test_heartbeat_sizes_match_the_module_docstring() -> None:
     echo = replace(SAMPLE_HEARTBEAT.header.echoes[0], seq=2**31 + 5)
     old = replace(SAMPLE_HEARTBEAT, header=replace(SAMPLE_HEARTBEAT.header, seq=2**31 + 5, echoes=(echo,)))
-    assert (len(encode(SAMPLE_HEARTBEAT, SHA1)), len(encode(old, SHA1))) == (132, 136)
-    assert len(encode(with_groups(GROUP, GROUP), SHA1)) == 150
+    assert (len(encode(SAMPLE_HEARTBEAT, SHA1)), len(encode(old, SHA1))) == (142, 146)
+    assert len(encode(with_groups(GROUP, GROUP), SHA1)) == 160
     data = encode(largest_heartbeat(), KEYS[3])
-    assert len(data) == 1398 < MAX_BYTES
+    assert len(data) == 1412 < MAX_BYTES
     assert decode(data, KEYRING, CLUSTER, 256) == largest_heartbeat()
-    for figure in ("1398", "132 bytes", "136 after", "adds 18"):
+    for figure in ("1412", "142 bytes", "146 after", "adds 18"):
         assert figure in (envelope.__doc__ or "")
 
 
@@ -277,6 +278,7 @@ BAD_REPORT = [
     *field_cases(0, -1, 7, 255, True, "ONLINE"),
     *field_cases(1, -1, 2**32),
     *field_cases(2, -1, 2**32),
+    *field_cases(10, b"", bytes(7), bytes(12), bytes.fromhex("00000001 00000000")),
     *field_cases(3, "x" * 25, "1\n", "1\x1b[2J", "\u202e1", "\x7f", 1),
     *field_cases(5, b"x" * 15, bytes(16 * 65), *(bytes(8) + bits + bytes(6) for bits in BAD_FLAGS)),
     *field_cases(5, b"", bytes(32)),  # the number of groups differs from the number of ping ages
@@ -384,7 +386,7 @@ def test_largest_heartbeat_omits_overrides() -> None:
 
 # -- round trips -------------------------------------------------------------------------------------------------------
 
-u16, u32, u39, u63 = (st.integers(0, 2**bits - 1) for bits in (16, 32, 39, 63))
+u16, u32, u38, u63 = (st.integers(0, 2**bits - 1) for bits in (16, 32, 38, 63))
 nonces = st.integers(1, 2**64 - 1)
 printable = st.characters(codec="utf-8", exclude_categories=("Cc", "Cf", "Cs", "Zl", "Zp"))
 names = st.text(st.characters(codec="ascii", min_codepoint=33, max_codepoint=126), min_size=1, max_size=MAX_NAME)
@@ -408,7 +410,7 @@ group_reports = st.builds(
     GroupReport,
     u32,
     st.sampled_from(OwnershipState),
-    u39,
+    u38,
     u32,
     st.booleans(),
     st.sampled_from(GroupRunState),
