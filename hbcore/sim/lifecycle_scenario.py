@@ -8,6 +8,7 @@ In half of the runs the groups have health checks, and a non-exclusive group is 
 before that, each group must run on a healthy node if there is one, and otherwise as `all_fail` prescribes.
 In half of the runs, an administrator also uses maintenance mode, and stops, starts or moves the database by hand.
 In half of the runs, the database's agent misbehaves, services crash, and the proxy is started by hand on a standby.
+In a quarter of the runs, edited files are also copied to the nodes, which commit them if they need no operator.
 
 `python -m hbcore.sim.lifecycle_scenario SEED` prints one run.
 """
@@ -23,7 +24,7 @@ from hbcore.engine.engine import Engine
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.resource_state import STANDBY_PROBE_NS
 from hbcore.engine.policy.maintenance import DUPLICATE, find_exit_obstacle, find_unfrozen_nodes
-from hbcore.engine.policy.reconfiguration import find_frozen_change
+from hbcore.engine.policy.reconfiguration import find_frozen_change, list_node_versions, needs_operator
 from hbcore.model.config import (
     MS,
     SECOND,
@@ -37,7 +38,10 @@ from hbcore.model.config import (
     Resource,
     ResourcePolicy,
 )
+from hbcore.model.config_sync import SyncAction, list_steps
 from hbcore.model.effects import Effect, RunOperation
+from hbcore.model.events import ProposalChanged
+from hbcore.model.heartbeat import Proposal
 from hbcore.sim import majority_scenario
 from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.machine import SimMachine
@@ -143,6 +147,8 @@ class LifecycleScenario:
             self.checker.watch_health_checks()
         self.world.shared_services = {"mysqld": DATABASE, "proxy": PROXY}
         self.servers = [machine for machine in self.world.machines if machine.name not in self._base.witnesses]
+        self.edited_files: dict[str, ClusterConfig] = {}  # by node, until they are committed or discarded
+        self._versions = {self.desired_config.version: self.desired_config}
         self._fetch_rng = RandomStream(seed, "fetches")
         self.stray_copy_due_ns = 0  # by when the last stray copy must have been probed, in world time
 
@@ -175,32 +181,54 @@ class LifecycleScenario:
         return replace(config, version=ConfigVersion(number, config.digest()))
 
     def roll_out(self, machine: SimMachine) -> None:
-        """Keep fetching newer versions from the servers that the machine hears. Some need a hot restart."""
+        """Keep following the peers' versions, as `hbcore.daemon.config_follower` does. Some need a hot restart."""
         self.world.schedule(
             self._fetch_rng.duration_ns(5, 2 * FETCH_INTERVAL_NS // MS), partial(self.roll_out, machine)
         )
-        if machine.config is self.desired_config or machine.engine is None:
+        self._report_proposal(machine)
+        if machine.engine is None:
             return
-        live_peers = machine.engine.state.live_peers(machine.now)
-        configs = [machine.config, *(server.config for server in self.servers if server.name in live_peers)]
-        newest = max(configs, key=lambda config: config.version.number)
-        if newest is machine.config:
+        local, *peers = list_node_versions(machine.engine.state, machine.now)
+        steps = list_steps(local, peers, len(self._base.nodes))
+        if not steps or steps[0].version.number <= machine.config.version.number:
             return
+        if steps[0].action is SyncAction.PROPOSE:
+            if machine.name in self.edited_files and self.commit_config(machine, self.edited_files[machine.name]):
+                self.checker.count("edits committed without an operator")
+            return
+        newest = self._versions[steps[0].version]
         if self._fetch_rng.chance(0.2):
             machine.hot_restart(newest)
         else:
             machine.load_config(newest)
 
+    def _report_proposal(self, machine: SimMachine) -> None:
+        if machine.engine is None:
+            return
+        state = machine.engine.state
+        edited = self.edited_files.get(machine.name)
+        proposal = Proposal()
+        if edited is not None and edited.version.number > state.config.version.number:
+            proposal = Proposal(edited.version.digest, not needs_operator(state, edited, machine.now))
+        if proposal != state.config_sync.proposal:
+            machine.send_event(ProposalChanged(proposal))
+
     def commit(self, server: SimMachine, layout: dict[str, tuple[str, ...]]) -> None:
         """Commit a new version on one server, as a command does that is interrupted after its first write."""
-        config = self.build_config(layout, self.desired_config.version.number + 1)
-        if server.config is not self.desired_config or server.engine is None:
-            return
-        if not find_frozen_change(server.engine.state, config.groups, config.voters, server.now) and server.load_config(
-            config
-        ):
-            self.desired_config = config
-            self.checker.count("edits")
+        self.commit_config(server, self.build_config(layout, self.desired_config.version.number + 1))
+
+    def commit_config(self, server: SimMachine, config: ClusterConfig) -> bool:
+        """Commit the successor of the newest version, and return False if the server refuses it."""
+        is_next = config.version.number == self.desired_config.version.number + 1
+        if not is_next or server.config is not self.desired_config or server.engine is None:
+            return False
+        if find_frozen_change(server.engine.state, config.groups, config.voters, server.now):
+            return False
+        if not server.load_config(config):
+            return False
+        self.desired_config = self._versions[config.version] = config
+        self.checker.count("edits")
+        return True
 
     def run_group_command(self, machine: SimMachine, verb: str, node: str = "") -> None:
         for group in machine.config.groups:
@@ -252,6 +280,21 @@ def _edit(scenario: LifecycleScenario, rng: RandomStream) -> None:
     scenario.commit(rng.choice(scenario.servers), rng.choice(list(LAYOUTS)))
     if rng.chance(0.6):
         scenario.world.schedule(rng.duration_ns(0, 1_500), partial(rng.choice([_common, _edit]), scenario, rng))
+
+
+def _edit_by_hand(scenario: LifecycleScenario, rng: RandomStream) -> None:
+    """Copy edited files to the nodes in turn. Later, run `config apply` if possible, or else discard them."""
+    world = scenario.world
+    config = scenario.build_config(rng.choice(list(LAYOUTS)), scenario.desired_config.version.number + 1)
+    for machine in world.machines:
+        world.schedule(rng.duration_ns(0, 1_500), partial(scenario.edited_files.update, {machine.name: config}))
+    world.schedule(rng.duration_ns(0, 5_000), partial(_common, scenario, rng))
+
+    def finish() -> None:
+        scenario.commit_config(rng.choice(scenario.servers), config)
+        scenario.edited_files.clear()
+
+    world.schedule(rng.duration_ns(3_000, 8_000), finish)
 
 
 def _command(scenario: LifecycleScenario, rng: RandomStream) -> None:
@@ -539,6 +582,9 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
         world.schedule(
             2 * SECOND + fault_rng.duration_ns(0, FAULT_PHASE_MS - 11_000), partial(fault, scenario, fault_rng)
         )
+    edit_rng = RandomStream(seed, "manual edit")
+    if edit_rng.chance(0.25):
+        world.schedule(edit_rng.duration_ns(0, 10_000), partial(_edit_by_hand, scenario, edit_rng))
     maintenance_rng = RandomStream(seed, "maintenance")
     for begin_ms in (2_000, 13_000) if maintenance_rng.chance(0.5) else ():  # the two periods cannot overlap
         delay_ns = maintenance_rng.duration_ns(begin_ms, begin_ms + 2_000)

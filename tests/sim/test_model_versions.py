@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from hbcore.sim.lifecycle_scenario import LifecycleScenario
 from tests.sim.model.versions import VersionModel
 
 
@@ -23,3 +24,17 @@ def test_no_change_is_discarded_and_nodes_converge_or_report_it(size: int, witne
 def test_higher_number_alone_would_discard_a_change() -> None:
     with pytest.raises(AssertionError):
         VersionModel(2, is_ancestor=lambda *_: True).search(3)
+
+
+def test_simulated_nodes_commit_edited_files_unless_they_stop_the_database() -> None:
+    candidates = map(LifecycleScenario, range(100))
+    scenario = next(item for item in candidates if len(item.world.machines) == 2 and not item.checks)
+    for machine in scenario.world.machines:
+        machine.boot()
+        scenario.roll_out(machine)
+    scenario.world.run(5)
+    for services, version in ((("mysqld::moved", "proxy"), 1), (("mysqld", "proxy"), 2)):
+        config = scenario.build_config({"first": services}, 2)
+        scenario.edited_files = dict.fromkeys(config.nodes, config)
+        scenario.world.run(4)
+        assert scenario.desired_config.version.number == version and scenario.is_serving()

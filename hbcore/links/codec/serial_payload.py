@@ -58,7 +58,7 @@ _SIGNATURE_PREFIX = b"\x89hbs"  # differs from `envelope.MAGIC`, so a signature 
 _SIGNATURE_BYTES = 8
 # The varint of the largest ping age has spare bits. It carries some of the epoch's flags, which keeps a group within
 # `serial_timing.GROUP_BYTES`.
-_AGE_FLAG_BITS = 2
+_AGE_FLAG_BITS = 3
 _MAX_AGE_AND_FLAGS = ((U16 + 1) << _AGE_FLAG_BITS) - 1
 _FIXED_FIELDS = struct.Struct(">BQQII")  # node and mode, nonce, echoed nonce, config digest, overrides digest
 _GROUP = struct.Struct(">IIH")  # CRC-32 of the name, digest of the definition, `pack_group_bits`

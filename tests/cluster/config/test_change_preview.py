@@ -104,7 +104,6 @@ def test_labeled_address_moves_with_its_label_and_its_uptime_restarts(c: Cluster
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(900)  # five changes, each of which reloads three nodes
 def test_constraint_resource_and_check_take_effect_on_a_running_group(c: Cluster) -> None:
     def change(*args: str) -> None:
         result = c.hbctl("node1", *args)
@@ -130,9 +129,10 @@ def test_constraint_resource_and_check_take_effect_on_a_running_group(c: Cluster
     assert list_events(c, SECOND).count("group-stopped") == stops
 
     removal = {"type": "remove-resource", "resource": "marker"}
-    assert c.call_api("node1", "draft", timeout=60, request=removal)["deferred"] == [SECOND]
+    effects = c.call_api("node1", "draft", timeout=60, request=removal)["effects"]
+    assert [(effect["kind"], effect["subject"]) for effect in effects] == [("stop", "marker")]
     change("group", "stop", SECOND, "--yes")
-    assert c.call_api("node1", "draft", timeout=60, request=removal)["deferred"] == []
+    assert c.call_api("node1", "draft", timeout=60, request=removal)["effects"] == []
     change("group", "start", SECOND)
 
 
@@ -156,6 +156,7 @@ def test_promotable_agent_is_refused_by_a_change_and_by_a_new_daemon(c: Cluster)
     assert ("error", "agent-promotable") in [(f["severity"], f["code"]) for f in draft["findings"]["node3"]]
     config = "/var/log/promotable"
     c.run("node3", "sh", "-c", f"cp -a /etc/ha.d {config}; echo node1 ocf:heartbeat:Stateful > {config}/haresources")
+    c.run("node3", "rm", "-r", f"{config}/.versions")
     directories = ("--config", config, "--state", f"{config}/state", "--runtime", f"{config}/run")
     started = c.run("node3", sys.executable, "-m", "hbcore.cli.hbcored", *directories)
     assert started.code != 0 and "haresources:1: error: Stateful" in started.err, started
