@@ -11,7 +11,7 @@ One step, in `engine`, does the following:
 1. `event_handlers` applies every event to the `EngineState` (`state`).
 2. `idle_groups` selects the groups whose outcome could have changed.
 3. `controller` moves each of them through its phases. A policy decides which node owns the group: the decision
-   table in two-node mode, or a vote in majority mode.
+   table in two-node mode, or a vote in majority mode. `reconcile` applies a changed configuration.
 4. Changed state is persisted, and each group's lifecycle starts or stops its resources.
 5. `node_report` builds the report and the leases for pulse, the process that sends heartbeats and renews leases.
 

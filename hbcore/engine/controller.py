@@ -31,9 +31,10 @@ from hbcore.engine.groups.lifecycle import (
 )
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.operator import pins, restart
-from hbcore.engine.policy import delayed_takeover, health, maintenance, majority, two_node
+from hbcore.engine.policy import delayed_takeover, eligibility, health, maintenance, majority, two_node
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, OwnershipPolicy, Wait, Yield
 from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement
+from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.state import ABSENT_PEER_BLOCKERS, EngineState
 from hbcore.model.config import SECOND
 from hbcore.model.effects import RecordStage
@@ -160,7 +161,9 @@ def _start(state: EngineState, group: Group, now_ns: int) -> None:
         return
     # Adopting a group that runs completely starts nothing, so it need not wait for the other nodes.
     allowed = group.ownership.verified if group.lifecycle.fully_running else can_start_resources(state, group, now_ns)
-    if not allowed or not (state.is_eligible(group, now_ns) or _can_resume_monitoring(state, group, now_ns)):
+    if not allowed or not (
+        eligibility.is_eligible(state, group, now_ns) or _can_resume_monitoring(state, group, now_ns)
+    ):
         return
     if group.phase is GroupPhase.FOUND:
         # The daemon that added the addresses may have died before announcing them.
@@ -173,7 +176,7 @@ def _can_resume_monitoring(state: EngineState, group: Group, now_ns: int) -> boo
     """True if a group that an earlier daemon has started may be adopted, although it could not start here now."""
     if not group.lifecycle.fully_running or group.lifecycle.is_stray:
         return False
-    return not state.find_local_blocker(group, now_ns, ignore=ADOPTION_IGNORES)
+    return not eligibility.find_local_blocker(state, group, now_ns, ignore=ADOPTION_IGNORES)
 
 
 def _is_displaced_by_fault(state: EngineState, group: Group) -> bool:
@@ -293,7 +296,7 @@ def _probe_stray_resources(state: EngineState, group: Group, now_ns: int) -> Non
     if not group.exclusive or group.definition.is_director or not group.lifecycle.stopped:
         group.stray_address = False
     elif group.phase is GroupPhase.IDLE and not group.is_owner:
-        inputs = None if state.uses_majority else state.decision_inputs(group, now_ns)
+        inputs = None if state.uses_majority else decision_inputs(state, group, now_ns)
         if inputs is None or (inputs.peer_heard and inputs.peer_holds):
             group.stray_address = False
             group.lifecycle.probe_again(now_ns)

@@ -20,7 +20,7 @@ from hbcore.engine.membership import grace
 from hbcore.engine.membership.peer import PeerLink, PeerView
 from hbcore.engine.operator import planner, postconditions
 from hbcore.engine.operator.overrides import OverrideSet
-from hbcore.engine.policy import clearance, fencing, forced_quorum, health, ownership_transfer, replication
+from hbcore.engine.policy import clearance, eligibility, fencing, forced_quorum, health, ownership_transfer, replication
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ConfigSync, EngineState, LocalMembership, PulseStatus
@@ -513,7 +513,7 @@ class Engine:
         # A peer that is frozen or has left claims nothing, and must not be confirmed off while it still answers.
         peer_report = state.peer.group_report(group.wire_id)
         both_frozen = group.frozen and (peer_report is None or peer_report.frozen or state.peer.left)
-        ineligible = not group.holds_lease and not both_frozen and not state.is_eligible(group, now_ns)
+        ineligible = not group.holds_lease and not both_frozen and not eligibility.is_eligible(state, group, now_ns)
         routine = self._is_network_verified(group, now_ns) if active_owner else ineligible or not peer_suspect
         interval_ns = OWNER_PROBE_INTERVAL_NS if group.is_owner else NON_OWNER_PROBE_INTERVAL_NS
         if ineligible:  # each probe would delay a claim by the peer
@@ -653,7 +653,7 @@ class Engine:
             or group.lifecycle.busy
             or group.ownership.release_after_seq
             or group.is_owner
-            or replication.is_handover_pending(state, group, now_ns)
+            or eligibility.is_promotion_pending(state, group, now_ns)
             for group in groups
         ):
             return
@@ -780,7 +780,7 @@ def _plan_fingerprint(state: EngineState, group: Group, now_ns: int) -> object:
         [entry.finding for entry in group.lifecycle.resources],
         group.failback.manual,
         group.decision,
-        [state.find_blocker(node, group, now_ns) for node in state.peers],
+        [eligibility.find_blocker(state, node, group, now_ns) for node in state.peers],
         [health.node_health(state, group, node) for node in group.definition.prefer],
         [replica.state for replica in group.replicas],
     )

@@ -15,7 +15,7 @@ from hbcore.engine.groups.address_probe import ROUND_TIMEOUT_NS
 from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, LOCAL_CHECK_BLOCKERS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.policy import replication
+from hbcore.engine.policy import eligibility, replication
 from hbcore.engine.policy.maintenance import ADOPTED
 from hbcore.engine.state import EngineState
 from hbcore.model.effects import HeldLease, PublishReport, SetLeases
@@ -148,7 +148,7 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         ready=group.phase in READY_PHASES
         and not group.carrier_lost_ns
         and not cannot_claim
-        and not state.find_blocker(state.node_name, group, now_ns, ignore=READY_IGNORES),
+        and not eligibility.find_blocker(state, state.node_name, group, now_ns, ignore=READY_IGNORES),
         connectivity=state.group_connectivity(group, now_ns),
         vote=state.encode_vote(group.election.vote if group.election.after_seq <= state.durable_seq else ""),
         armed=_is_armed(state, group),

@@ -1,24 +1,20 @@
 """State of one node's engine: configuration, peers, connectivity, groups and operator overrides.
 
-`EngineState` holds the state and answers queries about it, such as whether a node may run a group and what the inputs
-of the decision table are. Decisions are made in `hbcore.engine.policy`. `ConfigSync`, `LocalMembership` and
-`PulseStatus` are the parts of the state that describe the local node.
+`EngineState` holds the state and answers factual queries about it. Decisions are made in `hbcore.engine.policy`.
+`ConfigSync`, `LocalMembership` and `PulseStatus` are the parts of the state that describe the local node.
 """
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator
 from dataclasses import dataclass, field
-from itertools import chain, takewhile
 
 import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.engine.groups.blockers import STANDBY_BLOCKERS, Blocker
+from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.membership import grace
 from hbcore.engine.membership.connectivity import ConnectivityCheck
 from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
 from hbcore.engine.operator import pins
@@ -29,9 +25,8 @@ from hbcore.engine.operator.overrides import (
     OverrideSet,
     decode_maintenance,
 )
-from hbcore.engine.policy import constraints, health, replication
 from hbcore.engine.policy.constraints import ConstraintIndex
-from hbcore.engine.policy.two_node_table import DecisionInputs, PeerState, VipStatus
+from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef
 from hbcore.model.effects import LogEvent, StoredConfirmation, StoredState
 from hbcore.model.events import SteadyStateBegan, SteadyStateEnded
@@ -325,6 +320,21 @@ class EngineState:
         """True if the peer is confirmed off, either on this node or by an override that a majority replicates."""
         return peer.fenced or self.is_confirmed_off(peer)
 
+    def unreachable_for_ns(self, peer: PeerView, group: Group, now_ns: int) -> int:
+        """Return how long the peer has been unreachable while this node was connected to the group's network; or 0."""
+        if not self.uses_majority and group.environment.device in group.environment.no_carrier:
+            return 0
+        starts = [peer.unreachable_since_ns, self.membership.observing_since_ns]
+        # Quorum proves connectivity. Requiring ping replies as well would prevent a takeover whenever the gateway fails
+        # together with the owner, since a witness cannot confirm that it answers nobody.
+        if not self.uses_majority and (check := self.connectivity.get(group.environment.ping_target)):
+            starts.append(check.connected_since_ns)
+        return now_ns - max(starts) if all(starts) else 0
+
+    def has_grace_expired(self, peer: PeerView, group: Group, now_ns: int) -> bool:
+        """True if the peer has been unreachable for the grace period. This alone never permits a start."""
+        return peer.unreachable_since_ns > 0 and self.unreachable_for_ns(peer, group, now_ns) >= peer.grace_ns
+
     def is_down(self, peer: PeerView, group: Group, now_ns: int, incarnation: int = 0) -> bool:
         """True if a silent node cannot be running the exclusive group: it is fenced, or its watchdog has reset it.
 
@@ -340,7 +350,7 @@ class EngineState:
             and peer_report.armed
             and peer.name not in self.config.fenceable_nodes
             and now_ns - peer.lost_at_ns() >= peer.grace_ns + WATCHDOG_RESET_NS
-            and grace.has_expired(self, peer, group, now_ns)
+            and self.has_grace_expired(peer, group, now_ns)
         )
 
     def silent_holders(self, group: Group, now_ns: int) -> list[PeerView]:
@@ -624,62 +634,7 @@ class EngineState:
             for peer in self.peers.values()
         )
 
-    # -- Eligibility to run a group ------------------------------------------------------------------------------------
-
-    def find_blocker(self, node: str, group: Group, now_ns: int, ignore: Container[str] = ()) -> str:
-        """Return the code of the first reason why the group cannot run on `node`; "" if it can.
-
-        Codes in `ignore` are skipped. With `all_fail: keep`, an unhealthy node can run the group as a last resort.
-        """
-        blockers = chain(self._node_blockers(node, group, now_ns), self._constraint_blockers(node, group, now_ns))
-        return next((code for code in blockers if code not in ignore), "")
-
-    def find_local_blocker(self, group: Group, now_ns: int, ignore: Container[str] = ()) -> str:
-        """Like `find_blocker`, for this node's own decisions. These also defer to a healthier peer."""
-        blockers = chain(
-            self._node_blockers(self.node_name, group, now_ns),
-            filter(None, [health.find_deferral(self, group, now_ns)]),
-            self._constraint_blockers(self.node_name, group, now_ns),
-        )
-        return next((code for code in blockers if code not in ignore), "")
-
-    def find_move_blocker(self, node: str, group: Group, now_ns: int, ignore: Container[str] = ()) -> str:
-        """Like `find_blocker`, for the target of a move that is not a last resort. It must also be healthy."""
-        return self.find_blocker(node, group, now_ns, ignore) or health.find_target_blocker(self, group, node)
-
-    def find_peer_blocker(self, group: Group, now_ns: int, ignore: Container[str] = ()) -> str:
-        """Like `find_blocker`, for the peer. Two-node mode only."""
-        return self.find_blocker(self.peer.name, group, now_ns, ignore)
-
-    def is_eligible(self, group: Group, now_ns: int) -> bool:
-        """True if nothing blocks a start on this node. Standby is ignored if every peer is in standby too."""
-        all_in_standby = all(self.find_blocker(node, group, now_ns) == Blocker.PEER_STANDBY for node in self.peers)
-        return not self.find_local_blocker(group, now_ns, ignore=STANDBY_BLOCKERS if all_in_standby else ())
-
-    def _node_blockers(self, node: str, group: Group, now_ns: int) -> Iterator[str]:
-        """Yield the codes of the reasons why the group cannot run on `node`, ignoring constraints between groups."""
-        yield from self._maintenance_blockers(node, group, now_ns)
-        if node == self.node_name:
-            yield from self._local_blockers(group, now_ns)
-        else:
-            yield from self._peer_blockers(self.peers[node], group, now_ns)
-        if self.is_being_fenced(node):
-            yield Blocker.FENCING
-        if code := health.find_blocker(self, group, node, now_ns):
-            yield code
-
-    def _maintenance_blockers(self, node: str, group: Group, now_ns: int) -> Iterator[str]:
-        if node != self.node_name:
-            if self.maintenance_of(group.name) is not None:
-                yield Blocker.MAINTENANCE
-        elif group.maintenance_seq > self.durable_seq and self.disk_unusable:
-            yield Blocker.MAINTENANCE  # after a restart, this node would consider the group frozen and drop its lease
-        elif group.lifecycle.has_instance and not group.frozen:
-            return  # resources that run here may still be claimed, which starts nothing
-        elif self.is_held_for_maintenance(group, now_ns):
-            yield Blocker.MAINTENANCE
-        if self.is_in_maintenance(node):
-            yield Blocker.NODE_MAINTENANCE
+    # -- Fencing and placement -----------------------------------------------------------------------------------------
 
     def is_being_fenced(self, node: str) -> bool:
         return bool(self.overrides.value(FENCING_OVERRIDE, node))
@@ -688,55 +643,6 @@ class EngineState:
         """Return a number that identifies the current attempt, by any node, to fence `node`; 0 if there is none."""
         announcement = self.overrides.get(FENCING_OVERRIDE, node)
         return announcement.version if announcement is not None and announcement.value else 0
-
-    def _constraint_blockers(self, node: str, group: Group, now_ns: int) -> Iterator[str]:
-        """Yield the codes of the constraints between groups that keep the group from running on `node`.
-
-        A running group does not move because of a group in maintenance, whose recorded owner may be out of date.
-        """
-        blockers = constraints.find_blockers(
-            group.definition,
-            node,
-            lambda name: self.running_node(name, now_ns),
-            lambda candidate: (
-                health.is_healthy(self, group, candidate) and not any(self._node_blockers(candidate, group, now_ns))
-            ),
-        )
-        related = (*group.definition.together, *group.definition.apart)
-        if node == self.node_name and any(map(self.maintenance_of, related)) and group.lifecycle.running:
-            return (code for code in blockers if code is Blocker.AFTER)
-        return blockers
-
-    def sort_candidates(self, nodes: list[str], group: Group, now_ns: int) -> list[str]:
-        """Sort `nodes` stably for a takeover: by health, by earlier failures, and as `_sort_by_anti_affinity` does.
-
-        If failures did not count, two nodes whose starts fail slowly would take turns while a third stayed idle. They
-        do not count against the target of an operator's move.
-        """
-        target = self.pinned_node(group.name) if self.is_move_pending(group) else ""
-
-        def list_drawbacks(node: str) -> tuple[bool, bool]:
-            return not health.is_healthy(self, group, node), node != target and self.has_failed_earlier(node, group)
-
-        return sorted(self._sort_by_anti_affinity(nodes, group, now_ns), key=list_drawbacks)
-
-    def _sort_by_anti_affinity(self, nodes: list[str], group: Group, now_ns: int) -> list[str]:
-        """Sort `nodes` stably so that those running a group that `group` must stay apart from come last.
-
-        The constraint counts whichever of the two groups declares it.
-        """
-        occupied = {self.running_node(other, now_ns) for other in self.constraint_index.apart.get(group.name, ())}
-        return sorted(nodes, key=lambda node: node in occupied)
-
-    def nodes_ahead(self, group: Group, now_ns: int) -> list[str]:
-        """Return the nodes that take precedence over this one in a failback, best first.
-
-        An unhealthy node never takes precedence over a healthy one.
-        """
-        ranking = self._sort_by_anti_affinity(self.rank_nodes(group), group, now_ns)
-        ahead = takewhile(lambda node: node != self.node_name, ranking)
-        healthy = health.is_healthy(self, group, self.node_name)
-        return [node for node in ahead if not healthy or health.is_healthy(self, group, node)]
 
     def running_node(self, name: str, now_ns: int) -> str:
         """Return the node, this one or a reachable peer, that has started the named group; "" if there is none.
@@ -754,60 +660,6 @@ class EngineState:
                 return node
         return ""
 
-    def _local_blockers(self, group: Group, now_ns: int) -> Iterator[str]:
-        if self.node_name not in group.definition.prefer:
-            yield Blocker.WITNESS
-        if self.membership.has_duplicate_name(now_ns, self.lease.deadtime_ns):
-            yield Blocker.DUPLICATE_NAME
-        if self.membership.leaving:
-            yield Blocker.LEAVING
-        if not self.is_enabled(group.name):
-            yield Blocker.STOPPED
-        if self.is_standby(self.node_name) and not replication.has_only_current_copy(group):
-            yield Blocker.STANDBY_HERE
-        code = replication.find_local_blocker(self, group, now_ns)
-        if code and not (code == Blocker.REPLICA_UNKNOWN and group.lifecycle.has_deferred):  # it has just been added
-            yield code
-        if group.lifecycle.failed:
-            yield Blocker.FAILED_HERE
-        if group.environment.problem:
-            yield group.environment.problem
-        if self._must_yield_for_carrier(group, now_ns):
-            yield Blocker.NO_CARRIER
-        if group.takeover_delayed:
-            yield Blocker.TAKEOVER_DELAYED
-        if group.election.unlisted_node:
-            yield Blocker.UNLISTED
-        if self.is_outdated(group) and not (group.lifecycle.is_managed or group.lifecycle.fully_running):
-            yield Blocker.CONFIG_DIFFERS
-        if self.uses_majority and self._is_cut_off(group, now_ns):
-            yield Blocker.CUT_OFF
-        if self.uses_majority and group.exclusive and not group.is_owner:
-            if self.unfenced_nodes(now_ns):
-                yield Blocker.UNFENCED
-            vote = group.election.vote  # that node is the expected owner, which stops the group before a move
-            if any(node != vote for node in self.unprobed_nodes(group, now_ns)):
-                yield Blocker.UNPROBED
-            if vote and any(node != vote for node in self.active_nodes(group, now_ns)):
-                yield Blocker.ACTIVE_ELSEWHERE
-            if self._rests_on_confirmation(group, now_ns):
-                if group.address_probe.address_status(now_ns) is VipStatus.PEER:
-                    yield Blocker.STILL_ANSWERS
-                elif group.environment.device and not group.address_probe.next_round_ns:
-                    yield Blocker.HOST_NOT_INSPECTED  # the first probe, as after a reload, has not ended
-        # In two-node mode, the claim is what accounts for a silent peer.
-        is_pending = not group.is_applied or (self.uses_majority and not group.is_cleared)
-        if is_pending and group.lifecycle.stopped:
-            yield Blocker.CHANGE_PENDING
-
-    def _rests_on_confirmation(self, group: Group, now_ns: int) -> bool:
-        """True if only an operator has confirmed that the group's lost owner is off, which a probe can disprove.
-
-        See docs/decisions/0018.
-        """
-        confirmations = (self.overrides.get("off", peer.name) for peer in self.silent_holders(group, now_ns))
-        return any(off is not None and off.value and off.by not in self.config.nodes for off in confirmations)
-
     def is_ping_failure_actionable(self, group: Group, now_ns: int) -> bool:
         """True if a ping target that answers only other nodes justifies moving the group away from this node.
 
@@ -824,136 +676,7 @@ class EngineState:
             return not group.exclusive and not answers_arp and not check.is_flapping(now_ns)
         return not group.exclusive or not answers_arp
 
-    def _is_cut_off(self, group: Group, now_ns: int) -> bool:
-        """True if the group's ping target answers a peer that could run the group, but not this node."""
-        check = self.connectivity.get(group.environment.ping_target)
-        return (
-            check is not None
-            and check.answers_peer_only(now_ns)
-            and self.is_ping_failure_actionable(group, now_ns)
-            and any(
-                peer_report.connectivity is Connectivity.OK and not any(self._node_blockers(name, group, now_ns))
-                for name, peer_report in self.peer_reports(group).items()
-            )
-        )
-
-    def _must_yield_for_carrier(self, group: Group, now_ns: int) -> bool:
-        """True if one of the group's interfaces has no carrier here, and a peer can run the group instead.
-
-        The same fault may have cut the heartbeats or the peer's own link, so the peer's report must postdate the loss.
-        An active group also waits until the peer has been eligible for a while, because the ports of a rebooted switch
-        return one by one. An active exclusive group waits for the grace period in both respects.
-        """
-        lost_ns = group.carrier_lost_ns
-        if not lost_ns:
-            return False
-        active_ns = self.lease.grace_ns if group.exclusive else 2 * self.lease.deadtime_ns
-        stable_ns = 0 if group.lifecycle.stopped else active_ns
-        if group.exclusive and now_ns - lost_ns < stable_ns:
-            return False
-        return any(
-            peer.report_as_of_ns > lost_ns + self.lease.keepalive_ns
-            and now_ns - (peer.group_history(group.wire_id).eligible_since_ns or now_ns) >= stable_ns
-            and not any(self._node_blockers(name, group, now_ns))
-            for name, peer in self.peers.items()
-        )
-
-    def _peer_blockers(self, peer: PeerView, group: Group, now_ns: int) -> Iterator[str]:
-        peer_state = peer.state(now_ns)
-        if peer_state is not PeerState.TWO_WAY:
-            yield ABSENT_PEER_BLOCKERS.get(peer_state, Blocker.PEER_ONE_WAY)
-        if self.quorum_forced:
-            yield Blocker.PEER_NO_QUORUM
-        peer_report, mode = peer.group_report(group.wire_id), peer.report.mode
-        standby = self.is_standby(peer.name) or mode is NodeMode.STANDBY
-        if group.replicas and mode is NodeMode.STANDBY and peer_report is not None and peer_report.ready:
-            standby = False  # it has the only current copy
-        elif standby:
-            yield Blocker.PEER_STANDBY
-        elif mode is not NodeMode.ONLINE:
-            yield Blocker.PEER_NOT_READY
-        may_start_newer = peer.report.config_version.number > self.config.version.number and group.lifecycle.stopped
-        if peer_report is None or (definition_differs(peer, group) and not may_start_newer):
-            yield Blocker.CONFIG_DIFFERS
-        if peer_report is None:
-            return
-        if replication.is_peer_out_of_sync(self, group, peer_report):
-            yield Blocker.PEER_REPLICA_NOT_IN_SYNC
-        if peer_report.refuses_start:
-            yield Blocker.PEER_FAILED
-        elif not peer_report.ready and not standby:
-            yield Blocker.PEER_NOT_READY
-        check = self.connectivity.get(group.environment.ping_target)
-        if (
-            peer_report.connectivity is Connectivity.FAILED
-            and check is not None
-            and (check.is_ok(now_ns) or check.answers_peer_only(now_ns))
-        ):
-            yield Blocker.PEER_ISOLATED
-
-    # -- Inputs of the two-node decision table -------------------------------------------------------------------------
-
-    def _address_status(self, group: Group, now_ns: int) -> VipStatus:
-        """Return which kind of host answers for the group's addresses.
-
-        While node lists differ, a foreign holder may be a member according to a newer list. It then remains FOREIGN
-        indefinitely, so that the address is not taken from it (docs/decisions/0022).
-        """
-        node_lists_differ = self.config_sync.has_node_list_mismatch(now_ns)
-        return (
-            VipStatus.FOREIGN
-            if node_lists_differ and group.address_probe.foreign_since_ns
-            else group.address_probe.address_status(now_ns)
-        )
-
-    def decision_inputs(self, group: Group, now_ns: int) -> DecisionInputs:
-        """Collect the inputs of the two-node decision table (safety.md 4) for the group."""
-        peer_state = self.peer.state(now_ns)
-        # A machine that a device has fenced may be answering again because it has rebooted.
-        host_alive = False if self.peer.fenced_by_device else self._is_peer_host_alive(group, now_ns)
-        if self.peer.is_departure_stale(now_ns) and not group.is_owner:
-            # Treat the peer as lost, so that the addresses are probed before a takeover. Its host may still
-            # reply, but runs no resources.
-            peer_state = PeerState.LOST
-            host_alive = host_alive if not group.definition.addresses else False
-        peer_report = self.peer.group_report(group.wire_id)
-        peer_ownership = peer_report.ownership if peer_report is not None else OwnershipState.NONE
-        peer_epoch = peer_report.epoch if peer_report is not None else 0
-        check = self.connectivity.get(group.environment.ping_target)
-        stable = check is None or check.is_steady(now_ns)
-        peer_only_replies = self.peer_history(group).peer_only_replies
-        return DecisionInputs(
-            peer=peer_state,
-            connectivity=self.group_connectivity(group, now_ns),
-            vip=self._address_status(group, now_ns),
-            peer_host_alive=host_alive,
-            exclusive=group.exclusive,
-            has_ownership=group.ownership.assigned,
-            peer_released=self.is_released_by_peer(group, now_ns),
-            connectivity_stable=stable,
-            peer_holds=peer_ownership is OwnershipState.HOLDS,
-            peer_claims=peer_ownership is OwnershipState.CLAIMS,
-            peer_knows_epoch=peer_epoch >= group.ownership.epoch,
-            peer_outranks=self.is_outranked_by(self.peer, group, wins_tie=not self.is_preferred(group)),
-            peer_only_ping_replies=peer_only_replies
-            if peer_only_replies and self.is_ping_failure_actionable(group, now_ns)
-            else 0,
-            peer_ready=peer_report is not None
-            and peer_report.ready
-            and not peer_report.refuses_start
-            and not health.find_blocker(self, group, self.peer.name, now_ns),
-            peer_host_reachable=now_ns - group.address_probe.peer_host_seen_ns <= self.lease.lease_ns
-            and group.address_probe.peer_host_seen_ns > 0,
-            neighbour_reachable=self.has_recent_neighbour_reply(group, now_ns),
-            peer_loss_settled=group.settled,
-            one_way_for_deadtime=self.peer.not_two_way_ns(now_ns) >= max(self.lease.deadtime_ns, self.peer.deadtime_ns),
-            fenced=self.peer.fenced and peer_state is PeerState.LOST,
-            needs_fencing=group.exclusive
-            and self.peer.state(now_ns) is PeerState.LOST
-            and self.peer.name in self.config.fenceable_nodes,
-            peer_mac_known=bool(self.peer_macs),
-            in_hold_off=now_ns < group.ownership.hold_off_until_ns,
-        )
+    # -- Evidence in two-node mode -------------------------------------------------------------------------------------
 
     def network_verified_ns(self, group: Group, now_ns: int) -> int:
         """Return the send time of the last answered request that proves the group's network works here.
@@ -970,19 +693,6 @@ class EngineState:
     def has_recent_neighbour_reply(self, group: Group, now_ns: int) -> bool:
         seen_ns = group.address_probe.neighbour_seen_ns
         return seen_ns > 0 and now_ns - seen_ns <= NEIGHBOUR_FRESH_NS
-
-    def _is_peer_host_alive(self, group: Group, now_ns: int) -> bool | None:
-        """Return whether the peer's host answers on its own IP address, or None without a recent probe result.
-
-        A host that cannot be probed (no known address, or no local interface) counts as alive, which can only prevent a
-        takeover. A host that has replied counts as alive until it is silent for a deadtime.
-        """
-        address_probe = group.address_probe
-        if not self.peer_base_ips or not group.environment.device:
-            return True
-        if address_probe.peer_host_seen_ns and now_ns - address_probe.peer_host_seen_ns <= self.lease.deadtime_ns:
-            return True
-        return address_probe.peer_host_answered if address_probe.is_fresh(now_ns) else None
 
     def is_released_by_peer(self, group: Group, now_ns: int) -> bool:
         """True if the peer has released the group with a higher epoch, or has just left cleanly (row S2).

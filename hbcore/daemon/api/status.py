@@ -40,7 +40,7 @@ from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.operator.planner import locate_group
-from hbcore.engine.policy import clearance, delayed_takeover, health, maintenance, replication
+from hbcore.engine.policy import clearance, delayed_takeover, eligibility, health, maintenance, replication
 from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.policy.protection_gaps import find_protection_gaps, protection_level
 from hbcore.engine.policy.two_node_table import PeerState
@@ -471,7 +471,10 @@ def _find_failover_blocker(state: EngineState, group: Group, owner: str, now_ns:
     """
     name = group.definition.display_name
     standbys = [node for node in group.definition.prefer if node != owner]
-    if all(state.find_blocker(node, group, now_ns, CONSTRAINT_BLOCKERS | FOLLOWER_BLOCKERS) for node in standbys):
+    if all(
+        eligibility.find_blocker(state, node, group, now_ns, CONSTRAINT_BLOCKERS | FOLLOWER_BLOCKERS)
+        for node in standbys
+    ):
         return make_message("failover-no-standby", group=name, nodes=abbreviate_names(standbys) or "-")
     if state.uses_majority:
         survivors = (node for node in quorum.two_way_nodes(state, now_ns) if node != owner)
@@ -598,7 +601,7 @@ def _list_reasons(state: EngineState, group: Group, location: str, inputs: Statu
 
 def _explain_missing_replica(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int) -> Message | None:
     """Return why no reachable node has a DRBD replica on which the stopped group may start; None if one has."""
-    obstacle = replication.find_start_obstacle(state, group, now_ns)
+    obstacle = eligibility.find_replica_obstacle(state, group, now_ns)
     if obstacle is None or (not group.is_owner and _explain_not_running(state, group, now_ns) in STILL_SERVED_CODES):
         return None
     code, node = obstacle
@@ -651,7 +654,11 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
         return reasons
     code = _explain_not_running(state, group, now_ns)
     if not code and location in state.peers:
-        code = "pinned" if state.pinned_node(group.name) == location else state.find_local_blocker(group, now_ns)
+        code = (
+            "pinned"
+            if state.pinned_node(group.name) == location
+            else eligibility.find_local_blocker(state, group, now_ns)
+        )
     codes = [code] if code and code != Blocker.NOT_LEADER else []  # `_explain_leader_checks` covers that
     if any(_refuses_start(peer, group) for name, peer in state.peers.items() if name != location):
         codes.append("start-failed-peer")

@@ -1,7 +1,7 @@
 """The reasons why a group cannot run on a node, and the sets of reasons that are treated alike.
 
-`hbcore.engine.state` determines which blocker applies. Problems with the local host have additional codes, which are
-reported in `GroupEnvironment.problem`.
+`hbcore.engine.policy.eligibility` determines which blocker applies. Problems with the local host have additional
+codes, which are reported in `GroupEnvironment.problem`.
 """
 
 from __future__ import annotations

@@ -7,24 +7,19 @@ local stall. After a switch has rebooted, every node gets a full grace period to
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from hbcore.engine.membership import quorum
+from hbcore.engine.membership.connectivity import ConnectivityCheck
+from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND
-
-if TYPE_CHECKING:
-    from hbcore.engine.groups.group import Group
-    from hbcore.engine.membership.connectivity import ConnectivityCheck
-    from hbcore.engine.membership.peer import PeerView
-    from hbcore.engine.state import EngineState
 
 # A few lost pings must not restart the grace period, or a lossy network would postpone a takeover indefinitely.
 PING_LOSS_TOLERANCE_NS = SECOND
 
 
 def update_timers(state: EngineState, now_ns: int) -> None:
-    """Start or reset the timers that `unreachable_for_ns` reads. Call this in every step."""
+    """Start or reset the timers that `EngineState.unreachable_for_ns` reads. Call this in every step."""
     in_contact = quorum.contact_peers(state, now_ns)
     quorate = quorum.is_quorate(state, in_contact)
     membership = state.membership
@@ -37,23 +32,6 @@ def update_timers(state: EngineState, now_ns: int) -> None:
             peer.unreachable_since_ns = 0
         elif not peer.unreachable_since_ns:
             peer.unreachable_since_ns = now_ns - state.lease.deadtime_ns  # the time that it took to notice
-
-
-def unreachable_for_ns(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> int:
-    """Return how long the peer has been unreachable while this node was connected to the group's network; or 0."""
-    if not state.uses_majority and group.environment.device in group.environment.no_carrier:
-        return 0
-    starts = [peer.unreachable_since_ns, state.membership.observing_since_ns]
-    # Quorum proves connectivity. Requiring ping replies as well would prevent a takeover whenever the gateway fails
-    # together with the owner, since a witness cannot confirm that it answers nobody.
-    if not state.uses_majority and (check := state.connectivity.get(group.environment.ping_target)):
-        starts.append(check.connected_since_ns)
-    return now_ns - max(starts) if all(starts) else 0
-
-
-def has_expired(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
-    """True if the peer has been unreachable for the grace period. This alone never permits a start."""
-    return peer.unreachable_since_ns > 0 and unreachable_for_ns(state, peer, group, now_ns) >= peer.grace_ns
 
 
 def _is_connected(state: EngineState, check: ConnectivityCheck, now_ns: int, *, has_contact: bool) -> bool:

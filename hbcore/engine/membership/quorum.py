@@ -12,15 +12,12 @@ None of these permits a start. That takes an election (`hbcore.engine.pulse.elec
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from typing import TYPE_CHECKING
 
+from hbcore.engine.groups.group import Group
+from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.engine.state import EngineState
 from hbcore.model.heartbeat import GroupRunState
-
-if TYPE_CHECKING:
-    from hbcore.engine.groups.group import Group
-    from hbcore.engine.membership.peer import PeerView
-    from hbcore.engine.state import EngineState
 
 
 def two_way_peers(state: EngineState, now_ns: int) -> list[PeerView]:

@@ -24,7 +24,7 @@ from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
 from hbcore.engine.operator import planner
 from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.operator.planner import CommandRefusedError
-from hbcore.engine.policy import clearance, constraints, reconfiguration
+from hbcore.engine.policy import clearance, constraints, eligibility, reconfiguration
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.state import EngineState
@@ -91,7 +91,7 @@ def forecast_change(
     future = _assume_loaded(state, proposed, now_ns)
 
     def can_run(name: str, node: str) -> bool:
-        return not future.find_blocker(node, future.groups[name], now_ns, CONSTRAINT_BLOCKERS)
+        return not eligibility.find_blocker(future, node, future.groups[name], now_ns, CONSTRAINT_BLOCKERS)
 
     current = {group.name: _find_active_node(state, group.name, now_ns) for group in state.config.groups}
     new_groups = {

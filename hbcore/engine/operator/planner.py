@@ -28,7 +28,7 @@ from hbcore.engine.operator import maintenance_plans, pins, restart
 from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES, OverrideSet
 from hbcore.engine.operator.postconditions import VERBS_THAT_END_A_REMOVAL, PendingCommand, is_started_on
 from hbcore.engine.operator.what_if import forecast_node_loss, list_targets, warn_of_unhealthy_targets
-from hbcore.engine.policy import constraints, forced_quorum, health, replication
+from hbcore.engine.policy import constraints, eligibility, forced_quorum, health, replication
 from hbcore.engine.policy.placement import FAILBACK_DELAYED, FAILBACK_FAILED_EARLIER
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import FORCED_QUORUM_OVERRIDE, EngineState, definition_differs
@@ -221,7 +221,8 @@ def _build_move_step(
     `ignore` contains the blockers that the command itself removes. With `last_resort`, the group cannot stay where it
     is, so `all_fail: keep` accepts an unhealthy target.
     """
-    code = (state.find_blocker if last_resort else state.find_move_blocker)(target, group, now_ns, ignore)
+    find_blocker = eligibility.find_blocker if last_resort else eligibility.find_move_blocker
+    code = find_blocker(state, target, group, now_ns, ignore)
     if (
         target == state.node_name
         and not code
@@ -276,7 +277,7 @@ def _add_constraint_moves(state: EngineState, plan: CommandPlan, now_ns: int) ->
     staying = [node for node in state.config.nodes if node not in leaving]
 
     def find_blocker(group: Group, node: str) -> str:
-        return state.find_blocker(node, group, now_ns, CONSTRAINT_BLOCKERS)
+        return eligibility.find_blocker(state, node, group, now_ns, CONSTRAINT_BLOCKERS)
 
     predicted = constraints.predict_locations(
         state.ranked_definitions,
@@ -324,8 +325,12 @@ def select_takeover_groups(state: EngineState, command: Command) -> list[Group]:
 
 def choose_target(state: EngineState, group: Group, source: str, now_ns: int, ignore: Container[str] = ()) -> str:
     """Return the best-ranked node other than `source` that can run the group or, if none can, the best-ranked one."""
-    candidates = state.sort_candidates([node for node in state.rank_nodes(group) if node != source], group, now_ns)
-    return next((node for node in candidates if not state.find_blocker(node, group, now_ns, ignore)), candidates[0])
+    candidates = eligibility.sort_candidates(
+        state, [node for node in state.rank_nodes(group) if node != source], group, now_ns
+    )
+    return next(
+        (node for node in candidates if not eligibility.find_blocker(state, node, group, now_ns, ignore)), candidates[0]
+    )
 
 
 # -- Planners, one per command -----------------------------------------------------------------------------------------
@@ -434,7 +439,7 @@ def _plan_online(state: EngineState, command: Command, now_ns: int) -> CommandPl
         if not state.is_enabled(group.name):
             continue
         stranded = locate_group(state, group, now_ns) == node and not state.running_node(group.name, now_ns)
-        if stranded and not state.find_blocker(node, group, now_ns, STANDBY_BLOCKERS):
+        if stranded and not eligibility.find_blocker(state, node, group, now_ns, STANDBY_BLOCKERS):
             steps.append(PlanStep("start", group.name, node))
             expected.append((group.name, node))
         source = state.running_node(group.name, now_ns)
@@ -613,7 +618,7 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
             raise CommandRefusedError("start-no-healthy-node", group=group.name)
         waiting = PlanStep("blocked", group.name, state.preferred_node(group), code="no-healthy-node")
         return CommandPlan(command, (waiting,), level=1, overrides=(("run", group.name, "", 0),), undo=undo)
-    if obstacle := replication.find_start_obstacle(state, group, now_ns):
+    if obstacle := eligibility.find_replica_obstacle(state, group, now_ns):
         raise CommandRefusedError("start-no-replica", group=group.name, node=obstacle[1], reason=obstacle[0])
     blocker = "" if state.is_enabled(group.name) else replication.find_local_blocker(state, group, now_ns)
     if blocker and (
@@ -663,7 +668,7 @@ def _choose_start_node(state: EngineState, group: Group, location: str, now_ns: 
 def _plan_manual_takeover(state: EngineState, command: Command, group: Group, now_ns: int) -> CommandPlan:
     """Plan performing a delayed or manual takeover now, even if an operator has stopped the group."""
     blockers = {
-        node: state.find_blocker(node, group, now_ns, MANUAL_TAKEOVER_IGNORED_BLOCKERS)
+        node: eligibility.find_blocker(state, node, group, now_ns, MANUAL_TAKEOVER_IGNORED_BLOCKERS)
         for node in state.rank_nodes(group)
     }
     eligible_nodes = health.select_healthy(state, group, (node for node, code in blockers.items() if not code))
@@ -886,7 +891,7 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
     expected = []
     for group in state.groups.values():
         if not group.is_owner:
-            code = state.find_local_blocker(group, now_ns, ignore=(Blocker.REPLICA_PEER_UNFENCED,))
+            code = eligibility.find_local_blocker(state, group, now_ns, ignore=(Blocker.REPLICA_PEER_UNFENCED,))
             kind = "blocked" if code else "start"
             steps.append(PlanStep(kind, group.name, state.node_name, "", -1, code, (("node", state.node_name),)))
             if not code:
@@ -905,7 +910,8 @@ def _list_replica_obstacles(state: EngineState, lost_node: str, now_ns: int) -> 
     return [
         (group.name, *obstacle)
         for group in state.groups.values()
-        if lost_node in group.definition.prefer and (obstacle := replication.find_start_obstacle(state, group, now_ns))
+        if lost_node in group.definition.prefer
+        and (obstacle := eligibility.find_replica_obstacle(state, group, now_ns))
     ]
 
 
@@ -964,7 +970,9 @@ def _plan_force_quorum(state: EngineState, command: Command, now_ns: int) -> Com
         if state.is_enabled(group.name) and not state.running_node(group.name, now_ns)
     ]
     for group in waiting:
-        code = state.find_local_blocker(group, now_ns, ignore=(*NOT_STOPPED_BLOCKERS, *CONSTRAINT_BLOCKERS))
+        code = eligibility.find_local_blocker(
+            state, group, now_ns, ignore=(*NOT_STOPPED_BLOCKERS, *CONSTRAINT_BLOCKERS)
+        )
         code = code or (Blocker.UNFENCED if unfenced and group.exclusive else "")
         steps.append(PlanStep("blocked" if code else "start", group.name, node, "", -1, code, (("node", node),)))
     warnings: list[tuple[str, MessageArgs]] = [("force-risk", (("nodes", ", ".join(absent)),))]
@@ -991,9 +999,11 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
     other, blocker = peer.name, replication.find_local_blocker(state, group, now_ns)
     if not blocker:
         raise CommandRefusedError("promote-not-needed", group=group.name, node=node)
-    if state.running_node(group.name, now_ns) == other or not state.find_blocker(other, group, now_ns):
+    if state.running_node(group.name, now_ns) == other or not eligibility.find_blocker(state, other, group, now_ns):
         raise CommandRefusedError("promote-peer-current", group=group.name, other=other)
-    if reason := state.find_local_blocker(group, now_ns, ignore={*STALE_DATA_BLOCKERS, *NOT_STOPPED_BLOCKERS}):
+    if reason := eligibility.find_local_blocker(
+        state, group, now_ns, ignore={*STALE_DATA_BLOCKERS, *NOT_STOPPED_BLOCKERS}
+    ):
         raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=reason)
     args = (("node", node), ("other", other))
     loss = "promote-loses-writes" if blocker == Blocker.REPLICA_STALE else "promote-may-lose-writes"
@@ -1016,7 +1026,7 @@ def _plan_node_loss(state: EngineState, command: Command, now_ns: int) -> Comman
         command,
         now_ns,
         lambda group: locate_group(state, group, now_ns),
-        lambda group, node: state.find_blocker(node, group, now_ns, CONSTRAINT_BLOCKERS),
+        lambda group, node: eligibility.find_blocker(state, node, group, now_ns, CONSTRAINT_BLOCKERS),
     )
 
 

@@ -18,7 +18,7 @@ from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.operator.restart import RESTART_OVERRIDE, RestartStage, parse_value
-from hbcore.engine.policy import health, maintenance, replication
+from hbcore.engine.policy import eligibility, health, maintenance
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.model.commands import CommandPlan, CommandVerb, MessageArgs
@@ -153,7 +153,9 @@ def _check_planned_locations(state: EngineState, pending: PendingCommand, now_ns
             yield from _find_failed_stops(state, group, states)
             if states.get(node) is GroupRunState.FAILED:
                 yield _unmet("start-failed-on-node", final=True, group=name, node=node)
-            elif group.replicas and (blocker := state.find_blocker(node, group, now_ns)) in REPLICA_BLOCKERS:
+            elif (
+                group.replicas and (blocker := eligibility.find_blocker(state, node, group, now_ns)) in REPLICA_BLOCKERS
+            ):
                 yield _explain_replica_blocker(group, blocker, node)
             elif _is_passed_over(state, group, node, now_ns):
                 yield _unmet("check-failed-on-node", final=True, group=name, node=node)
@@ -170,7 +172,7 @@ def _explain_replica_blocker(group: Group, blocker: str, node: str) -> Unmet:
 def _check_replica_eligible(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
     """Check that a group that should run is not kept down by DRBD, which no start or cleanup overrides."""
     group = state.groups[pending.plan.command.group]
-    if (obstacle := replication.find_start_obstacle(state, group, now_ns)) is None:
+    if (obstacle := eligibility.find_replica_obstacle(state, group, now_ns)) is None:
         return
     if GroupRunState.UNKNOWN in _current_states(state, group, now_ns).values():  # a peer may yet become ready
         yield _unmet("not-started-yet", group=group.name)

@@ -16,7 +16,7 @@ from hbcore.engine.membership import quorum
 from hbcore.engine.operator import planner
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.operator.postconditions import PendingCommand, Unmet, update_pending_commands
-from hbcore.engine.policy import forced_quorum, replication, two_node
+from hbcore.engine.policy import eligibility, forced_quorum, replication, two_node
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandPlan, CommandVerb, MessageArgs
 from hbcore.model.heartbeat import GroupRunState
@@ -88,7 +88,9 @@ def _list_conditions(state: EngineState, plan: CommandPlan, now_ns: int) -> Iter
             yield in_force(("run", command.group))
         case "not-stopped":
             group = state.groups[command.group]
-            if not all(state.find_blocker(candidate, group, now_ns) for candidate in group.definition.prefer):
+            if not all(
+                eligibility.find_blocker(state, candidate, group, now_ns) for candidate in group.definition.prefer
+            ):
                 yield in_force(("run", command.group))
         case "not-pinned" | "nothing-to-clean" | "nothing-to-clear":
             yield in_force(("pin", command.group))

@@ -5,12 +5,15 @@ but never start or stop a resource, and perform no I/O.
 
 Ownership is decided in one of two modes, which both implement `interface.OwnershipPolicy`:
 
-* `two_node` follows the decision table in `two_node_table`. `ownership_transfer` moves ownership between the nodes.
+* `two_node` follows the decision table in `two_node_table`, whose inputs come from `two_node_inputs`.
+  `ownership_transfer` moves ownership between the nodes.
 * `majority` decides by vote. It applies to three or more nodes, and to two nodes with `quorum: majority`.
   `forced_quorum` lets the last survivor run groups on its own vote.
 
 The other modules serve both modes:
 
+* `eligibility` decides which nodes can run a group.
+* `clearance` decides when the new resources of a changed group may start.
 * `placement` chooses the node on which an owned group should run.
 * `health` turns the results of health checks into eligibility and ranking.
 * `constraints` evaluates `together`, `after` and `apart`.

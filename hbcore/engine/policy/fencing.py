@@ -17,9 +17,10 @@ from enum import StrEnum
 from hbcore.engine.groups.blockers import NOT_STOPPED_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES, GroupPhase
-from hbcore.engine.membership import grace, quorum
+from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import clearance, replication
+from hbcore.engine.policy import clearance, eligibility, replication
+from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.policy.two_node_table import PeerState, has_stable_connectivity
 from hbcore.engine.state import ACTIVE_STATES, FENCING_OVERRIDE, EngineState, definition_differs
 from hbcore.model.config import SECOND
@@ -193,7 +194,7 @@ def _find_due_cause(state: EngineState, peer: PeerView, now_ns: int) -> FenceCau
         turn_ns += _turn_delay_ns(state, peer, [group for group, _ in causes], now_ns)
     elif cause is FenceCause.REPLICA and not peer.left:
         # DRBD may have noticed late, but the peer's head start began with its silence.
-        overdue_ns = grace.unreachable_for_ns(state, peer, causes[0][0], now_ns) - peer.grace_ns
+        overdue_ns = state.unreachable_for_ns(peer, causes[0][0], now_ns) - peer.grace_ns
         turn_ns = _race_turn_ns(state, peer, now_ns - overdue_ns)
     elif cause in (FenceCause.SILENT, FenceCause.DEAF):
         turn_ns = _race_turn_ns(state, peer, attempt.due_since_ns)
@@ -216,7 +217,7 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
     cause = None
     if group.exclusive and _is_blocked_on(state, peer, group, now_ns):
         cause = FenceCause.STOP_FAILED if _is_expendable(state, peer, now_ns) else None
-    elif grace.has_expired(state, peer, group, now_ns) and _may_be_running_on(state, peer, group, now_ns):
+    elif state.has_grace_expired(peer, group, now_ns) and _may_be_running_on(state, peer, group, now_ns):
         cause = FenceCause.SILENT if peer.state(now_ns) is PeerState.LOST else FenceCause.DEAF
     if cause is None or not _is_wanted_here(state, group, now_ns):
         return None
@@ -232,7 +233,9 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
 def _is_wanted_here(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if this node could run the group or, for a removed one, a group that waits for its resources."""
     groups = [other for other in state.groups.values() if other.awaits_all_servers] if group.is_removed else [group]
-    return any(not state.find_local_blocker(other, now_ns, ignore=NOT_STOPPED_BLOCKERS) for other in groups)
+    return any(
+        not eligibility.find_local_blocker(state, other, now_ns, ignore=NOT_STOPPED_BLOCKERS) for other in groups
+    )
 
 
 def _is_blocked_on(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
@@ -266,7 +269,7 @@ def _is_start_waiting(state: EngineState, group: Group, now_ns: int) -> bool:
     if not quorum.is_quorate(state, [peer for peer in quorum.contact_peers(state, now_ns) if peer.name not in blocked]):
         return False
     return all(
-        name in blocked or grace.has_expired(state, state.peers[name], group, now_ns)
+        name in blocked or state.has_grace_expired(state.peers[name], group, now_ns)
         for name in state.nodes_not_stopped(group, now_ns)
     )
 
@@ -281,7 +284,7 @@ def _is_expendable(state: EngineState, peer: PeerView, now_ns: int) -> bool:
         return False
     ignored = {*NOT_STOPPED_BLOCKERS, Blocker.TOGETHER, Blocker.APART, Blocker.AFTER}
     return all(
-        any(not state.find_blocker(node, group, now_ns, ignored) for node in (state.node_name, *others))
+        any(not eligibility.find_blocker(state, node, group, now_ns, ignored) for node in (state.node_name, *others))
         for group in state.groups.values()
         if state.running_node(group.name, now_ns) == peer.name
     )
@@ -307,7 +310,7 @@ def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns:
         return group.decision == "F2"
     # A peer that still gets ping replies only misses this node's heartbeats, and is serving its clients.
     is_deaf = report is not None and report.connectivity is not Connectivity.OK
-    return is_deaf and has_stable_connectivity(state.decision_inputs(group, now_ns))
+    return is_deaf and has_stable_connectivity(decision_inputs(state, group, now_ns))
 
 
 # -- Choosing the fencer -----------------------------------------------------------------------------------------------
@@ -322,7 +325,8 @@ def _turn_delay_ns(state: EngineState, peer: PeerView, groups: list[Group], now_
     ignored = (Blocker.PEER_NOT_READY,)
     nodes_ahead = sum(
         any(
-            name in group.definition.prefer and not state.find_blocker(name, group, now_ns, ignored) for group in groups
+            name in group.definition.prefer and not eligibility.find_blocker(state, name, group, now_ns, ignored)
+            for group in groups
         )
         for name in state.peers
         if name < state.node_name and name != peer.name

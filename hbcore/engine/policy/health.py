@@ -11,17 +11,14 @@ fail, is barred like a failing node. Nothing here changes any state.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES
 from hbcore.engine.membership import quorum
+from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND, AllFail, CheckDef
 from hbcore.model.heartbeat import CheckHealth
-
-if TYPE_CHECKING:
-    from hbcore.engine.groups.group import Group
-    from hbcore.engine.state import EngineState
 
 CHECKER_STARTUP_NS = 3 * SECOND  # allowed for starting the checker process on a busy host
 _LOCAL_BLOCKERS = {
@@ -74,16 +71,6 @@ def list_live_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
     return [node for node in state.rank_nodes(group) if node in live]
 
 
-def is_only_healthy_node(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if the group has checks, they pass on this node, and no healthy peer can run the group."""
-    peers = (node for node in group.definition.prefer if node != state.node_name)
-    return (
-        bool(group.definition.checks)
-        and is_healthy(state, group, state.node_name)
-        and all(state.find_move_blocker(node, group, now_ns) for node in peers)
-    )
-
-
 def is_barred_everywhere(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if the group has `all_fail: stop`, and a check fails on every live node that is not in standby."""
     if group.definition.all_fail is not AllFail.STOP:
@@ -110,16 +97,12 @@ def find_blocker(state: EngineState, group: Group, node: str, now_ns: int) -> st
     )
 
 
-def find_deferral(state: EngineState, group: Group, now_ns: int) -> str:
+def find_deferral(state: EngineState, group: Group, rivals: list[str], now_ns: int) -> str:
     """Return the code of the reason why this node should not run the group although it could, or "".
 
     CHECK_PENDING means that a result which is still due may decide where the group starts. LESS_HEALTHY means that an
-    eligible peer passes its checks and this node does not.
+    eligible peer passes its checks and this node does not. `rivals` are the eligible peers, best first.
     """
-    if not group.definition.checks:
-        return ""
-    peers = (node for node in state.rank_nodes(group) if node != state.node_name)
-    rivals = [node for node in peers if not state.find_blocker(node, group, now_ns, (Blocker.PEER_CHECK_UNKNOWN,))]
     healthy = [node for node in rivals if is_healthy(state, group, node)]
     if group.phase in UNSTARTED_PHASES and not _is_adopting(state, group, now_ns):
         if rivals and _is_choice_pending(state, group, rivals, now_ns):

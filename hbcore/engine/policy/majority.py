@@ -15,9 +15,9 @@ from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, GroupPhase, OwnershipLoss
 from hbcore.engine.groups.vote import NOBODY
-from hbcore.engine.membership import grace, quorum
+from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import health
+from hbcore.engine.policy import eligibility
 from hbcore.engine.policy.delayed_takeover import find_lost_owner, is_reservation_unknown
 from hbcore.engine.policy.forced_quorum import elect_self
 from hbcore.engine.policy.interface import Keep, Lose, Verdict, Wait, Yield
@@ -41,7 +41,9 @@ ROLLOUT_BLOCKERS = (Blocker.HOST_NOT_INSPECTED, Blocker.CONFIG_DIFFERS, Blocker.
 def observe(state: EngineState, group: Group, now_ns: int) -> None:
     _compare_connectivity(state, group, now_ns)
     for peer in state.peers.values():
-        peer.group_history(group.wire_id).set_eligible(not state.find_blocker(peer.name, group, now_ns), now_ns)
+        peer.group_history(group.wire_id).set_eligible(
+            not eligibility.find_blocker(state, peer.name, group, now_ns), now_ns
+        )
     election = group.election
     if election.vote not in (NOBODY, state.node_name):
         if _is_candidate(state, group, election.vote, now_ns):
@@ -334,7 +336,7 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
         election.unclaimed_since_ns = 0
         group.decision = "no-majority"
         return
-    blocker = state.find_local_blocker(group, now_ns)
+    blocker = eligibility.find_local_blocker(state, group, now_ns)
     # A preferred node's head start begins with the check result, the operator's start, or the end of the rollout.
     if (
         not election.unclaimed_since_ns
@@ -345,7 +347,7 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
     if (
         blocker
         or state.nodes_not_stopped(group, now_ns)
-        or (now_ns < election.hold_off_until_ns and not health.is_only_healthy_node(state, group, now_ns))
+        or (now_ns < election.hold_off_until_ns and not eligibility.is_only_healthy_node(state, group, now_ns))
         or is_reservation_unknown(state, group, now_ns)
         or group.phase not in (GroupPhase.IDLE, GroupPhase.FOUND)
     ):
@@ -366,9 +368,12 @@ def _claim_delay_ns(state: EngineState, group: Group, now_ns: int) -> int:
 
     A new group has no clients yet, and may never fail back, so its head start is the grace period.
     """
-    ranking = state.sort_candidates(state.rank_nodes(group), group, now_ns)
+    ranking = eligibility.sort_candidates(state, state.rank_nodes(group), group, now_ns)
     ahead = takewhile(lambda node: node != state.node_name, ranking)
-    if all(state.find_blocker(node, group, now_ns) and not _awaits_start(state, node, group, now_ns) for node in ahead):
+    if all(
+        eligibility.find_blocker(state, node, group, now_ns) and not _awaits_start(state, node, group, now_ns)
+        for node in ahead
+    ):
         return 0
     if group.exclusive and choose_placement(state, group, now_ns).node != state.node_name:
         return DURABLE_CLAIM_TIMEOUT_NS
@@ -382,7 +387,7 @@ def _is_new(state: EngineState, group: Group) -> bool:
 
 def _awaits_start(state: EngineState, node: str, group: Group, now_ns: int) -> bool:
     """True if the peer `node` may be unready only because the group is new, or `hbctl group start` is on its way."""
-    blocker = state.find_blocker(node, group, now_ns)
+    blocker = eligibility.find_blocker(state, node, group, now_ns)
     if _is_new(state, group):
         return blocker in (Blocker.PEER_NOT_READY, Blocker.CONFIG_DIFFERS)
     return blocker == Blocker.PEER_NOT_READY and state.peers[node].report.overrides_digest != state.overrides.digest()
@@ -412,7 +417,11 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
     higher_ranked = next(
         (node for node in _peer_candidates(state, group, now_ns) if state.is_ranked_higher(group, node)), ""
     )
-    if higher_ranked or _has_claim_timed_out(state, group, now_ns) or state.find_local_blocker(group, now_ns):
+    if (
+        higher_ranked
+        or _has_claim_timed_out(state, group, now_ns)
+        or eligibility.find_local_blocker(state, group, now_ns)
+    ):
         election.withdraw()
         group.lifecycle.return_to_idle_or_found(now_ns)
 
@@ -477,7 +486,7 @@ def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
         if not group.exclusive or peer.state(now_ns) is not PeerState.LOST:
             return ""
         if peer.unreachable_since_ns and vote in state.config.fenceable_nodes and not peer.fence_attempt.error:
-            return "fencing" if grace.has_expired(state, peer, group, now_ns) else "grace-period"
+            return "fencing" if state.has_grace_expired(peer, group, now_ns) else "grace-period"
         return "waits-for-fencing"
     if group.election.unlisted_node:
         return Blocker.UNLISTED
@@ -487,4 +496,4 @@ def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
         return "vote-pending"
     if group.exclusive and state.active_nodes(group, now_ns):
         return Blocker.ACTIVE_ELSEWHERE
-    return state.find_local_blocker(group, now_ns)
+    return eligibility.find_local_blocker(state, group, now_ns)

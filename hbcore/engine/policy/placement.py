@@ -11,7 +11,7 @@ from msgspec import Struct
 from hbcore.engine.groups.blockers import START_ONLY_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import quorum
-from hbcore.engine.policy import health
+from hbcore.engine.policy import eligibility, health
 from hbcore.engine.state import EngineState
 from hbcore.model.heartbeat import CheckHealth
 
@@ -38,15 +38,21 @@ class Placement(Struct, frozen=True):
 def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement:
     """Return where a group that this node holds should run now."""
     is_stopped = group.lifecycle.stopped and not group.lifecycle.is_restarting
-    local_blocker = state.find_local_blocker(group, now_ns, ignore=() if is_stopped else START_ONLY_BLOCKERS)
+    local_blocker = eligibility.find_local_blocker(
+        state, group, now_ns, ignore=() if is_stopped else START_ONLY_BLOCKERS
+    )
     if local_blocker == Blocker.STOPPED:
         return Placement(None, local_blocker)
     if local_blocker == Blocker.CHECK_PENDING:
         return Placement(state.node_name, local_blocker)
     peer_blockers = {
-        node: state.find_blocker(node, group, now_ns) for node in state.rank_nodes(group) if node != state.node_name
+        node: eligibility.find_blocker(state, node, group, now_ns)
+        for node in state.rank_nodes(group)
+        if node != state.node_name
     }
-    eligible = state.sort_candidates([node for node, code in peer_blockers.items() if not code], group, now_ns)
+    eligible = eligibility.sort_candidates(
+        state, [node for node, code in peer_blockers.items() if not code], group, now_ns
+    )
     if local_blocker == Blocker.APART and eligible and (delay := _find_move_delay(state, group, eligible[0], now_ns)):
         return Placement(state.node_name, delay)
     if local_blocker and eligible:
@@ -61,9 +67,9 @@ def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement
     if pinned == state.node_name:
         return Placement(pinned, "pinned")
     if pinned in peer_blockers and state.is_move_pending(group):
-        code = state.find_move_blocker(pinned, group, now_ns)
+        code = eligibility.find_move_blocker(state, pinned, group, now_ns)
         return Placement(state.node_name, code) if code else Placement(pinned, "pinned")
-    ahead = state.nodes_ahead(group, now_ns)
+    ahead = eligibility.nodes_ahead(state, group, now_ns)
     target = next((node for node in eligible if node in ahead), state.failback_node(group))
     code = evaluate_failback(state, group, target, now_ns)
     return Placement(target, code) if code == "failback" else Placement(state.node_name, code or local_blocker)
@@ -79,7 +85,9 @@ def evaluate_failback(state: EngineState, group: Group, target: str, now_ns: int
         return ""
     if not state.config.has_auto_failback(group.definition):
         return "failback-off"
-    if code := state.find_move_blocker(target, group, now_ns) or _find_move_delay(state, group, target, now_ns):
+    if code := eligibility.find_move_blocker(state, target, group, now_ns) or _find_move_delay(
+        state, group, target, now_ns
+    ):
         return code
     delayed = _stable_for_ns(state, group, target, now_ns) < group.definition.failback_delay_ns
     return FAILBACK_DELAYED if delayed else "failback"

@@ -10,25 +10,22 @@ The fence-peer handler's request travels in heartbeats, as the override OUTDATE_
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, TypeGuard
+from typing import TypeGuard
 
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
+from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.replicas import ExclusionRequest, Replica
 from hbcore.engine.groups.resource_state import ResourcePhase
-from hbcore.engine.membership import grace
+from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import replication_rules as rules
 from hbcore.engine.policy.replication_rules import ExclusionStep, ReplicaInputs
 from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND, StaleData
 from hbcore.model.effects import OutdateReplica
 from hbcore.model.events import ExclusionRequested, OutdateFinished, ReplicaChanged
 from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
 from hbcore.model.replication import DiskState, ExclusionResult, PromotionMode, ReplicaState
-
-if TYPE_CHECKING:
-    from hbcore.engine.groups.group import Group
-    from hbcore.engine.membership.peer import PeerView
-    from hbcore.engine.state import EngineState
 
 OUTDATE_OVERRIDE = "outdate"  # its subject is a DRBD resource
 ASK, DONE = "ask:", "done:"
@@ -39,7 +36,7 @@ MANUAL_PROMOTION_WAIT_NS = 8 * SECOND  # how long `drbdadm primary` in maintenan
 BOOT_WAIT_NS = 30 * SECOND  # how long after DRBD a booting node may take to start hbcored
 HANDOVER_WAIT_NS = 20 * SECOND  # how long a shutdown waits for the peer's promotion
 
-_INACTIVE_STATES = frozenset({GroupRunState.STOPPED, GroupRunState.FAILED, GroupRunState.UNKNOWN})
+INACTIVE_STATES = frozenset({GroupRunState.STOPPED, GroupRunState.FAILED, GroupRunState.UNKNOWN})
 _RESULTS = {
     ExclusionStep.REPORT_OUTDATED: ExclusionResult.PEER_OUTDATED,
     ExclusionStep.REPORT_OFF: ExclusionResult.PEER_OFF,
@@ -117,7 +114,7 @@ def collect_inputs(state: EngineState, group: Group, replica: Replica, now_ns: i
         and answer is not None
         and (answer.value, answer.by) == (DONE + request.token, peer.name),
         peer_off=_has_fresh_proof(state, replica, peer, now_ns) and not host_answers,
-        peer_silent=(peer.left or grace.has_expired(state, peer, group, now_ns)) and not host_answers,
+        peer_silent=(peer.left or state.has_grace_expired(peer, group, now_ns)) and not host_answers,
         can_fence=can_fence,
     )
 
@@ -186,25 +183,6 @@ def is_blocked_on(state: EngineState, group: Group, node: str, now_ns: int) -> b
     return report is not None and report.replicas_blocked
 
 
-def find_start_obstacle(state: EngineState, group: Group, now_ns: int) -> tuple[str, str] | None:
-    """Return (blocker, node) if no node can start the group, and that node's replica is the reason; otherwise None.
-
-    This node's own reason comes first, because it is more precise than what a peer's heartbeats say.
-    """
-    if not group.replicas or not state.is_enabled(group.name) or state.maintenance_of(group.name) is not None:
-        return None
-    nodes, live = group.definition.prefer, state.live_peers(now_ns)
-    run_states = [report.state for node, report in state.peer_reports(group).items() if node in live]
-    if not _INACTIVE_STATES.issuperset((group.lifecycle.run_state, *run_states)):
-        return None
-    if not all(state.find_blocker(node, group, now_ns, CONSTRAINT_BLOCKERS) for node in nodes):
-        return None
-    if code := find_local_blocker(state, group, now_ns):
-        return code, state.node_name
-    blocked = (node for node in nodes if node in live and is_blocked_on(state, group, node, now_ns))
-    return next(((Blocker.PEER_REPLICA_NOT_IN_SYNC, node) for node in blocked), None)
-
-
 def has_only_current_copy(group: Group) -> bool:
     """True if no other node can run the group until a resync has finished.
 
@@ -251,18 +229,6 @@ def would_suspend_io(state: EngineState, group: Group, primary: str, secondary: 
     return report is not None and report.replicas_protected and not is_blocked_on(state, group, secondary, now_ns)
 
 
-def is_handover_pending(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if this node has stopped the group for a shutdown, and the peer is about to promote its replicas.
-
-    DRBD marks a replica as outdated if it is taken down while its peer is primary. Waiting for that promotion therefore
-    spares the peer from having to fence a node that is being rebooted.
-    """
-    if not group.replicas or state.is_witness or now_ns - group.lifecycle.since_ns >= HANDOVER_WAIT_NS:
-        return False
-    awaited = any(replica.state.connected and not replica.state.peer_primary for replica in group.replicas)
-    return awaited and not state.find_blocker(find_peer(state, group).name, group, now_ns)
-
-
 def is_peer_booting(state: EngineState, group: Group, peer: PeerView, now_ns: int) -> bool:
     """True if the silent peer's DRBD has just connected as Secondary, so that its hbcored is about to start.
 
@@ -289,7 +255,7 @@ def needs_fencing(state: EngineState, group: Group, peer: PeerView, now_ns: int)
     waiting = [one for one in group.replicas if one.is_handler_waiting and (group.is_owner or one.reported.primary)]
     if not waiting or peer is not find_peer(state, group):
         return False
-    return (peer.left or grace.has_expired(state, peer, group, now_ns)) and any(
+    return (peer.left or state.has_grace_expired(peer, group, now_ns)) and any(
         rules.decide_exclusion(collect_inputs(state, group, replica, now_ns)) is ExclusionStep.FENCE
         for replica in waiting
     )

@@ -12,9 +12,9 @@ from hbcore.engine.groups.lifecycle import (
     GroupPhase,
     OwnershipLoss,
 )
-from hbcore.engine.membership import grace
-from hbcore.engine.policy import ownership_transfer
+from hbcore.engine.policy import eligibility, ownership_transfer
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, Verdict, Wait, Yield
+from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.policy.two_node_table import (
     DecisionInputs,
     DecisionRow,
@@ -34,14 +34,14 @@ LEASE_LOSS = OwnershipLoss.LEASE_EXPIRED
 
 def observe(state: EngineState, group: Group, now_ns: int) -> None:
     ownership_transfer.confirm_inherited_ownership(state, group)
-    inputs = state.decision_inputs(group, now_ns)
+    inputs = decision_inputs(state, group, now_ns)
     _update_peer_timers(state, group, inputs, now_ns)
     if not state.membership.leaving:
         ownership_transfer.apply_peer_report(state, group, inputs, now_ns)
 
 
 def decide(state: EngineState, group: Group, now_ns: int) -> Verdict:
-    inputs = state.decision_inputs(group, now_ns)
+    inputs = decision_inputs(state, group, now_ns)
     row = select_row(group.is_owner, inputs)
     group.decision = row.name
     return (_decide_as_owner if group.is_owner else _decide_as_non_owner)(state, group, inputs, row, now_ns)
@@ -100,7 +100,7 @@ def _update_peer_timers(state: EngineState, group: Group, inputs: DecisionInputs
     elif silent_ns >= state.lease.settled_ns and inputs.connectivity_ok:
         group.settled = True
     state.peer_history(group).set_eligible(
-        not state.find_peer_blocker(group, now_ns) and state.peer.two_way_for_ns(now_ns) > 0, now_ns
+        not eligibility.find_peer_blocker(state, group, now_ns) and state.peer.two_way_for_ns(now_ns) > 0, now_ns
     )
     check = state.connectivity.get(group.environment.ping_target)
     report = state.peer.group_report(group.wire_id)
@@ -126,7 +126,7 @@ def _decide_as_owner(
         case TableAction.RELEASE:  # O5
             return Lose(OwnershipLoss.ONE_WAY_CLAIM)
         case TableAction.HAND_OVER:  # O3
-            if group.phase is GroupPhase.IDLE and state.find_peer_blocker(group, now_ns):
+            if group.phase is GroupPhase.IDLE and eligibility.find_peer_blocker(state, group, now_ns):
                 return Wait()
             return HandOver(peer, "isolated-handover")
         case TableAction.ISOLATED:  # O7
@@ -239,7 +239,7 @@ def find_claim_blocker(state: EngineState, group: Group, inputs: DecisionInputs,
     """Return the message code of what prevents a takeover that the decision table allows, or "" if nothing does."""
     if group.phase not in UNSTARTED_PHASES:
         return "stopping"
-    code = state.find_local_blocker(group, now_ns) or _find_startup_doubt(state)
+    code = eligibility.find_local_blocker(state, group, now_ns) or _find_startup_doubt(state)
     if code:
         return code
     if _may_still_be_stopping(state, group, inputs, now_ns):
@@ -287,7 +287,7 @@ def _may_still_be_stopping(state: EngineState, group: Group, inputs: DecisionInp
     silent_ns = now_ns - (group.address_probe.peer_silent_since_ns or now_ns)
     peer_lease = extend_to_deadtime(state.lease, peer.deadtime_ns)
     required_ns = unfenced_takeover_ns(peer_lease, peer.grace_ns, state.config.timing.stop_allowance_ns)
-    return min(silent_ns, grace.unreachable_for_ns(state, peer, group, now_ns)) < required_ns
+    return min(silent_ns, state.unreachable_for_ns(peer, group, now_ns)) < required_ns
 
 
 def _claimable_for_ns(state: EngineState, inputs: DecisionInputs, now_ns: int) -> int:
@@ -349,7 +349,7 @@ def _claim_duration_ns(state: EngineState, inputs: DecisionInputs) -> int:
 
 def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
     """Return the message code of the reason why this non-owner does not run the group, or "" if none applies."""
-    inputs = state.decision_inputs(group, now_ns)
+    inputs = decision_inputs(state, group, now_ns)
     row = select_row(False, inputs)
     match row.action:
         case TableAction.CLAIM:
@@ -359,7 +359,7 @@ def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
         case TableAction.WITHHOLD:
             return "ping-target-lost" if inputs.connectivity is Connectivity.FAILED else "ping-target-unstable"
         case TableAction.FENCE:
-            return "fencing" if grace.has_expired(state, state.peer, group, now_ns) else "grace-period"
+            return "fencing" if state.has_grace_expired(state.peer, group, now_ns) else "grace-period"
         case TableAction.BLOCK:
             return "host-answers"
         case TableAction.CONFLICT:
@@ -369,5 +369,9 @@ def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
                 return "initdead"
             if inputs.peer is PeerState.ONE_WAY:
                 return "one-way"
-            return state.find_local_blocker(group, now_ns) or "probing" if inputs.peer is PeerState.LOST else ""
+            return (
+                eligibility.find_local_blocker(state, group, now_ns) or "probing"
+                if inputs.peer is PeerState.LOST
+                else ""
+            )
     return ""

@@ -12,6 +12,7 @@ from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import quorum
+from hbcore.engine.policy import eligibility
 from hbcore.model.config import MS, SECOND, AllFail, GroupDef
 
 if TYPE_CHECKING:
@@ -75,7 +76,9 @@ def _list_better_choices(machine: SimMachine, group: Group) -> list[str]:
         if peer.name in definition.prefer
         and _is_checking(peer)
         and passes_checks(peer, definition)
-        and not state.find_blocker(peer.name, group, now_ns, (Blocker.PEER_CHECK_FAILED, Blocker.PEER_CHECK_UNKNOWN))
+        and not eligibility.find_blocker(
+            state, peer.name, group, now_ns, (Blocker.PEER_CHECK_FAILED, Blocker.PEER_CHECK_UNKNOWN)
+        )
     ]
 
 

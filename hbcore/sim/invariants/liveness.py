@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.policy import eligibility
 
 if TYPE_CHECKING:
     from hbcore.sim.cluster.machine import SimMachine
@@ -32,7 +33,10 @@ def should_serve(world: SimWorld, machine: SimMachine, group: str) -> bool:
     if network.has_ping_node and not network.can_ping(machine.index):
         return False
     local_group = engine.state.groups[group]
-    if engine.state.find_local_blocker(local_group, machine.now) or local_group.phase is GroupPhase.BLOCKED:
+    if (
+        eligibility.find_local_blocker(engine.state, local_group, machine.now)
+        or local_group.phase is GroupPhase.BLOCKED
+    ):
         return False  # an override applies, or a stop failed and only an operator knows what is still running
     if local_group.phase is GroupPhase.PROBING and _has_broken_status(machine, group):
         return False  # without a status result the state is unknown, which never counts as stopped

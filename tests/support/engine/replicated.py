@@ -8,6 +8,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from hbcore.engine.groups.group import Group
+from hbcore.engine.policy import eligibility
 from hbcore.engine.state import EngineState
 from hbcore.model.config import MS, SECOND, ClusterConfig, Timing
 from hbcore.sim.cluster.drbd import SimReplica
@@ -59,7 +60,7 @@ class ReplicatedSim:
         return self.state(number).groups[GROUP]
 
     def blocker(self, number: int) -> str:
-        return self.state(number).find_local_blocker(self.group(number), self.node(number).now)
+        return eligibility.find_local_blocker(self.state(number), self.group(number), self.node(number).now)
 
     def writers(self) -> list[int]:
         """Return the nodes on which the database runs and can write."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.policy.two_node_table import DecisionInputs
 from hbcore.engine.state import NEIGHBOUR_FRESH_NS
 from hbcore.model.config import MS, SECOND
@@ -46,7 +47,7 @@ def test_peer_host_is_alive_for_a_deadtime_after_a_reply_or_if_it_cannot_be_prob
     state, address_probe = node.engine.state, node.group.address_probe
 
     def is_host_alive() -> bool | None:
-        return state._is_peer_host_alive(node.group, node.now)
+        return decision_inputs(state, node.group, node.now).peer_host_alive
 
     address_probe.peer_host_answered, address_probe.peer_host_seen_ns, address_probe.round_end_ns = False, 0, node.now
     assert is_host_alive() is False
@@ -108,7 +109,7 @@ def test_peer_reply_to_a_probe_sent_before_ownership_is_ignored() -> None:
 
 
 def inputs(node: SingleNode) -> DecisionInputs:
-    return node.engine.state.decision_inputs(node.group, node.now)
+    return decision_inputs(node.engine.state, node.group, node.now)
 
 
 def test_inputs_reflect_ownership_peer_release_and_hold_off() -> None:

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.policy import eligibility
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.model.config import SECOND, Address, GroupDef, Resource
 from hbcore.model.effects import LogEvent, StoredState
@@ -481,7 +482,7 @@ def test_new_definition_blocks_a_start_until_the_host_is_inspected() -> None:
     group.switch_definition(sim.now, keeps_lease=False)
     assert (
         engine.definitions == (READDRESSED_GROUP,)
-        and engine.state.find_local_blocker(group, sim.now) == Blocker.HOST_NOT_INSPECTED
+        and eligibility.find_local_blocker(engine.state, group, sim.now) == Blocker.HOST_NOT_INSPECTED
     )
 
 

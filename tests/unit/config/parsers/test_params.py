@@ -70,7 +70,7 @@ def test_invalid_params_are_rejected(word: str, params: str, code: str) -> None:
 def test_device_in_params_is_protected_like_one_in_haresources(word: str) -> None:
     files = with_params(word, "{device: /dev/sdb, directory: /a}", "n2 192.0.2.2 Filesystem::/dev/sdb::/b::ext4\n")
     config, errors = load(files)
-    assert (config.groups[0].resources[1].key, errors) == ("/dev/sdb", ["disk-duplicate"])
+    assert (config.groups[0].resources[1].filesystem, errors) == (("/dev/sdb", "/a", ""), ["disk-duplicate"])
     assert not load(with_params(word, "{device: 'nas:/my share', directory: /a}"))[0].groups[0].exclusive
 
 

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy import ownership_transfer
 from hbcore.engine.policy.two_node import explain_not_running
+from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import MAX_STORED_MACS
 from hbcore.model.config import MS, SECOND
@@ -354,7 +355,7 @@ def test_group_with_unknown_status_at_boot_is_not_reported_as_stopped() -> None:
 @pytest.mark.rule("S7")
 def test_peer_host_state_is_unknown_before_the_first_probe() -> None:
     node = SingleNode()
-    assert node.engine.state.decision_inputs(node.group, node.now).peer_host_alive is None
+    assert decision_inputs(node.engine.state, node.group, node.now).peer_host_alive is None
 
 
 # -- Claims ------------------------------------------------------------------------------------------------------------

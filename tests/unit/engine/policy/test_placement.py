@@ -13,8 +13,9 @@ from msgspec.structs import replace
 from hbcore.engine.groups.blockers import SCRIPT_MISSING, Blocker
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.operator.planner import locate_group
-from hbcore.engine.policy import two_node
+from hbcore.engine.policy import eligibility, two_node
 from hbcore.engine.policy.placement import choose_placement
+from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS
@@ -43,8 +44,9 @@ LOCAL_BLOCKERS = (
 @pytest.mark.parametrize("code", LOCAL_BLOCKERS)
 def test_each_local_blocker_is_reported_on_its_own(code: str) -> None:
     node = SingleNode()
-    node.step(node.heartbeat(digest=7 if code == "config-differs" else None))
+    node.step(node.heartbeat())
     state, group = node.engine.state, node.group
+    group.superseded_by = 2 if code == "config-differs" else 0
     state.membership.leaving, group.lifecycle.failed = code == "leaving", code == "start-failed-here"
     if code == "stopped-by-operator":
         state.overrides.put("run", "web", "stopped", now_s=0)
@@ -52,9 +54,7 @@ def test_each_local_blocker_is_reported_on_its_own(code: str) -> None:
         state.overrides.put("mode", "node1", "standby", now_s=0)
     elif code == "script-missing":
         group.environment = replace(group.environment, problem=code)
-    assert list(state._local_blockers(group, node.now)) == [code] * bool(code)
-    if code == "config-differs":
-        assert list(state._local_blockers(group, node.now)) == [], "the last shared definition may be taken over"
+    assert list(eligibility._local_blockers(state, group, node.now)) == [code] * bool(code)
 
 
 @pytest.mark.parametrize(
@@ -83,9 +83,9 @@ def test_each_peer_blocker_is_reported_for_its_own_cause(heard: dict[str, Any], 
     groups = heard.get("groups", tuple(replace(group_report, **overridden) for group_report in report.groups))
     node.step(replace(received, heartbeat=replace(received.heartbeat, report=replace(report, groups=groups))))
     node.step(PingReplied(PING, node.now - MS, node.now))
-    assert list(node.engine.state._peer_blockers(node.engine.state.peer, node.group, node.now)) == codes
+    assert list(eligibility._peer_blockers(node.engine.state, node.engine.state.peer, node.group, node.now)) == codes
     node.run(1000)
-    assert node.engine.state.find_peer_blocker(node.group, node.now) == (
+    assert eligibility.find_peer_blocker(node.engine.state, node.group, node.now) == (
         "peer-left" if "peer-left" in codes else "peer-lost"
     )
 
@@ -94,7 +94,9 @@ def test_standby_override_blocks_the_peer_before_the_peer_reports_it() -> None:
     node = SingleNode()
     node.step(node.heartbeat())
     node.engine.state.overrides.put("mode", "node2", "standby", now_s=0)
-    assert list(node.engine.state._peer_blockers(node.engine.state.peer, node.group, node.now)) == ["peer-standby"]
+    assert list(eligibility._peer_blockers(node.engine.state, node.engine.state.peer, node.group, node.now)) == [
+        "peer-standby"
+    ]
 
 
 def test_three_failbacks_in_ten_minutes_switch_to_manual_failback() -> None:
@@ -207,9 +209,9 @@ def test_standby_node_is_eligible_only_if_the_peer_is_in_standby_too(mine: bool,
     node.step(node.heartbeat(mode=NodeMode.STANDBY if theirs else NodeMode.ONLINE))
     if mine:
         node.engine.state.overrides.put("mode", "node1", "standby", now_s=0)
-    assert node.engine.state.is_eligible(node.group, node.now) is starts
+    assert eligibility.is_eligible(node.engine.state, node.group, node.now) is starts
     node.group.lifecycle.failed = True
-    assert not node.engine.state.is_eligible(node.group, node.now)
+    assert not eligibility.is_eligible(node.engine.state, node.group, node.now)
 
 
 @pytest.mark.parametrize("ms", [999, 1000])
@@ -270,7 +272,7 @@ def test_host_of_a_departed_peer_counts_as_alive_only_for_a_group_without_an_add
     node.peer_answers = True
     node.run(200, node.heartbeat(mode=NodeMode.BYE))
     node.run(700)
-    inputs = node.engine.state.decision_inputs(node.group, node.now)
+    inputs = decision_inputs(node.engine.state, node.group, node.now)
     assert (inputs.peer, inputs.peer_host_alive) == (PeerState.LOST, bare)
 
 

@@ -1,0 +1,308 @@
+"""Decide which nodes can run a group, and in which order they are chosen. Nothing here changes any state."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterator
+from itertools import chain, takewhile
+
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, STANDBY_BLOCKERS, Blocker
+from hbcore.engine.groups.group import Group
+from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.policy import constraints, health, replication
+from hbcore.engine.policy.two_node_table import PeerState, VipStatus
+from hbcore.engine.state import ABSENT_PEER_BLOCKERS, EngineState, definition_differs
+from hbcore.model.heartbeat import (
+    Connectivity,
+    NodeMode,
+)
+
+
+def find_blocker(state: EngineState, node: str, group: Group, now_ns: int, ignore: Container[str] = ()) -> str:
+    """Return the code of the first reason why the group cannot run on `node`; "" if it can.
+
+    Codes in `ignore` are skipped. With `all_fail: keep`, an unhealthy node can run the group as a last resort.
+    """
+    blockers = chain(_node_blockers(state, node, group, now_ns), _constraint_blockers(state, node, group, now_ns))
+    return next((code for code in blockers if code not in ignore), "")
+
+
+def find_local_blocker(state: EngineState, group: Group, now_ns: int, ignore: Container[str] = ()) -> str:
+    """Like `find_blocker`, for this node's own decisions. These also defer to a healthier peer."""
+    blockers = chain(
+        _node_blockers(state, state.node_name, group, now_ns),
+        _health_deferrals(state, group, now_ns),
+        _constraint_blockers(state, state.node_name, group, now_ns),
+    )
+    return next((code for code in blockers if code not in ignore), "")
+
+
+def find_move_blocker(state: EngineState, node: str, group: Group, now_ns: int, ignore: Container[str] = ()) -> str:
+    """Like `find_blocker`, for the target of a move that is not a last resort. It must also be healthy."""
+    return find_blocker(state, node, group, now_ns, ignore) or health.find_target_blocker(state, group, node)
+
+
+def find_peer_blocker(state: EngineState, group: Group, now_ns: int, ignore: Container[str] = ()) -> str:
+    """Like `find_blocker`, for the peer. Two-node mode only."""
+    return find_blocker(state, state.peer.name, group, now_ns, ignore)
+
+
+def is_eligible(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if nothing blocks a start on this node. Standby is ignored if every peer is in standby too."""
+    all_in_standby = all(find_blocker(state, node, group, now_ns) == Blocker.PEER_STANDBY for node in state.peers)
+    return not find_local_blocker(state, group, now_ns, ignore=STANDBY_BLOCKERS if all_in_standby else ())
+
+
+def sort_candidates(state: EngineState, nodes: list[str], group: Group, now_ns: int) -> list[str]:
+    """Sort `nodes` stably for a takeover: by health, by earlier failures, and as `_sort_by_anti_affinity` does.
+
+    If failures did not count, two nodes whose starts fail slowly would take turns while a third stayed idle. They
+    do not count against the target of an operator's move.
+    """
+    target = state.pinned_node(group.name) if state.is_move_pending(group) else ""
+
+    def list_drawbacks(node: str) -> tuple[bool, bool]:
+        return not health.is_healthy(state, group, node), node != target and state.has_failed_earlier(node, group)
+
+    return sorted(_sort_by_anti_affinity(state, nodes, group, now_ns), key=list_drawbacks)
+
+
+def nodes_ahead(state: EngineState, group: Group, now_ns: int) -> list[str]:
+    """Return the nodes that take precedence over this one in a failback, best first.
+
+    An unhealthy node never takes precedence over a healthy one.
+    """
+    ranking = _sort_by_anti_affinity(state, state.rank_nodes(group), group, now_ns)
+    ahead = takewhile(lambda node: node != state.node_name, ranking)
+    healthy = health.is_healthy(state, group, state.node_name)
+    return [node for node in ahead if not healthy or health.is_healthy(state, group, node)]
+
+
+def is_only_healthy_node(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the group has checks, they pass on this node, and no healthy peer can run the group."""
+    peers = (node for node in group.definition.prefer if node != state.node_name)
+    return (
+        bool(group.definition.checks)
+        and health.is_healthy(state, group, state.node_name)
+        and all(find_move_blocker(state, node, group, now_ns) for node in peers)
+    )
+
+
+def find_replica_obstacle(state: EngineState, group: Group, now_ns: int) -> tuple[str, str] | None:
+    """Return (blocker, node) if no node can start the group, and that node's replica is the reason; otherwise None.
+
+    This node's own reason comes first, because it is more precise than what a peer's heartbeats say.
+    """
+    if not group.replicas or not state.is_enabled(group.name) or state.maintenance_of(group.name) is not None:
+        return None
+    nodes, live = group.definition.prefer, state.live_peers(now_ns)
+    run_states = [report.state for node, report in state.peer_reports(group).items() if node in live]
+    if not replication.INACTIVE_STATES.issuperset((group.lifecycle.run_state, *run_states)):
+        return None
+    if not all(find_blocker(state, node, group, now_ns, CONSTRAINT_BLOCKERS) for node in nodes):
+        return None
+    if code := replication.find_local_blocker(state, group, now_ns):
+        return code, state.node_name
+    blocked = (node for node in nodes if node in live and replication.is_blocked_on(state, group, node, now_ns))
+    return next(((Blocker.PEER_REPLICA_NOT_IN_SYNC, node) for node in blocked), None)
+
+
+def is_promotion_pending(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if this node has stopped the group for a shutdown, and the peer is about to promote its replicas.
+
+    DRBD marks a replica as outdated if it is taken down while its peer is primary. Waiting for that promotion therefore
+    spares the peer from having to fence a node that is being rebooted.
+    """
+    if not group.replicas or state.is_witness or now_ns - group.lifecycle.since_ns >= replication.HANDOVER_WAIT_NS:
+        return False
+    awaited = any(replica.state.connected and not replica.state.peer_primary for replica in group.replicas)
+    return awaited and not find_blocker(state, replication.find_peer(state, group).name, group, now_ns)
+
+
+def _sort_by_anti_affinity(state: EngineState, nodes: list[str], group: Group, now_ns: int) -> list[str]:
+    """Sort `nodes` stably so that those running a group that `group` must stay apart from come last.
+
+    The constraint counts whichever of the two groups declares it.
+    """
+    occupied = {state.running_node(other, now_ns) for other in state.constraint_index.apart.get(group.name, ())}
+    return sorted(nodes, key=lambda node: node in occupied)
+
+
+def _node_blockers(state: EngineState, node: str, group: Group, now_ns: int) -> Iterator[str]:
+    """Yield the codes of the reasons why the group cannot run on `node`, ignoring constraints between groups."""
+    yield from _maintenance_blockers(state, node, group, now_ns)
+    if node == state.node_name:
+        yield from _local_blockers(state, group, now_ns)
+    else:
+        yield from _peer_blockers(state, state.peers[node], group, now_ns)
+    if state.is_being_fenced(node):
+        yield Blocker.FENCING
+    if code := health.find_blocker(state, group, node, now_ns):
+        yield code
+
+
+def _maintenance_blockers(state: EngineState, node: str, group: Group, now_ns: int) -> Iterator[str]:
+    if node != state.node_name:
+        if state.maintenance_of(group.name) is not None:
+            yield Blocker.MAINTENANCE
+    elif group.maintenance_seq > state.durable_seq and state.disk_unusable:
+        yield Blocker.MAINTENANCE  # after a restart, this node would consider the group frozen and drop its lease
+    elif group.lifecycle.has_instance and not group.frozen:
+        return  # resources that run here may still be claimed, which starts nothing
+    elif state.is_held_for_maintenance(group, now_ns):
+        yield Blocker.MAINTENANCE
+    if state.is_in_maintenance(node):
+        yield Blocker.NODE_MAINTENANCE
+
+
+def _constraint_blockers(state: EngineState, node: str, group: Group, now_ns: int) -> Iterator[str]:
+    """Yield the codes of the constraints between groups that keep the group from running on `node`.
+
+    A running group does not move because of a group in maintenance, whose recorded owner may be out of date.
+    """
+    blockers = constraints.find_blockers(
+        group.definition,
+        node,
+        lambda name: state.running_node(name, now_ns),
+        lambda candidate: (
+            health.is_healthy(state, group, candidate) and not any(_node_blockers(state, candidate, group, now_ns))
+        ),
+    )
+    related = (*group.definition.together, *group.definition.apart)
+    if node == state.node_name and any(map(state.maintenance_of, related)) and group.lifecycle.running:
+        return (code for code in blockers if code is Blocker.AFTER)
+    return blockers
+
+
+def _local_blockers(state: EngineState, group: Group, now_ns: int) -> Iterator[str]:
+    if state.node_name not in group.definition.prefer:
+        yield Blocker.WITNESS
+    if state.membership.has_duplicate_name(now_ns, state.lease.deadtime_ns):
+        yield Blocker.DUPLICATE_NAME
+    if state.membership.leaving:
+        yield Blocker.LEAVING
+    if not state.is_enabled(group.name):
+        yield Blocker.STOPPED
+    if state.is_standby(state.node_name) and not replication.has_only_current_copy(group):
+        yield Blocker.STANDBY_HERE
+    code = replication.find_local_blocker(state, group, now_ns)
+    if code and not (code == Blocker.REPLICA_UNKNOWN and group.lifecycle.has_deferred):  # it has just been added
+        yield code
+    if group.lifecycle.failed:
+        yield Blocker.FAILED_HERE
+    if group.environment.problem:
+        yield group.environment.problem
+    if _must_yield_for_carrier(state, group, now_ns):
+        yield Blocker.NO_CARRIER
+    if group.takeover_delayed:
+        yield Blocker.TAKEOVER_DELAYED
+    if group.election.unlisted_node:
+        yield Blocker.UNLISTED
+    if state.is_outdated(group) and not (group.lifecycle.is_managed or group.lifecycle.fully_running):
+        yield Blocker.CONFIG_DIFFERS
+    if state.uses_majority and _is_cut_off(state, group, now_ns):
+        yield Blocker.CUT_OFF
+    if state.uses_majority and group.exclusive and not group.is_owner:
+        if state.unfenced_nodes(now_ns):
+            yield Blocker.UNFENCED
+        vote = group.election.vote  # that node is the expected owner, which stops the group before a move
+        if any(node != vote for node in state.unprobed_nodes(group, now_ns)):
+            yield Blocker.UNPROBED
+        if vote and any(node != vote for node in state.active_nodes(group, now_ns)):
+            yield Blocker.ACTIVE_ELSEWHERE
+        if _rests_on_confirmation(state, group, now_ns):
+            if group.address_probe.address_status(now_ns) is VipStatus.PEER:
+                yield Blocker.STILL_ANSWERS
+            elif group.environment.device and not group.address_probe.next_round_ns:
+                yield Blocker.HOST_NOT_INSPECTED  # the first probe, as after a reload, has not ended
+    # In two-node mode, the claim is what accounts for a silent peer.
+    is_pending = not group.is_applied or (state.uses_majority and not group.is_cleared)
+    if is_pending and group.lifecycle.stopped:
+        yield Blocker.CHANGE_PENDING
+
+
+def _rests_on_confirmation(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if only an operator has confirmed that the group's lost owner is off, which a probe can disprove.
+
+    See docs/decisions/0018.
+    """
+    confirmations = (state.overrides.get("off", peer.name) for peer in state.silent_holders(group, now_ns))
+    return any(off is not None and off.value and off.by not in state.config.nodes for off in confirmations)
+
+
+def _is_cut_off(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the group's ping target answers a peer that could run the group, but not this node."""
+    check = state.connectivity.get(group.environment.ping_target)
+    return (
+        check is not None
+        and check.answers_peer_only(now_ns)
+        and state.is_ping_failure_actionable(group, now_ns)
+        and any(
+            peer_report.connectivity is Connectivity.OK and not any(_node_blockers(state, name, group, now_ns))
+            for name, peer_report in state.peer_reports(group).items()
+        )
+    )
+
+
+def _must_yield_for_carrier(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if one of the group's interfaces has no carrier here, and a peer can run the group instead.
+
+    The same fault may have cut the heartbeats or the peer's own link, so the peer's report must postdate the loss.
+    An active group also waits until the peer has been eligible for a while, because the ports of a rebooted switch
+    return one by one. An active exclusive group waits for the grace period in both respects.
+    """
+    lost_ns = group.carrier_lost_ns
+    if not lost_ns:
+        return False
+    active_ns = state.lease.grace_ns if group.exclusive else 2 * state.lease.deadtime_ns
+    stable_ns = 0 if group.lifecycle.stopped else active_ns
+    if group.exclusive and now_ns - lost_ns < stable_ns:
+        return False
+    return any(
+        peer.report_as_of_ns > lost_ns + state.lease.keepalive_ns
+        and now_ns - (peer.group_history(group.wire_id).eligible_since_ns or now_ns) >= stable_ns
+        and not any(_node_blockers(state, name, group, now_ns))
+        for name, peer in state.peers.items()
+    )
+
+
+def _peer_blockers(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> Iterator[str]:
+    peer_state = peer.state(now_ns)
+    if peer_state is not PeerState.TWO_WAY:
+        yield ABSENT_PEER_BLOCKERS.get(peer_state, Blocker.PEER_ONE_WAY)
+    if state.quorum_forced:
+        yield Blocker.PEER_NO_QUORUM
+    peer_report, mode = peer.group_report(group.wire_id), peer.report.mode
+    standby = state.is_standby(peer.name) or mode is NodeMode.STANDBY
+    if group.replicas and mode is NodeMode.STANDBY and peer_report is not None and peer_report.ready:
+        standby = False  # it has the only current copy
+    elif standby:
+        yield Blocker.PEER_STANDBY
+    elif mode is not NodeMode.ONLINE:
+        yield Blocker.PEER_NOT_READY
+    may_start_newer = peer.report.config_version.number > state.config.version.number and group.lifecycle.stopped
+    if peer_report is None or (definition_differs(peer, group) and not may_start_newer):
+        yield Blocker.CONFIG_DIFFERS
+    if peer_report is None:
+        return
+    if replication.is_peer_out_of_sync(state, group, peer_report):
+        yield Blocker.PEER_REPLICA_NOT_IN_SYNC
+    if peer_report.refuses_start:
+        yield Blocker.PEER_FAILED
+    elif not peer_report.ready and not standby:
+        yield Blocker.PEER_NOT_READY
+    check = state.connectivity.get(group.environment.ping_target)
+    if (
+        peer_report.connectivity is Connectivity.FAILED
+        and check is not None
+        and (check.is_ok(now_ns) or check.answers_peer_only(now_ns))
+    ):
+        yield Blocker.PEER_ISOLATED
+
+
+def _health_deferrals(state: EngineState, group: Group, now_ns: int) -> Iterator[str]:
+    if not group.definition.checks:
+        return
+    peers = (node for node in state.rank_nodes(group) if node != state.node_name)
+    rivals = [node for node in peers if not find_blocker(state, node, group, now_ns, (Blocker.PEER_CHECK_UNKNOWN,))]
+    if code := health.find_deferral(state, group, rivals, now_ns):
+        yield code

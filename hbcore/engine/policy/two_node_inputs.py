@@ -1,0 +1,89 @@
+"""Derive the inputs of the two-node decision table from the engine's state."""
+
+from __future__ import annotations
+
+from hbcore.engine.groups.group import Group
+from hbcore.engine.policy import health
+from hbcore.engine.policy.two_node_table import DecisionInputs, PeerState, VipStatus
+from hbcore.engine.state import EngineState
+from hbcore.model.heartbeat import (
+    OwnershipState,
+)
+
+
+def decision_inputs(state: EngineState, group: Group, now_ns: int) -> DecisionInputs:
+    """Collect the inputs of the two-node decision table (safety.md 4) for the group."""
+    peer_state = state.peer.state(now_ns)
+    # A machine that a device has fenced may be answering again because it has rebooted.
+    host_alive = False if state.peer.fenced_by_device else _is_peer_host_alive(state, group, now_ns)
+    if state.peer.is_departure_stale(now_ns) and not group.is_owner:
+        # Treat the peer as lost, so that the addresses are probed before a takeover. Its host may still
+        # reply, but runs no resources.
+        peer_state = PeerState.LOST
+        host_alive = host_alive if not group.definition.addresses else False
+    peer_report = state.peer.group_report(group.wire_id)
+    peer_ownership = peer_report.ownership if peer_report is not None else OwnershipState.NONE
+    peer_epoch = peer_report.epoch if peer_report is not None else 0
+    check = state.connectivity.get(group.environment.ping_target)
+    stable = check is None or check.is_steady(now_ns)
+    peer_only_replies = state.peer_history(group).peer_only_replies
+    return DecisionInputs(
+        peer=peer_state,
+        connectivity=state.group_connectivity(group, now_ns),
+        vip=_address_status(state, group, now_ns),
+        peer_host_alive=host_alive,
+        exclusive=group.exclusive,
+        has_ownership=group.ownership.assigned,
+        peer_released=state.is_released_by_peer(group, now_ns),
+        connectivity_stable=stable,
+        peer_holds=peer_ownership is OwnershipState.HOLDS,
+        peer_claims=peer_ownership is OwnershipState.CLAIMS,
+        peer_knows_epoch=peer_epoch >= group.ownership.epoch,
+        peer_outranks=state.is_outranked_by(state.peer, group, wins_tie=not state.is_preferred(group)),
+        peer_only_ping_replies=peer_only_replies
+        if peer_only_replies and state.is_ping_failure_actionable(group, now_ns)
+        else 0,
+        peer_ready=peer_report is not None
+        and peer_report.ready
+        and not peer_report.refuses_start
+        and not health.find_blocker(state, group, state.peer.name, now_ns),
+        peer_host_reachable=now_ns - group.address_probe.peer_host_seen_ns <= state.lease.lease_ns
+        and group.address_probe.peer_host_seen_ns > 0,
+        neighbour_reachable=state.has_recent_neighbour_reply(group, now_ns),
+        peer_loss_settled=group.settled,
+        one_way_for_deadtime=state.peer.not_two_way_ns(now_ns) >= max(state.lease.deadtime_ns, state.peer.deadtime_ns),
+        fenced=state.peer.fenced and peer_state is PeerState.LOST,
+        needs_fencing=group.exclusive
+        and state.peer.state(now_ns) is PeerState.LOST
+        and state.peer.name in state.config.fenceable_nodes,
+        peer_mac_known=bool(state.peer_macs),
+        in_hold_off=now_ns < group.ownership.hold_off_until_ns,
+    )
+
+
+def _address_status(state: EngineState, group: Group, now_ns: int) -> VipStatus:
+    """Return which kind of host answers for the group's addresses.
+
+    While node lists differ, a foreign holder may be a member according to a newer list. It then remains FOREIGN
+    indefinitely, so that the address is not taken from it (docs/decisions/0022).
+    """
+    node_lists_differ = state.config_sync.has_node_list_mismatch(now_ns)
+    return (
+        VipStatus.FOREIGN
+        if node_lists_differ and group.address_probe.foreign_since_ns
+        else group.address_probe.address_status(now_ns)
+    )
+
+
+def _is_peer_host_alive(state: EngineState, group: Group, now_ns: int) -> bool | None:
+    """Return whether the peer's host answers on its own IP address, or None without a recent probe result.
+
+    A host that cannot be probed (no known address, or no local interface) counts as alive, which can only prevent a
+    takeover. A host that has replied counts as alive until it is silent for a deadtime.
+    """
+    address_probe = group.address_probe
+    if not state.peer_base_ips or not group.environment.device:
+        return True
+    if address_probe.peer_host_seen_ns and now_ns - address_probe.peer_host_seen_ns <= state.lease.deadtime_ns:
+        return True
+    return address_probe.peer_host_answered if address_probe.is_fresh(now_ns) else None
