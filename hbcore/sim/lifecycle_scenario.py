@@ -39,7 +39,7 @@ from hbcore.model.config import (
     ResourcePolicy,
 )
 from hbcore.model.config_sync import SyncAction, list_steps
-from hbcore.model.effects import Effect, RunOperation
+from hbcore.model.effects import Effect, RunOperation, WriteRecord
 from hbcore.model.events import ProposalChanged
 from hbcore.model.heartbeat import Proposal
 from hbcore.sim import majority_scenario
@@ -93,6 +93,9 @@ class ResourceExclusionChecker(MajorityChecker):
 
     in_maintenance: tuple[str, ...] = ()  # the groups whose maintenance has taken effect and has not been turned off
     rolled_back: frozenset[str] = frozenset()  # the nodes that have not frozen a group since their disk was restored
+    unseen_proxies: frozenset[str] = (
+        frozenset()
+    )  # the nodes with a proxy that the cluster has neither started nor found
 
     def check_single_owner(self, machine: SimMachine, group: str) -> None:
         hosts = [other.name for other in self.world.machines if DATABASE in other.kernel.services]
@@ -109,6 +112,9 @@ class ResourceExclusionChecker(MajorityChecker):
         database, but not start it (safety.md 14).
         """
         super().on_step(machine, engine, effects)
+        records = (effect.record for effect in effects if type(effect) is WriteRecord)
+        if any(entry.name == PROXY[1] for record in records for entry in record.resources):
+            self.unseen_proxies -= {machine.name}
         state = engine.state
         if machine.name in self.rolled_back and any(group.frozen for group in state.groups.values()):
             self.rolled_back -= {machine.name}
@@ -230,6 +236,19 @@ class LifecycleScenario:
         self.checker.count("edits")
         return True
 
+    def start_proxy_by_hand(self, machine: SimMachine) -> None:
+        if PROXY not in machine.kernel.services:
+            machine.kernel.services.add(PROXY)
+            self.checker.unseen_proxies |= {machine.name}
+
+    def stop_unmanaged_proxies(self) -> None:
+        """Stop the proxies that the cluster has never seen, unless an exclusive group obliges it to find them."""
+        exclusive = (group for group in self.desired_config.groups if group.exclusive)
+        if all(resource.name != PROXY[1] for group in exclusive for resource in group.resources):
+            for server in self.servers:
+                if server.name in self.checker.unseen_proxies:
+                    server.kernel.services.discard(PROXY)
+
     def run_group_command(self, machine: SimMachine, verb: str, node: str = "") -> None:
         for group in machine.config.groups:
             machine.run_command(verb, node, group.name)
@@ -326,7 +345,7 @@ def _autostart(scenario: LifecycleScenario, rng: RandomStream) -> None:
     def boot() -> None:
         if not machine.powered:
             machine.boot()
-            machine.kernel.services.add(PROXY)
+            scenario.start_proxy_by_hand(machine)
 
     world.schedule(rng.duration_ns(1_000, 9_000), boot)
 
@@ -448,7 +467,7 @@ def _stray_copy(scenario: LifecycleScenario, rng: RandomStream) -> None:
     """Start the proxy by hand on a standby."""
     machine = rng.choice(scenario.servers)
     if machine.engine is not None and not _may_own(machine):
-        machine.kernel.services.add(PROXY)
+        scenario.start_proxy_by_hand(machine)
         scenario.stray_copy_due_ns = scenario.world.now + STANDBY_PROBE_NS
 
 
@@ -649,6 +668,7 @@ def _settle(scenario: LifecycleScenario) -> bool:
         is_fencing = any(node.engine and node.engine.state.is_being_fenced(node.name) for node in world.machines)
         waited_s += not is_fencing and world.now >= scenario.stray_copy_due_ns
         repair_all(world)
+        scenario.stop_unmanaged_proxies()
         world.run(1)
         if _end_maintenance(scenario):
             continue
