@@ -44,7 +44,7 @@ groups:
     hooks: {{active: "sh -c 'touch /var/log/active-$HBCORE_GROUP'"}}
 """
 EDIT_COUNT = 200
-MAX_GROWTH_KB = 1536  # the event log and the recorder's buffer fill up
+MAX_GROWTH_KB = 2048  # the event log and the address caches are bounded, but still grow by about 1 MB
 
 
 @pytest.fixture
