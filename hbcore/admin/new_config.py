@@ -13,6 +13,7 @@ from pathlib import Path
 
 from hbcore.api.errors import ControlError
 from hbcore.config.load import HBCORE_YAML, REQUIRED_FILES
+from hbcore.host.storage.config_versions import VersionStore
 from hbcore.messages import format_message
 from hbcore.messages.text_width import wrap_text
 
@@ -69,6 +70,7 @@ def create_files(directory: Path, texts: Mapping[str, str], modes: Mapping[str, 
                 stream.flush()
                 os.fsync(fd)
         yield
+        VersionStore(directory).reset()  # hbcored would otherwise run the configuration that was deleted
     except BaseException as error:
         for path in written:
             path.unlink(missing_ok=True)

@@ -17,7 +17,7 @@ from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.config_sync import NodeVersion, are_siblings
 from hbcore.model.group_change import list_stops
-from hbcore.model.heartbeat import CheckHealth, GroupReport, GroupRunState
+from hbcore.model.heartbeat import NOT_APPLIED, CheckHealth, GroupReport, GroupRunState
 
 APPLY_TIMEOUT_NS = 30 * SECOND
 FAULTY_STATES = (GroupRunState.FAILED, GroupRunState.BLOCKED)
@@ -115,7 +115,10 @@ class ProgressTracker(Struct):
             if not run_states.isdisjoint(FAULTY_STATES):
                 continue
             if not is_loaded:
-                is_excused = name in reconciling
+                # Peers report a removed group as not applied, and later not at all.
+                is_kept = len(reports) == len(nodes) - 1 and all(report.digest != NOT_APPLIED for report in reports)
+                is_down = is_kept and run_states == {GroupRunState.STOPPED} and state.is_enabled(name)
+                is_excused = name in reconciling and not is_down
             elif change is None or now_ns >= change.deadline_ns:
                 is_excused = False
             elif GroupRunState.STARTED in run_states or not state.is_enabled(name):

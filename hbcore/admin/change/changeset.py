@@ -19,6 +19,7 @@ from pathlib import Path
 import msgspec
 from msgspec import Struct
 
+from hbcore.admin import service
 from hbcore.admin.change import shared_secrets
 from hbcore.admin.change.rollout import NodeWentDownError, Rollout, node_change_to_api, version_from_ref
 from hbcore.admin.change.staging import validate_files
@@ -215,8 +216,13 @@ class Changeset(Struct, frozen=True):
             rollout.inherit_overrides(name, old_name, reason)
         rollout.begin_commit()
         nodes = self._list_committers(rollout)
+        first_server = nodes[0]
         committed: list[str] = []
+        witnesses = parse_draft(self.before).witnesses
         while nodes:
+            if not committed and nodes[0] in witnesses:  # every server that was offered the change went down
+                lost = NodeWentDownError(first_server)
+                raise ControlError("review-outcome-unknown", node=first_server, reason=lost)
             batch = nodes if committed else nodes[:1]
             nodes = nodes[len(batch) :]
             with ThreadPoolExecutor(len(batch)) as pool:
@@ -475,7 +481,9 @@ def _add_other_versions(draft: Changeset, head: StoredVersion, policy: EditPolic
     """
     node = get_local_node_name()
     is_witness = node in parse_draft(draft.after).witnesses
-    if draft.rollout is None and is_witness and compute_wire_digest(draft.after) != head.ref.digest:
+    is_local_edit = draft.rollout is None and compute_wire_digest(draft.after) != head.ref.digest
+    # If the committed version no longer fits its ha.cf, a witness cannot start, and so cannot fetch a newer one.
+    if is_witness and is_local_edit and not service.list_config_errors(draft.store.config_dir):
         raise ControlError("change-on-witness", node=node)
     daemon = draft.rollout or find_daemon(draft.store.config_dir)
     refs = [entry.config_version for entry in daemon.status.nodes] if daemon else []

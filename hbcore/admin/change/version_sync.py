@@ -32,7 +32,7 @@ from hbcore.host.storage.config_versions import (
     pack_versions,
     select_shared,
 )
-from hbcore.model.config import ClusterConfig
+from hbcore.model.config import ClusterConfig, ConfigVersion
 from hbcore.model.config_sync import SyncAction, SyncStep, is_ancestor, list_edited_groups, merge_lineages
 from hbcore.tunnel.protocol import node_socket_path
 
@@ -125,6 +125,7 @@ def synchronize(config_dir: Path, runtime_dir: Path, request: SyncRequest) -> Sy
         store.complete_pending()
         if request.step is not None:
             _take_step(store, runtime_dir, request.step)
+        _restore_running(store, request.running)
         head, files = store.read_snapshot()
         if head is None:
             return SyncResult()
@@ -139,6 +140,20 @@ def synchronize(config_dir: Path, runtime_dir: Path, request: SyncRequest) -> Sy
         return SyncResult(failure=describe_write_error(error))
 
 
+def _restore_running(store: VersionStore, running: ConfigVersion) -> None:
+    """If the record of the running version was damaged or deleted, store it again from the files.
+
+    Raises:
+        ControlError: The files have other contents. Loading the previous version would start superseded definitions.
+    """
+    head = store.read_head()
+    if head is not None and head.number < running.number:
+        try:
+            _commit_own_files(store, head, SyncStep(SyncAction.PROPOSE, running))
+        except ConcurrentChangeError:
+            raise ControlError("no-version", number=running.number, path=store.config_dir) from None
+
+
 def _take_step(store: VersionStore, runtime_dir: Path, step: SyncStep) -> None:
     head = store.read_committed()
     try:
@@ -147,7 +162,9 @@ def _take_step(store: VersionStore, runtime_dir: Path, step: SyncStep) -> None:
         elif step.version.number > head.number:
             _commit_own_files(store, head, step)
     except ConcurrentChangeError:
-        if store.read_committed().id == head.id:  # otherwise a client has delivered a version first
+        current = store.read_committed()
+        is_delivered = current.id != head.id and current.number >= step.version.number  # by a client
+        if not is_delivered:  # the daemon repeats only a step that has failed
             raise
 
 

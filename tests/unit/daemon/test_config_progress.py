@@ -9,10 +9,10 @@ from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.summary import format_applying
 from hbcore.api.schema import ClusterStatus
 from hbcore.daemon.api.status import StatusInputs, build_status
-from hbcore.daemon.config_progress import APPLY_TIMEOUT_NS
+from hbcore.daemon.config_progress import APPLY_TIMEOUT_NS, ProgressTracker
 from hbcore.model.config import MS, ConfigVersion
-from hbcore.model.heartbeat import Proposal
-from tests.support.engine.single_node import owner_node
+from hbcore.model.heartbeat import NOT_APPLIED, GroupRunState, OwnershipState, Proposal
+from tests.support.engine.single_node import non_owner_node, owner_node
 
 FIRST = ConfigVersion(1, 11)
 SECOND = ConfigVersion(2, 22)
@@ -50,6 +50,19 @@ def test_change_is_no_fault_for_a_bounded_time() -> None:
     assert format_applying(status) and not list_codes(status)
     status = observer.hear(SECOND, differs=True, ms=APPLY_TIMEOUT_NS // MS)
     assert status.applying is None and "alarm-config-outdated" in list_codes(status)
+
+
+@pytest.mark.parametrize(("digest", "is_excused"), [(1, False), (NOT_APPLIED, True)])
+def test_outdated_node_excuses_a_stopped_group_only_if_it_may_be_removed(digest: int, is_excused: bool) -> None:
+    node = non_owner_node()
+    node.engine.load_config(replace(node.config, version=FIRST), node.now)
+    progress = ProgressTracker()
+    for version, run_state in ((FIRST, GroupRunState.STARTED), (SECOND, GroupRunState.STOPPED)):
+        event = node.heartbeat(OwnershipState.HOLDS, 4, state=run_state, digest=digest)
+        report = replace(event.heartbeat.report, config_version=version)
+        node.run(100, replace(event, heartbeat=replace(event.heartbeat, report=report)))
+        progress.update(node.engine.state, node.now)
+    assert progress.current is not None and progress.excuses("web") is is_excused
 
 
 def test_loss_of_the_only_current_node_ends_the_change() -> None:
