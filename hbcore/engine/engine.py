@@ -205,9 +205,11 @@ class Engine:
 
         This is not an event, because a recording has only hashes of the resources' arguments and could not replay it.
         """
+        previous = self.state.config
         self.state.config = config
         self.state.config_sync.digest = config.digest()
         reconcile.configure_groups(self.state, now_ns)
+        fencing.on_config_loaded(self.state, previous, now_ns)
         self._reset_caches()
 
     def _reset_caches(self) -> None:
@@ -245,6 +247,7 @@ class Engine:
         engine.state = checkpoint.state
         for group in engine.state.groups.values():
             group.lifecycle.log = group.log
+        replication.share_replicas(engine.state)
         engine.pending_commands, engine.generation = {}, 0
         engine._stored, engine._completed_persist_seq = checkpoint.stored, checkpoint.completed_persist_seq
         engine._operation_seq, engine._probe_seq = checkpoint.operation_seq, checkpoint.probe_seq

@@ -45,6 +45,7 @@ def configure_groups(state: EngineState, now_ns: int) -> None:
     for group in previous.values():
         group.mark_removed(state.config.resource_nodes, now_ns)
         state.groups[group.name] = group
+    replication.share_replicas(state)
     state.constraint_index = ConstraintIndex.from_groups(state.config.groups)
     clearance.note_exclusive_resources(state)
     _link_groups(state, now_ns)
@@ -193,6 +194,7 @@ def _replace_resources(state: EngineState, group: Group, policy: OwnershipPolicy
     is_active = lifecycle.is_managed or (group.is_owner and group.phase not in UNMANAGED_PHASES)
     keeps_lease = becomes_exclusive and is_active and not clearance.may_become_exclusive(state, group)
     group.switch_definition(now_ns, keeps_lease=keeps_lease)
+    replication.share_replicas(state)
     if becomes_exclusive and not keeps_lease and state.uses_majority:
         group.definition_seq = state.next_persist_seq
     if group.phase is GroupPhase.FOUND:

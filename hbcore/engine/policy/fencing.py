@@ -14,6 +14,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from enum import StrEnum
 
+from msgspec.structs import replace
+
 from hbcore.engine.groups.blockers import NOT_STOPPED_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES, GroupPhase
@@ -23,7 +25,7 @@ from hbcore.engine.policy import clearance, eligibility, replication
 from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.policy.two_node_table import PeerState, has_stable_connectivity
 from hbcore.engine.state import ACTIVE_STATES, FENCING_OVERRIDE, EngineState, definition_differs
-from hbcore.model.config import SECOND
+from hbcore.model.config import SECOND, ClusterConfig, FenceDevice, SourceLocation
 from hbcore.model.effects import CancelFence, FenceNode, LogEvent
 from hbcore.model.events import FenceFinished
 from hbcore.model.heartbeat import Connectivity, OwnershipState
@@ -48,7 +50,10 @@ class FenceCause(StrEnum):
 def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode | CancelFence]:
     """Yield a request for each node that must be fenced or queried now, and cancel those whose cause has ended."""
     _revoke_confirmations(state, now_ns)
-    for name in state.config.fenceable_nodes:
+    fenceable = state.config.fenceable_nodes
+    # An attempt must also be concluded if its device has been removed meanwhile.
+    announced = [name for name, peer in state.peers.items() if peer.fence_attempt.announced and name not in fenceable]
+    for name in (*fenceable, *announced):
         if state.is_being_fenced(name) and _is_attempt_over(state, name, now_ns):
             state.overrides.withdraw(FENCING_OVERRIDE, name, now_s=state.unix_s(now_ns), by=state.node_name)
         peer = state.peers.get(name)
@@ -64,8 +69,21 @@ def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode | 
                 yield CancelFence(name)
         elif attempt.requested:
             yield _begin_attempt(state, peer, None, now_ns)
-        elif cause := _find_due_cause(state, peer, now_ns):
+        elif name in fenceable and (cause := _find_due_cause(state, peer, now_ns)):
             yield _begin_attempt(state, peer, cause, now_ns)
+
+
+def on_config_loaded(state: EngineState, previous: ClusterConfig, now_ns: int) -> None:
+    """Discard the results of a peer's previous fence devices that do not apply to its new ones."""
+    for name, peer in state.peers.items():
+        if _list_devices(previous, name) != _list_devices(state.config, name):
+            peer.fence_attempt.retry_ns = 0
+        if state.config.has_power_fencing(name) and not previous.has_power_fencing(name):
+            replication.spend_device_proof(state, peer, now_ns)  # it may only have lost its shared disks
+
+
+def _list_devices(config: ClusterConfig, node: str) -> list[FenceDevice]:
+    return [replace(device, location=SourceLocation("")) for device in config.fencing if device.node == node]
 
 
 def _is_attempt_over(state: EngineState, target: str, now_ns: int) -> bool:

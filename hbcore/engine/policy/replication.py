@@ -53,10 +53,34 @@ def find_replica(state: EngineState, name: str) -> tuple[Group, Replica] | None:
 
 
 def iter_replicas(state: EngineState) -> Iterator[tuple[Group, Replica]]:
-    """Yield this node's replicas with their groups. A witness has none."""
+    """Yield each of this node's replicas once, with the group that uses it. A witness has none."""
+    found: dict[str, tuple[Group, Replica]] = {}
     for group in state.groups.values():
-        if group.replicas and not state.is_witness:
-            yield from ((group, replica) for replica in group.replicas)
+        for replica in group.replicas:
+            name = replica.name
+            if name not in found or _rank_use(state, group, name) > _rank_use(state, found[name][0], name):
+                found[name] = group, replica
+    if found and not state.is_witness:
+        yield from found.values()
+
+
+def _rank_use(state: EngineState, group: Group, name: str) -> tuple[bool, ...]:
+    """Rank the groups that have the DRBD resource `name` during an edit: the old one counts until it has stopped."""
+    runs_here = any(entry.record for entry in group.lifecycle.resources if entry.resource.drbd_resource == name)
+    runs_on_peer = _is_running(find_peer(state, group).group_report(group.wire_id))
+    is_configured = not group.is_removed and name in group.configured.drbd_resources
+    return runs_here, runs_on_peer, is_configured
+
+
+def share_replicas(state: EngineState) -> None:
+    """Give the groups that have the same DRBD resource one `Replica`, so that an edit loses nothing that is known."""
+    known: dict[str, Replica] = {}
+    for group in state.groups.values():
+        for replica in group.replicas:
+            if replica.name not in known or replica != Replica(replica.name):
+                known[replica.name] = replica
+    for group in state.groups.values():
+        group.replicas = tuple(known[replica.name] for replica in group.replicas)
 
 
 def find_peer(state: EngineState, group: Group) -> PeerView:
@@ -80,6 +104,14 @@ def find_off_proof(state: EngineState, peer: PeerView, now_ns: int) -> int:
     else:
         proof = peer.fenced_ns if peer.fenced else 0
     return proof if not _is_proved_by_device(state, peer) or state.config.has_power_fencing(peer.name) else 0
+
+
+def spend_device_proof(state: EngineState, peer: PeerView, now_ns: int) -> None:
+    """Keep a fence device's existing confirmation that the peer is off from counting for any replica."""
+    if _is_proved_by_device(state, peer):
+        for group, replica in iter_replicas(state):
+            if find_peer(state, group) is peer:
+                replica.spent_proof = find_off_proof(state, peer, now_ns)
 
 
 def _has_fresh_proof(state: EngineState, replica: Replica, peer: PeerView, now_ns: int) -> bool:
