@@ -167,7 +167,7 @@ class ConfigFollower:
             await self._set_edited(None)
 
     async def _call_helper(self, step: SyncStep | None, attempt: _Attempt) -> None:
-        request = SyncRequest(self._state.config.version, step, load=self._must_load or step is not None)
+        request = SyncRequest(self._state.config.version, step, load=self._must_load)
         self._must_load = False
         result = await self._synchronize(request)
         if result.failure is not None and result.failure != attempt.failure:
@@ -217,9 +217,15 @@ class ConfigFollower:
         steps = list_steps(local, peers, len(self._state.config.nodes))
         if (head := self._head) is not None:
             steps = [step for step in steps if step.version.number > head.number]  # it may not be loaded yet
-            if head.replay_after:
-                sources = (peer for peer in peers if peer.version == head.ref and not peer.is_witness)
-                steps += [SyncStep(SyncAction.FETCH, head.ref, peer.node) for peer in sources]
+            for peer in peers:
+                # A peer that waits for the others to load a new node list announces only that list's digest.
+                may_be_waiting = self._state.peers[peer.node].report.config_digest != self._state.config_sync.digest
+                if (
+                    peer.version == local.version == head.ref
+                    and not peer.is_witness
+                    and (head.replay_after or may_be_waiting)
+                ):
+                    steps.append(SyncStep(SyncAction.FETCH, head.ref, peer.node))
         return [step for step in steps if step.action is not SyncAction.FETCH or self._can_fetch(step.node)]
 
     async def _take_due_step(self) -> None:

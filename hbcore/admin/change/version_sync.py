@@ -123,13 +123,14 @@ def synchronize(config_dir: Path, runtime_dir: Path, request: SyncRequest) -> Sy
     store = VersionStore(config_dir)
     try:
         store.complete_pending()
+        previous = store.read_head()
         if request.step is not None:
             _take_step(store, runtime_dir, request.step)
         _restore_running(store, request.running)
         head, files = store.read_snapshot()
         if head is None:
             return SyncResult()
-        must_load = request.load or head.ref != request.running
+        must_load = request.load or head != previous or head.ref != request.running
         configs = _load_versions(store, head, request.running.number) if must_load else []
         return SyncResult(configs=configs, edited=_inspect_edits(store, head, files, runtime_dir))
     except ConcurrentChangeError as name:
@@ -188,7 +189,9 @@ def _fetch(store: VersionStore, head: StoredVersion, runtime_dir: Path, node: st
     ha_cf = store.read_files()["ha.cf"]
     base = (store.read_version(head.replay_after) if head.replay_after else None) or head
     fetched = asyncio.run(_download(runtime_dir, node, head, base))
-    if not fetched or store.read_committed().id != head.id:
+    if not fetched:
+        return
+    if store.read_committed().id != head.id:
         raise ConcurrentChangeError(store.config_dir)
     *earlier, newest = _replay(store, fetched, ha_cf)
     if newest.files != {**head.files, "ha.cf": ha_cf}:
@@ -208,7 +211,8 @@ async def _download(runtime_dir: Path, node: str, head: StoredVersion, base: Sto
     """
     async with connect(ConnectionTarget(socket=node_socket_path(runtime_dir, node)), tool="hbcored") as client:
         listed = await client.list_config_versions()
-        if not listed or listed[0].number < head.number:
+        lowest_useful = head.number if head.replay_after else head.number + 1
+        if not listed or listed[0].number < lowest_useful:
             return []
         newest = await client.get_config_version(listed[0].id)
         lineage = version_from_api(newest).lineage

@@ -112,3 +112,12 @@ def test_node_add_is_rolled_back_when_the_peer_dies_during_it(c: Cluster) -> Non
     until(lambda: c.status("node2")["quorum"]["mode"] == "two-node", 60)  # it caught up
     wait_members(c, "node1", "node2")
     change_membership(c, "node2", "add", "node3", "--no-copy")
+
+
+@pytest.mark.slow
+def test_node_list_that_only_one_node_has_committed_is_completed_by_the_daemons(c: Cluster) -> None:
+    write_config(c, NODES[:3], ha_cf=HA_CF + "deadtime 2\n")
+    c.start(*NODES[:3])
+    wait_members(c, *NODES[:3])
+    c.hbctl("node1", "node", "add", "node4", "--no-copy", "--local", "--yes")
+    until(lambda: all(len(c.status(node)["nodes"]) == 4 for node in NODES[:3]), 120)

@@ -129,9 +129,9 @@ HA_CF = [
     # links
     _replace("ha.cf", 5, "bcast 192.168.100.255", "interface", "broadcast to an address"),
     _replace("ha.cf", 5, "bcast eth0:0", "label", "broadcast on a label"),
-    _replace("ha.cf", 5, "serial /dev/ttyS0", "keepalive 110ms and deadtime 550ms, or baud 38400",
+    _replace("ha.cf", 5, "serial /dev/ttyS0", "keepalive 120ms and deadtime 600ms, or baud 38400",
          "serial line too slow"),
-    _replace("ha.cf", 5, "baud 9600\nserial /dev/ttyS0", "keepalive 220ms and deadtime 1100ms, or baud 38400",
+    _replace("ha.cf", 5, "baud 9600\nserial /dev/ttyS0", "keepalive 240ms and deadtime 1200ms, or baud 38400",
          "serial line far too slow", at_line=6),
     _replace("ha.cf", 5, "baud 19201\nserial /dev/ttyS0", "9600, 19200", "no baud rate"),
     _replace("ha.cf", 5, "serial ttyS0", "absolute file path", "serial line without its path"),
