@@ -8,6 +8,7 @@ from hbcore.model.config import OnFail
 from tests.support.paths import ROOT
 from tests.tools.differential.cases import ALWAYS, Case, Event, EventKind, Fault, Operation, Result, State, draw_case
 from tests.tools.differential.compare import compare
+from tests.tools.differential.engine import SimulatedHbcored
 from tests.tools.differential.reference import Reference, Rule
 
 NEEDS_SCHEDULER = pytest.mark.needs("crm_simulate")
@@ -28,12 +29,16 @@ def fail_stop(resource: str = "db", times: int = ALWAYS) -> Fault:
 
 CRASH = change("db", Result.NOT_RUNNING)
 STANDBY = Event(EventKind.STANDBY)
+NEW_PARAMETER = Event(EventKind.SET_PARAMETER, resource="db")
 STRAY_COPY = Event(EventKind.CHANGE, (State(1, "db"),))
 EXAMPLES = {
     Rule.OWNER_SURVIVES: Case(initial=(State(0, "db"), State(1, "fs"), State(1, "db"))),
     Rule.STANDBYS_PROBED: Case(events=(STRAY_COPY,)),
     Rule.ADDRESSES_STAY: Case(("db", "ip"), events=(CRASH,)),
     Rule.MISSING_ADDRESS: Case(("ip", "db"), initial=(State(0, "db"),)),
+    Rule.FOLLOWERS_RESTART: Case(events=(Event(EventKind.REMOVE, resource="fs"),)),
+    Rule.INSERTION_RESTARTS: Case(events=(change("fs", Result.SUCCESS, EventKind.ADD),)),
+    Rule.CHANGE_PROBED: Case(events=(Event(EventKind.CHANGE, (State(1, "db", Result.ERR_GENERIC),)), NEW_PARAMETER)),
     Rule.NOTIFIERS: Case(("db", "mail"), faults=(fail_stop("mail"),), events=(STANDBY,)),
     Rule.UNOBSERVABLE: Case(events=(change("db", Result.MISSING_SCRIPT),)),
     Rule.TIMEOUT_REPEATED: Case(events=(change("db", Result.TIMEOUT, EventKind.GLITCH),)),
@@ -66,7 +71,15 @@ REGRESSIONS = {
         events=(STANDBY, change("db", Result.NOT_RUNNING, EventKind.MAINTENANCE)),
     ),
 }
-CASES = REGRESSIONS | {f"seed-{seed}": draw_case(seed) for seed in range(SAMPLE_SIZE)}
+EDITS = {
+    "parameter-resets-failures": Case(events=(CRASH, NEW_PARAMETER, CRASH)),
+    "parameter-lifts-ban": Case(node_count=3, faults=(fail_start(Result.ERR_ARGS),), events=(NEW_PARAMETER, STANDBY)),
+    "timeout-keeps-failures": Case(events=(CRASH, Event(EventKind.SET_TIMEOUT, resource="db"), CRASH)),
+    "removed-service-fails-to-stop": Case(faults=(fail_stop(),), events=(Event(EventKind.REMOVE, resource="db"),)),
+    "reorder": Case(("fs", "db", "ip"), events=(Event(EventKind.REORDER, resource="fs"),)),
+    "added-notifier": Case(("fs", "mail", "db"), events=(change("mail", Result.NOT_RUNNING, EventKind.ADD),)),
+}
+CASES = REGRESSIONS | EDITS | {f"seed-{seed}": draw_case(seed) for seed in range(SAMPLE_SIZE)}
 
 
 def test_rules_are_the_rows_of_the_documented_table() -> None:
@@ -83,6 +96,12 @@ def test_generated_cases_have_every_result_for_every_operation() -> None:
     assert {state.status for case in cases for event in case.events for state in event.states} == set(Result)
     assert {fault.result for fault in faults if fault.operation is Operation.START} == results
     assert {fault.result for fault in faults if fault.operation is Operation.STOP} == results - {Result.SUCCESS}
+    assert {event.kind for case in cases for event in case.events} == set(EventKind)
+
+
+def test_changed_service_stops_with_its_old_parameter() -> None:
+    _boot, edit = SimulatedHbcored(Case(events=(NEW_PARAMETER,))).run()
+    assert [(action.operation, action.parameter) for action in edit] == [(Operation.STOP, 0), (Operation.START, 1)]
 
 
 @NEEDS_SCHEDULER

@@ -14,6 +14,7 @@ ADDRESS = "ip"
 NOTIFIER = "mail"
 SERVICES = ("fs", "db", "app")
 ALWAYS = 1_000_000  # value of `Fault.times`
+EDIT_PROBABILITY = 0.3
 
 
 class Result(IntEnum):
@@ -89,6 +90,10 @@ class EventKind(StrEnum):
     GLITCH = "glitch"  # likewise, but only for one monitor
     MAINTENANCE = "maintenance"  # the owner's states change during a maintenance
     ADD = "add"  # the resource of the states, which the group lacked until now, is added
+    REMOVE = "remove"
+    REORDER = "reorder"  # the resource changes places with the next one
+    SET_PARAMETER = "set-parameter"
+    SET_TIMEOUT = "set-timeout"  # of the resource's start and stop
     STANDBY = "standby"
     POWER_OFF = "power-off"
     STOP = "stop"  # the operator stops the group
@@ -100,16 +105,17 @@ class Event(Struct, frozen=True):
     kind: EventKind
     states: tuple[State, ...] = ()
     node: int = 0
+    resource: str = ""  # the one that is removed, reordered or changed
 
     def __str__(self) -> str:
-        return f"{self.kind} {' '.join(map(str, self.states)) or f'+{self.node}'}"
+        return f"{self.kind} {' '.join(map(str, self.states)) or self.resource or f'+{self.node}'}"
 
 
 class Case(Struct, frozen=True):
     """A cluster with one group, which prefers the nodes in order and does not fail back.
 
     Attributes:
-        resources: The group's resources, in start order.
+        resources: The group's resources in start order, including those that an event adds.
         initial: What the probes find at boot. Everything else is stopped.
         events: Each happens once the cluster is stable, provided that the group runs.
     """
@@ -145,7 +151,32 @@ class Case(Struct, frozen=True):
 
 
 def draw_case(seed: int) -> Case:
-    return _Generator(seed).draw_case()
+    case = _Generator(seed).draw_case()
+    rng = RandomStream(seed, "differential-edit")  # a stream of its own leaves the rest of the case as it is
+    return _insert_edit(case, rng) if rng.chance(EDIT_PROBABILITY) else case
+
+
+def _insert_edit(case: Case, rng: RandomStream) -> Case:
+    """Insert an edit among the events, at a point where the group has all its services. It keeps at least one."""
+    resources = list(case.resources)
+    services = [resource for resource in resources if resource in SERVICES]
+    edits = [
+        (Event(EventKind.SET_PARAMETER, resource=rng.choice(services)), 3),
+        (Event(EventKind.SET_TIMEOUT, resource=rng.choice(services)), 1),
+    ]
+    if len(resources) > 1:
+        removable = [resource for resource in resources if services != [resource]]
+        edits.append((Event(EventKind.REMOVE, resource=rng.choice(removable)), 3))
+        edits.append((Event(EventKind.REORDER, resource=rng.choice(resources[:-1])), 2))
+    absent = [resource for resource in (ADDRESS, NOTIFIER) if resource not in resources]
+    edits += [(Event(EventKind.ADD, (State(0, resource, Result.NOT_RUNNING),)), 1) for resource in absent]
+    edit = rng.weighted_choice(edits)
+    for added in edit.states:
+        resources.insert(rng.choice(range(len(resources) + 1)), added.resource)
+    events = list(case.events)
+    earliest = sum(event.kind is EventKind.ADD for event in events)
+    events.insert(rng.choice(range(earliest, len(events) + 1)), edit)
+    return replace(case, resources=tuple(resources), events=tuple(events))
 
 
 def _remove_second_copies(case: Case) -> Case:

@@ -59,21 +59,22 @@ class SimulatedHbcored(Subject):
         super().__init__(case)
         self._version = ConfigVersion(1)
         checker = MajorityChecker() if case.node_count > 2 else InvariantChecker()
-        self.world = SimWorld(self._build_config(), checker)
+        configs = (self._build_config(self.resources),) * case.node_count
+        self.world = SimWorld(self._build_config(case.resources), checker, configs=configs)
         self.world.create_daemon = partial(_Daemon, self.machines)
         self._nodes = {machine.name: machine for machine in self.world.machines}
         self._event_kind: EventKind | None = None
         self._owner = case.nodes[0]
         self._has_moved = False
 
-    def _build_config(self) -> ClusterConfig:
+    def _build_config(self, resources: Sequence[str]) -> ClusterConfig:
         case = self.case
         return ClusterConfig(
             "differential",
             case.nodes,
             (LinkConfig(SERVICE_INTERFACE, Media.MCAST, SERVICE_INTERFACE, "225.100.0.1", 694),),
             (PING_NODE_IP,) if case.node_count == 2 else (),
-            (GroupDef(GROUP, case.nodes, tuple(map(self._build_resource, self.resources)), case.exclusive),),
+            (GroupDef(GROUP, case.nodes, tuple(map(self._build_resource, resources)), case.exclusive),),
             TIMING,
             auto_failback=False,
             fencing=tuple(FenceDevice(node, "fence_sim") for node in case.nodes if case.fencing),
@@ -83,16 +84,18 @@ class SimulatedHbcored(Subject):
     def _build_resource(self, name: str) -> Resource:
         if name == ADDRESS:
             return Resource(name, "address", "IPaddr", address=Address(VIP, 24, SERVICE_INTERFACE))
+        timeout_ns = 2 * TIMEOUT_NS if name in self.long_timeouts else TIMEOUT_NS
         policy = ResourcePolicy(
             monitor_ns=MONITOR_NS,
-            start_ns=TIMEOUT_NS,
-            stop_ns=TIMEOUT_NS,
+            start_ns=timeout_ns,
+            stop_ns=timeout_ns,
             status_ns=TIMEOUT_NS,
             settle_ns=TIMEOUT_NS,
             restarts=self.case.restarts,
             on_fail=self.case.on_fail,
         )
-        return Resource(name, "ocf", "heartbeat:MailTo" if name == NOTIFIER else f"test:{name}", policy=policy)
+        args = (f"value={self.parameters[name]}",) if self.parameters[name] else ()
+        return Resource(name, "ocf", "heartbeat:MailTo" if name == NOTIFIER else f"test:{name}", args, policy=policy)
 
     def set_status(self, node: str, resource: str, status: Result) -> None:
         super().set_status(node, resource, status)
@@ -146,11 +149,16 @@ class SimulatedHbcored(Subject):
         self._run_command("maintenance-off", group=GROUP)
 
     def reconfigure(self) -> None:
-        """Update the owner first, so that it must wait for the others to probe an added resource."""
+        """Update the owner first, so that it must wait for the others to probe an added resource.
+
+        Three nodes load the edit of a non-exclusive group at once. Otherwise, a failover could go to the last to load.
+        """
+        is_staggered = self.case.exclusive or self.case.node_count == 2
         self._version = ConfigVersion(self._version.number + 1)
         for node in sorted(self.machines.powered, key=lambda node: node != self._owner):
-            self._nodes[node].load_config(self._build_config())
-            self.world.run(1)
+            self._nodes[node].load_config(self._build_config(self.resources))
+            if is_staggered:
+                self.world.run(1)
 
     def set_standby(self, node: str) -> None:
         self._run_command("standby", node)
@@ -194,7 +202,8 @@ class _Daemon(SimDaemon):
     def _run_agent(self, run: RunOperation) -> Action:
         operation = Operation.MONITOR if run.operation == "status" else Operation(run.operation)
         result = self._machines.run_agent(operation, self.machine.name, run.resource.name)
-        return Action(operation, self.machine.name, run.resource.name, result)
+        parameter = int(run.resource.parameters.get("value", 0))
+        return Action(operation, self.machine.name, run.resource.name, result, parameter)
 
     def run_addresses(self, runs: Sequence[RunOperation]) -> None:
         self._address_runs |= {run.op: run for run in runs}

@@ -7,8 +7,9 @@ from a transition, so the result is still one exact list of actions.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from enum import StrEnum
+from itertools import pairwise
 
 from msgspec.structs import replace
 
@@ -38,6 +39,9 @@ class Rule(StrEnum):
     STANDBYS_PROBED = "Standbys are probed"
     ADDRESSES_STAY = "Addresses stay up during recovery"
     MISSING_ADDRESS = "A missing address or notifier restarts nothing"
+    FOLLOWERS_RESTART = "What follows a removed or reordered resource restarts"
+    INSERTION_RESTARTS = "What follows an inserted service always restarts"
+    CHANGE_PROBED = "A changed service is probed again"
     NOTIFIERS = "Notifiers never block"
     UNOBSERVABLE = "A hung share or missing script causes no recovery"
     TIMEOUT_REPEATED = "A monitor that times out is repeated once"
@@ -70,8 +74,10 @@ class Reference(SimulatedPacemaker):
         self._owner: str | None = None
         self._failed_nodes: list[str] = []  # in the order of their latest failures
         self._expired_bans = Counter[str]()  # by node; each doubles the length of the next
+        self._seen_failing: set[tuple[str, str]] = set()
         self._seen_running: set[tuple[str, str]] = set()
         self._unverified: set[tuple[str, str]] = set()  # started, and not monitored yet
+        self._first_displaced = ""  # the edit is not loaded until the group has stopped from this resource on
         self._in_maintenance = False
         self._has_served = False  # the group has run completely since it was last probed
         if not case.exclusive and self._apply_rule(Rule.NON_EXCLUSIVE):
@@ -147,6 +153,8 @@ class Reference(SimulatedPacemaker):
             call = replace(call, result=Result.NOT_RUNNING if is_absent else Result.ERR_GENERIC)
         if call.result is Result.ERR_CONFIGURED and self._apply_rule(Rule.NOTHING_FATAL):
             call = replace(call, result=Result.ERR_PERM)  # a hard error, which bans only this node
+        if call.is_failure:
+            self._seen_failing.add((node, resource))
         if call.result and not call.is_probe:
             self._failed_nodes = [other for other in self._failed_nodes if other != node] + [node]
         super().record_call(node, resource, call)
@@ -184,8 +192,38 @@ class Reference(SimulatedPacemaker):
         self.cib.avoided -= {owner}
 
     def reconfigure(self) -> None:
-        super().reconfigure()
         self._has_served = False
+        changed = set(self.parameters - self.cib.parameters)
+        removed = set(self.cib.resources) - set(self.resources)
+        self._forget_failures(changed | removed)
+        displaced = _find_first_displaced(self.cib.resources, self.resources)
+        if displaced and self._apply_rule(Rule.FOLLOWERS_RESTART):
+            self._first_displaced = displaced
+            return
+        follower = self._find_follower_of_adopted_service()
+        if follower and self._apply_rule(Rule.INSERTION_RESTARTS):
+            self._first_displaced = follower
+            return
+        super().reconfigure()
+        for (node, resource), history in self.cib.history.items():
+            is_outdated = history.is_stopped and self.machines.status[node, resource] not in SAYS_STOPPED
+            if resource in changed and is_outdated and self._apply_rule(Rule.CHANGE_PROBED):
+                self.probe(node, resource)
+
+    def _forget_failures(self, resources: set[str]) -> None:
+        """Stop avoiding the nodes on which these resources failed, because Pacemaker clears their fail counts."""
+        for node, resource in self._seen_failing:
+            if resource in resources:
+                self.cib.avoided -= {node}
+                del self._expired_bans[node]
+
+    def _find_follower_of_adopted_service(self) -> str:
+        """Return the resource after a new service that already runs on the owner, or ""."""
+        for resource, follower in pairwise(self.resources):
+            is_new = resource in SERVICES and resource not in self.cib.resources
+            if is_new and self.machines.status[self._choose_owner(), resource].is_running:
+                return follower
+        return ""
 
     def _probe_standbys(self) -> bool:
         """Report the copies that have appeared on standbys, and return whether there are any."""
@@ -230,6 +268,8 @@ class Reference(SimulatedPacemaker):
     # -- Transitions ---------------------------------------------------------------------------------------------------
 
     def plan(self) -> list[Action]:
+        if self._first_displaced and (stops := self._plan_displaced_stops()):
+            return stops
         cib = self.cib
         case = self.case
         if cib.lost and case.exclusive and not case.fencing and case.node_count > 2 and self._apply_rule(Rule.UNFENCED):
@@ -255,6 +295,19 @@ class Reference(SimulatedPacemaker):
             return []
         cib = replace(_isolate(cib, owner), standby=cib.standby | blocked)
         return [action for action in self._plan_recovery(cib, owner) if action.node == owner]
+
+    def _plan_displaced_stops(self) -> list[Action]:
+        """Stop the end of the old group, except for an address that remains. Load the edit when that is done."""
+        cib = _isolate(self.cib, self._choose_owner())
+        if any(history.has_failed_stop for history in cib.history.values()):
+            return []
+        actions = replace(cib, disabled=self._first_displaced).schedule()
+        kept = {ADDRESS} & set(self.resources)
+        stops = [action for action in actions if action.operation is Operation.STOP and action.resource not in kept]
+        if not stops:
+            self._first_displaced = ""
+            super().reconfigure()
+        return stops
 
     def _plan_stray_stops(self, nodes: set[str], owner: str) -> list[Action]:
         """Stop the group on each of these nodes as if it were alone, except on an owner where something has run."""
@@ -311,12 +364,23 @@ class Reference(SimulatedPacemaker):
         is_needed = not others - cib.standby or len(others) < self.case.node_count - 1
         if is_needed:
             return self._apply_rule(Rule.INDISPENSABLE)
-        is_running = self.find_owner() or (self._has_served and self._owner in self._find_active_nodes() & cib.online)
+        owner = self.find_owner()
+        is_current = owner and all(cib.used_parameters[owner, name] == cib.parameters[name] for name in cib.resources)
+        is_running = is_current or (self._has_served and self._owner in self._find_active_nodes() & cib.online)
         is_harmless = cib.stopped or bool(is_running and self._has_only_failed_probes(node))
         return is_harmless and self._apply_rule(Rule.HARMLESS_NODE)
 
 
 _NEW = History((STOPPED,))
+
+
+def _find_first_displaced(old: Sequence[str], new: Sequence[str]) -> str:
+    """Return the first resource that was removed or reordered and that others depend on, or ""."""
+    remaining = (resource for resource in new if resource in old and resource != NOTIFIER)
+    for resource in old[:-1]:
+        if resource != NOTIFIER and resource != next(remaining, None):
+            return resource
+    return ""
 
 
 def _isolate(cib: Cib, node: str) -> Cib:

@@ -8,8 +8,10 @@ no timeouts.) The format of that section is described in "Pacemaker Explained", 
 from __future__ import annotations
 
 import functools
+import hashlib
 import re
 import subprocess
+from collections import Counter
 from collections.abc import Mapping
 from xml.etree.ElementTree import Element, SubElement, tostring
 
@@ -22,11 +24,10 @@ from tests.tools.differential.subject import Action, Subject
 
 INFINITY = 1_000_000
 INTERVAL_MS = 1000
+DEFAULT_TIMEOUT_MS = 20_000
 MAX_TRANSITIONS = 40
 FEATURE_SET = "3.16.1"
 AGENT = {"class": "ocf", "provider": "test"}
-# The digests of operations without parameters. That of a recurring one covers the default timeout.
-_DIGEST_BY_INTERVAL = {0: "f2317cad3d54cec5d7d7aa7d0bf35cf8", INTERVAL_MS: "4811cef7f7f94e3a35a70be7916cb2fd"}
 # (op-status, rc-code) where the agent gave no exit code: PCMK_EXEC_TIMEOUT and PCMK_EXEC_NOT_INSTALLED.
 _EXECUTION_ERRORS = {Result.TIMEOUT: (2, 1), Result.HUNG_SHARE: (2, 1), Result.MISSING_SCRIPT: (7, 5)}
 _ACTION = re.compile(r"\* Resource action: (?!power)(\w+) +(start|stop) on (\w+)|\* Fencing (\w+)")
@@ -46,6 +47,10 @@ class Call(Struct, frozen=True):
     @property
     def expected(self) -> Result:
         return Result.NOT_RUNNING if self.is_probe else Result.SUCCESS
+
+    @property
+    def is_failure(self) -> bool:
+        return self.result is not self.expected and not (self.is_probe and self.result.is_running)
 
 
 STARTED = Call(Operation.START, Result.SUCCESS)
@@ -94,7 +99,9 @@ class Cib(Struct):
     Attributes:
         lost: The nodes that have disappeared and are not fenced.
         avoided: The nodes that are used only if no other is left.
-        history: By (node, resource).
+        disabled: The member of the group whose target role is "Stopped", if any.
+        history: By (node, resource). A removed resource remains here until it has stopped.
+        used_parameters: By (node, resource), the value at the last start or probe. The controller stops with that one.
     """
 
     case: Case
@@ -105,7 +112,11 @@ class Cib(Struct):
     standby: frozenset[str] = frozenset()
     avoided: frozenset[str] = frozenset()
     stopped: bool = False
+    disabled: str = ""
+    parameters: Counter[str] = field(default_factory=Counter)
+    long_timeouts: frozenset[str] = frozenset()
     history: dict[tuple[str, str], History] = field(default_factory=dict)
+    used_parameters: Counter[tuple[str, str]] = field(default_factory=Counter)
 
     @property
     def migration_threshold(self) -> int:
@@ -141,12 +152,24 @@ class Cib(Struct):
             "migration-threshold": self.migration_threshold,
         }
         _add_pairs(group, "meta_attributes", "meta", meta)
-        for resource in self.resources:
-            operations = SubElement(SubElement(group, "primitive", AGENT, id=resource, type=resource), "operations")
-            SubElement(operations, "op", id=f"{resource}-probe", name="monitor", interval="0")
-            monitor = SubElement(operations, "op", id=f"{resource}-poll", name="monitor", interval=f"{INTERVAL_MS}ms")
-            if case.on_fail is OnFail.IGNORE:
-                monitor.set("on-fail", "ignore")
+        group.extend([self._build_primitive(resource) for resource in self.resources])
+        return root
+
+    def _build_primitive(self, resource: str) -> Element:
+        root = Element("primitive", AGENT, id=resource, type=resource)
+        if self.parameters[resource]:
+            _add_pairs(root, "instance_attributes", f"{resource}-parameters", {"value": self.parameters[resource]})
+        if resource == self.disabled:
+            _add_pairs(root, "meta_attributes", f"{resource}-meta", {"target-role": "Stopped"})
+        operations = SubElement(root, "operations")
+        SubElement(operations, "op", id=f"{resource}-probe", name="monitor", interval="0")
+        monitor = SubElement(operations, "op", id=f"{resource}-poll", name="monitor", interval=f"{INTERVAL_MS}ms")
+        if self.case.on_fail is OnFail.IGNORE:
+            monitor.set("on-fail", "ignore")
+        if resource in self.long_timeouts:
+            timeout = f"{2 * DEFAULT_TIMEOUT_MS}ms"
+            for name in ("start", "stop"):
+                SubElement(operations, "op", id=f"{resource}-{name}", name=name, interval="0", timeout=timeout)
         return root
 
     def _build_status(self) -> Element:
@@ -158,13 +181,16 @@ class Cib(Struct):
             else:
                 expected = "member" if node in self.lost else "down"
                 state.attrib |= {"in_ccm": "false", "crmd": "offline", "join": "down", "expected": expected}
-            histories = {name: self.history[node, name] for name in self.resources if (node, name) in self.history}
-            counts = {f"fail-count-{name}#monitor_{INTERVAL_MS}": one.fail_count for name, one in histories.items()}
+            histories = {name: history for (host, name), history in self.history.items() if host == node}
+            # With the fail count of a removed resource, the transition that fences its node would be invalid.
+            counted = [name for name in histories if name in self.resources]
+            counts = {f"fail-count-{name}#monitor_{INTERVAL_MS}": histories[name].fail_count for name in counted}
             _add_pairs(SubElement(state, "transient_attributes"), "instance_attributes", f"status-{node}", counts)
             resources = SubElement(SubElement(state, "lrm"), "lrm_resources")
             for name, history in histories.items():
                 element = SubElement(resources, "lrm_resource", AGENT, id=name, type=name)
-                element.extend([_build_call(name, call, call_id) for call_id, call in enumerate(history.calls, 1)])
+                for call_id, call in enumerate(history.calls, 1):
+                    element.append(_build_call(name, call, call_id, self.used_parameters[node, name]))
         return root
 
 
@@ -174,12 +200,11 @@ def _add_pairs(parent: Element, tag: str, set_id: str, values: Mapping[str, obje
         SubElement(element, "nvpair", id=f"{set_id}-{index}", name=name, value=str(value))
 
 
-def _build_call(resource: str, call: Call, call_id: int) -> Element:
+def _build_call(resource: str, call: Call, call_id: int, parameter: int) -> Element:
     status, code = _EXECUTION_ERRORS.get(call.result, (0, call.result.value))
     key = f"{call_id}:1:{call.expected.value}:{'x' * 36}"
-    is_failure = call.result is not call.expected and not (call.is_probe and call.result.is_running)
     attributes = {
-        "id": f"{resource}_last_failure_0" if is_failure else f"{resource}_call_{call_id}",
+        "id": f"{resource}_last_failure_0" if call.is_failure else f"{resource}_call_{call_id}",
         "operation": call.operation,
         "operation_key": f"{resource}_{call.operation}_{call.interval_ms}",
         "interval": call.interval_ms,
@@ -188,10 +213,17 @@ def _build_call(resource: str, call: Call, call_id: int) -> Element:
         "transition-magic": f"{status}:{code};{key}",
         "op-status": status,
         "rc-code": code,
-        "op-digest": _DIGEST_BY_INTERVAL[call.interval_ms],
+        "op-digest": _compute_digest(call, parameter),
         "crm_feature_set": FEATURE_SET,
     }
     return Element("lrm_rsc_op", {name: str(value) for name, value in attributes.items()})
+
+
+def _compute_digest(call: Call, parameter: int) -> str:
+    """Return the digest by which the scheduler detects a change. That of a recurring operation covers its timeout."""
+    timeout = f' CRM_meta_timeout="{DEFAULT_TIMEOUT_MS}"' if call.interval_ms else ""
+    value = f' value="{parameter}"' if parameter else ""
+    return hashlib.md5(f" <parameters{timeout}{value}/>\n".encode(), usedforsecurity=False).hexdigest()
 
 
 @functools.lru_cache(maxsize=4096)
@@ -208,12 +240,18 @@ class SimulatedPacemaker(Subject):
     def settle(self) -> None:
         self.run_monitors()
         for _ in range(MAX_TRANSITIONS):
+            self._forget_stopped_orphans()
             actions = self.plan()
             if not actions:
                 return
             if all(self.execute(action) for action in actions):
                 self.run_monitors()
         raise AssertionError(f"Pacemaker does not become stable in {self.case}")
+
+    def _forget_stopped_orphans(self) -> None:
+        for (node, resource), history in list(self.cib.history.items()):
+            if resource not in self.cib.resources and history.is_stopped:
+                del self.cib.history[node, resource]
 
     def plan(self) -> list[Action]:
         return self.cib.schedule()
@@ -231,8 +269,11 @@ class SimulatedPacemaker(Subject):
 
     def run_action(self, action: Action) -> Result:
         """Start or stop a resource, and return the result for the scheduler."""
-        result = self.machines.run_agent(action.operation, action.node, action.resource)
-        self.machines.record(replace(action, result=result))
+        key = (action.node, action.resource)
+        if action.operation is Operation.START:
+            self.cib.used_parameters[key] = self.cib.parameters[action.resource]
+        result = self.machines.run_agent(action.operation, *key)
+        self.machines.record(replace(action, result=result, parameter=self.cib.used_parameters[key]))
         return result
 
     def run_monitors(self) -> None:
@@ -246,6 +287,7 @@ class SimulatedPacemaker(Subject):
             self.record_call(node, resource, Call(Operation.MONITOR, result, INTERVAL_MS))
 
     def probe(self, node: str, resource: str) -> None:
+        self.cib.used_parameters[node, resource] = self.cib.parameters[resource]
         result = self.machines.run_agent(Operation.MONITOR, node, resource)
         self.record_call(node, resource, Call(Operation.MONITOR, result))
 
@@ -261,7 +303,12 @@ class SimulatedPacemaker(Subject):
         self.reconfigure()
 
     def reconfigure(self) -> None:
+        for (node, resource), history in self.cib.history.items():
+            if self.parameters[resource] != self.cib.parameters[resource]:  # the scheduler's clear_failcount action
+                self.cib.history[node, resource] = History(history.calls[-1:])
         self.cib.resources = self.resources
+        self.cib.parameters = self.parameters.copy()
+        self.cib.long_timeouts = frozenset(self.long_timeouts)
         for node in self.machines.powered:
             for resource in self.resources:
                 if (node, resource) not in self.cib.history:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections import Counter
 from itertools import groupby
 from typing import assert_never
 
@@ -17,9 +18,11 @@ class Action(Struct, frozen=True):
     node: str
     resource: str = ""
     result: Result = Result.SUCCESS
+    parameter: int = 0  # the value that the agent was given
 
     def __str__(self) -> str:
-        target = f"{self.resource}@{self.node}" if self.resource else self.node
+        resource = f"{self.resource}:{self.parameter}" if self.parameter else self.resource
+        target = f"{resource}@{self.node}" if self.resource else self.node
         return f"{self.operation} {target}" + (f"={self.result.name}" if self.result else "")
 
 
@@ -68,13 +71,18 @@ class Subject(ABC):
 
     Attributes:
         resources: The resources that the group has now.
+        parameters: The configured value of each resource's only parameter. 0 means that it is not set.
+        long_timeouts: The resources whose start and stop timeouts have been doubled.
     """
 
     def __init__(self, case: Case) -> None:
         self.case = case
         self.machines = Machines(case)
         self.resources = case.resources_at_boot
+        self.parameters = Counter[str]()
+        self.long_timeouts: set[str] = set()
         self._standbys: set[str] = set()
+        self._has_lost_node = False
 
     def run(self) -> Trace:
         """Run the case until its events are used up, or the group no longer runs on exactly one node."""
@@ -126,9 +134,11 @@ class Subject(ABC):
                 self.begin_maintenance()
                 self._set_states(event.states, nodes)
                 self.end_maintenance()
-            case EventKind.ADD:
+            case EventKind.SET_PARAMETER if self._has_lost_node and self.case.exclusive:
+                pass  # hbcored refuses it unless that node has been fenced
+            case EventKind.ADD | EventKind.REMOVE | EventKind.REORDER | EventKind.SET_PARAMETER | EventKind.SET_TIMEOUT:
+                self._edit(event)
                 self._set_states(event.states, nodes)
-                self.resources = self.case.resources
                 self.reconfigure()
             case EventKind.STANDBY:
                 available = set(self.machines.powered) - self._standbys
@@ -136,6 +146,7 @@ class Subject(ABC):
                     self._standbys.add(node)
                     self.set_standby(node)
             case EventKind.POWER_OFF:
+                self._has_lost_node = True
                 self.machines.power_off(node)
                 self.power_off(node)
             case EventKind.STOP:
@@ -143,9 +154,26 @@ class Subject(ABC):
             case _:
                 assert_never(event.kind)
 
+    def _edit(self, event: Event) -> None:
+        resources = list(self.resources)
+        match event.kind:
+            case EventKind.ADD:
+                resources += [state.resource for state in event.states]
+                resources.sort(key=self.case.resources.index)
+            case EventKind.REMOVE:
+                resources.remove(event.resource)
+            case EventKind.REORDER:
+                index = resources.index(event.resource)
+                resources.insert(index + 1, resources.pop(index))
+            case EventKind.SET_PARAMETER:
+                self.parameters[event.resource] += 1
+            case EventKind.SET_TIMEOUT:
+                self.long_timeouts.add(event.resource)
+        self.resources = tuple(resources)
+
     def _set_states(self, states: tuple[State, ...], nodes: tuple[str, ...]) -> None:
         for state in states:
-            if nodes[state.node] in self.machines.powered:
+            if nodes[state.node] in self.machines.powered and state.resource in self.resources:
                 self.set_status(nodes[state.node], state.resource, state.status)
 
     def set_status(self, node: str, resource: str, status: Result) -> None:
@@ -170,7 +198,7 @@ class Subject(ABC):
         raise NotImplementedError
 
     def reconfigure(self) -> None:
-        """Load a configuration with the current `resources`."""
+        """Load a configuration with the current `resources`, `parameters` and `long_timeouts`."""
         raise NotImplementedError
 
     def power_off(self, node: str) -> None:
