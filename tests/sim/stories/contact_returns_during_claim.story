@@ -14,9 +14,7 @@ ends 25
    11.900  *      heartbeats from node1 on eth0 are dropped
    12.000  *      the daemon on node1 is killed
    12.251  node1  non-exclusive0: already running on node1: 192.168.100.100, httpd
+   12.251  node1  non-exclusive0 started
    12.300  node2  node1 is unreachable (no heartbeat within deadtime)
    12.750  *      fault cleared: heartbeats from node1 on eth0 are dropped
-   12.750  node1  non-exclusive0: node1 is preparing to take over
-   12.750  node2  node1 joined
-   12.751  node1  node2 joined
-   12.751  node1  non-exclusive0 started
+   12.800  node2  node1 joined

@@ -12,7 +12,6 @@ ends 60
    10.000  *      the daemon on node1 hangs
    14.700  node2  node1 is unreachable (no heartbeat within deadtime)
    19.100  node2  node1 joined
-   19.251  node1  node2 joined
    19.251  node1  plain0: already running on node1: httpd
    19.251  node1  plain0 started
    30.000  *      fault cleared: the daemon on node1 hangs
