@@ -65,14 +65,15 @@ class AdminContext(msgspec.Struct, frozen=True, kw_only=True):
         return self.store.read_files()
 
     def load_draft(self) -> tuple[ClusterConfig, tuple[Problem, ...]]:
-        """Return as much of the configuration as can be parsed, and its problems.
+        """Return as much of the committed configuration as can be parsed, and its problems.
 
         Raises:
             ControlError: There is no configuration, or hbcore.yaml cannot be read at all.
         """
+        from hbcore.admin.load_config import read_committed_files
         from hbcore.config.load import load_config  # slow to load
 
-        loaded = load_config(self.config_dir)
+        loaded = load_config(self.config_dir, committed=read_committed_files(self.config_dir))
         if loaded.draft is None or not (self.config_dir / "ha.cf").exists():
             raise ControlError("config-no-files", path=self.config_dir)
         for problem in loaded.problems:

@@ -2,17 +2,28 @@
 
 from __future__ import annotations
 
+import contextlib
 from pathlib import Path
 
 from hbcore.api.errors import ControlError
 from hbcore.config.load import load_config
+from hbcore.host.storage.config_versions import FileContents, VersionStore, select_shared
 from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Problem, Severity
 from hbcore.model.keys import Keyring
+from hbcore.paths import get_config_dir
+
+
+def read_committed_files(directory: Path) -> FileContents:
+    """Return the committed shared files; none if hbcored does not use the directory or its history is unreadable."""
+    with contextlib.suppress(OSError):
+        if directory.resolve() == get_config_dir().resolve() and (head := VersionStore(directory).read_head()):
+            return select_shared(head.files)
+    return {}
 
 
 def load_valid_config(path: Path, command: str) -> tuple[ClusterConfig, Keyring, tuple[Problem, ...]]:
-    """Load a configuration, or fail with its first error.
+    """Load a configuration, or fail with its first error. For this host's directory, it is the committed one.
 
     Args:
         path: The configuration directory, or a file in it.
@@ -27,7 +38,7 @@ def load_valid_config(path: Path, command: str) -> tuple[ClusterConfig, Keyring,
     if not path.exists():
         raise ControlError("no-such-path", path=path)
     path = path.parent if path.is_file() else path
-    loaded = load_config(path.absolute())
+    loaded = load_config(path.absolute(), committed=read_committed_files(path))
     if loaded.config is None or loaded.keys is None:
         error = next(problem for problem in loaded.problems if problem.severity is Severity.ERROR)
         file = path.absolute() / error.location.file  # the directory itself, if that is what is missing

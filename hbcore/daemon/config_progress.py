@@ -16,7 +16,7 @@ from hbcore.engine.policy.reconfiguration import list_node_versions
 from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.config_sync import NodeVersion, are_siblings
-from hbcore.model.group_change import list_stops
+from hbcore.model.group_change import list_resource_keys, list_stops
 from hbcore.model.heartbeat import NOT_APPLIED, CheckHealth, GroupReport, GroupRunState
 
 APPLY_TIMEOUT_NS = 30 * SECOND
@@ -56,6 +56,8 @@ class ProgressTracker(Struct):
     _deadline_ns: int = 0
     _live: set[str] = field(default_factory=set)
     _groups: dict[str, _GroupChange] = field(default_factory=dict)
+    _interrupted: set[str] = field(default_factory=set)  # the groups seen to stop while this node was outdated
+    _outdated_since_ns: dict[tuple[str, int], int] = field(default_factory=dict)  # by node and its version number
 
     def resume(self, state: EngineState, now_ns: int) -> None:
         """Continue after a hot restart that has loaded a new version."""
@@ -69,12 +71,15 @@ class ProgressTracker(Struct):
         old = {group.name: group for group in state.config.groups}
         new = {group.name: group for group in config.groups}
         services = {service for group in old.values() for service in group.services}
+        removed_keys = list_resource_keys(item for name in old.keys() - new.keys() for item in old[name].resources)
         for name in old.keys() | new.keys():
             if name in old and name in new:
                 if list_stops(old[name], new[name]):
                     self._groups.pop(name, None)
                 elif old[name].digest() != new[name].digest():
                     self._groups.setdefault(name, _GroupChange(now_ns + APPLY_TIMEOUT_NS, may_be_down=False))
+            elif name in new and (len(old) == len(new) or removed_keys & list_resource_keys(new[name].resources)):
+                self._groups.pop(name, None)  # a group that a change of its first resource has renamed
             elif name in old or not new[name].exclusive or services.isdisjoint(new[name].services):
                 self._groups[name] = _GroupChange(now_ns + APPLY_TIMEOUT_NS, may_be_down=True)
         self._note_version(config.version.number, now_ns)
@@ -98,10 +103,16 @@ class ProgressTracker(Struct):
         self._live = live
         self.is_late = self.missed_version > running
         self._note_version(max(node.version.number for node in nodes), now_ns)
+        outdated = [(node.node, node.version.number) for node in nodes if node.version.number < self._newest]
+        self._outdated_since_ns = {key: self._outdated_since_ns.get(key, now_ns) for key in outdated}
+        if now_ns - min(self._outdated_since_ns.values(), default=now_ns) >= APPLY_TIMEOUT_NS:
+            self._deadline_ns = 0  # further commits must not hide a node that is stuck
         self.current = self._measure(state, nodes, now_ns) if now_ns < self._deadline_ns else None
         if self.current is None:
             self._deadline_ns = 0
             self._groups.clear()
+        if self.current is None or running == self._newest:
+            self._interrupted.clear()
 
     def _measure(self, state: EngineState, nodes: list[NodeVersion], now_ns: int) -> ConfigProgress | None:
         done = sum(node.version.number == self._newest for node in nodes)
@@ -118,7 +129,11 @@ class ProgressTracker(Struct):
                 # Peers report a removed group as not applied, and later not at all.
                 is_kept = len(reports) == len(nodes) - 1 and all(report.digest != NOT_APPLIED for report in reports)
                 is_down = is_kept and run_states == {GroupRunState.STOPPED} and state.is_enabled(name)
-                is_excused = name in reconciling and not is_down
+                if is_down or GroupRunState.STOPPING in run_states:
+                    self._interrupted.add(name)
+                is_redefined = any(report.digest not in (NOT_APPLIED, group.digest) for report in reports)
+                is_restarting = is_redefined and name in self._interrupted and GroupRunState.STARTED not in run_states
+                is_excused = name in reconciling and not is_down and not is_restarting
             elif change is None or now_ns >= change.deadline_ns:
                 is_excused = False
             elif GroupRunState.STARTED in run_states or not state.is_enabled(name):
@@ -177,7 +192,8 @@ def add_version_alarms(state: EngineState, config: ConfigState, now_ns: int, ala
         alarm("alarm-config-unloaded", local.node, "warning", node=local.node, version=str(config.committed))
     newest = max((node.version for node in nodes), key=lambda version: version.number)
     supplied = max((node.version.number for node in nodes if not node.is_witness), default=newest.number)
-    known = max([newest.number, *(group.superseded_by for group in state.groups.values())])
+    missing = (group.superseded_by for group in state.groups.values() if group.superseded_by > config.committed)
+    known = max([newest.number, *missing])
     for node in nodes:
         if node.version.number < known and not is_applying and not diverged:
             code = "alarm-config-outdated" if supplied == known else "alarm-config-lost"

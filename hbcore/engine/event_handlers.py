@@ -27,6 +27,7 @@ from hbcore.model.events import (
     ExclusionRequested,
     FenceFinished,
     GroupsAbandoned,
+    GroupsSuperseded,
     GuardStatus,
     HeartbeatReceived,
     InterfacesRead,
@@ -121,6 +122,8 @@ def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[E
             state.config_sync.node_list_mismatch_ns = at_ns
         case ConfigPending(digest):
             state.config_sync.pending_digest = digest
+        case GroupsSuperseded():
+            clearance.note_unloaded_version(state, event.number, event.groups)
         case ProposalChanged(proposal):
             state.config_sync.proposal = proposal
         case AlarmsChanged(flags):

@@ -347,6 +347,13 @@ class ConfigPending(Struct, frozen=True, tag="config-pending"):
     digest: int  # its ClusterConfig.digest(); 0 if no change is pending anymore
 
 
+class GroupsSuperseded(Struct, frozen=True, tag="groups-superseded"):
+    """This node has committed version `number`, which changes the resources of `groups`, but cannot load it yet."""
+
+    number: int
+    groups: tuple[str, ...]
+
+
 class ProposalChanged(Struct, frozen=True, tag="proposal-changed"):
     """What the heartbeats say about this node's edited files has changed."""
 
@@ -392,6 +399,7 @@ ObservedEvent = (
     | DuplicateNodeName
     | NodeListMismatch
     | ConfigPending
+    | GroupsSuperseded
     | ProposalChanged
     | AlarmsChanged
     | FenceFinished

@@ -252,7 +252,7 @@ class Changeset(Struct, frozen=True):
         return nodes
 
     def _build_versions(self, command: str, reason: str, author: str) -> list[StoredVersion]:
-        """Return the new version, preceded by one for any manual edits on which a local change builds."""
+        """Return the new version, preceded by one for any manual edits in a directory that hbcored does not use."""
         head = self.store.read_committed()
         if head.ref != self.parent:
             raise ControlError("config-changed-here", by=head.by or "-", command=head.command or "-")
@@ -409,8 +409,8 @@ def prepare(
     has_changes = edits_ha_cf or any(before[name] != after[name] for name in VERSIONED_FILES)
     rollout = Rollout.from_config_dir(config_dir) if has_changes and not local_only else None
     head = store.read_committed()
-    if rollout is not None and compute_wire_digest(before) != head.ref.digest:
-        raise ControlError("config-has-edits", node=rollout.local_node)
+    if has_changes and is_host_config(config_dir) and compute_wire_digest(before) != head.ref.digest:
+        raise ControlError("config-has-edits", node=rollout.local_node if rollout else get_local_node_name())
     if rollout is not None and policy is not EditPolicy.REFUSE and before["ha.cf"] == after["ha.cf"]:
         rollout.detach_unreachable(compute_wire_digest(after))
     if rollout is not None:

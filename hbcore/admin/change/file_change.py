@@ -124,7 +124,10 @@ def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:
     """Return the diff, findings and effects of a changeset."""
     running_names = draft.rollout.status.display_names if draft.rollout else {}
     stale_nodes = draft.transition.stale_nodes if draft.transition and not draft.needs_commit else []
-    ha_cf_bases = [result.ha_cf_base for result in draft.validations.values()] if draft.ha_cf else []
+    # A peer whose ha.cf stays as it is may go down or return between the preview and the change.
+    local_node = draft.rollout.local_node if draft.rollout else ""
+    affected = (result for node, result in draft.validations.items() if node == local_node or result.ha_cf_diff)
+    ha_cf_bases = [result.ha_cf_base for result in affected] if draft.ha_cf else []
     steps = [make_message("review-reload", node=node) for node in stale_nodes]
     steps += [make_message("review-supersedes", version=version.number) for version in draft.superseded]
     if draft.lost_number and not draft.superseded:
@@ -183,7 +186,7 @@ def _apply(draft: Changeset, context: AdminContext, on_progress: ProgressCallbac
         names = ", ".join(draft.changed_files) or "-"
         messages.append(make_message("review-written", version=version.number, names=names))
     if (rollout := draft.rollout) is None:
-        return _load_locally(draft, version, messages)
+        return _load_locally(draft, version, messages, on_progress, wait=context.wait)
     refusal = None
     try:
         on_progress(make_message("review-loading"))
@@ -205,16 +208,25 @@ def _apply(draft: Changeset, context: AdminContext, on_progress: ProgressCallbac
     return ApplyResult(changed=True, refusal=refusal, version=number, config_digest=digest, messages=messages)
 
 
-def _load_locally(draft: Changeset, version: ConfigVersion, messages: list[Message]) -> ApplyResult:
-    """Wait until this node's daemon, if there is one, runs a version that was committed only here."""
+def _load_locally(
+    draft: Changeset, version: ConfigVersion, messages: list[Message], on_progress: ProgressCallback, *, wait: bool
+) -> ApplyResult:
+    """Wait until this node's daemon, if there is one, runs a version that was committed only here.
+
+    With `wait`, also wait for the groups, unless a live peer does not follow: they cannot be reconciled without it.
+    """
     refusal = None
     if (daemon := changeset.find_daemon(draft.store.config_dir)) is not None:
+        peers = list(daemon.peers)
         daemon.peers.clear()
         try:
             daemon.begin_commit()
             daemon.request_load(daemon.local_node)
             daemon.await_loaded(version, {})
             messages.append(make_message("review-loaded", nodes=daemon.local_node))
+            if wait and daemon.await_fetched(version, peers):
+                loaded = msgspec.structs.replace(draft, rollout=daemon)
+                loaded.verify(lambda text: on_progress(Message(code="waiting", text=text)))
         except ControlError as error:
             refusal = error.message
     messages.append(make_message("review-next"))

@@ -42,8 +42,10 @@ from hbcore.api.schema import (
 )
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.engine.operator.config_forecast import ProposedGroups
+from hbcore.host.storage.config_versions import VersionStore
 from hbcore.messages.coded_text import coded, join_reasons, join_sentences
 from hbcore.model.config import SECOND, ConfigVersion
+from hbcore.model.config_sync import is_ancestor
 from hbcore.paths import get_config_dir, get_runtime_dir
 from hbcore.tunnel.protocol import node_socket_path
 
@@ -51,6 +53,7 @@ TRANSITION_TIMEOUT_S = 300.0  # a database may take minutes to stop
 REQUEST_TIMEOUT_S = 10.0  # long enough for a tunnel to reconnect
 POLL_INTERVAL_S = 0.05
 EDIT_NOTICE_S = 3.0  # for a peer to notice files that were just copied to it
+FETCH_TIMEOUT_S = 5.0  # for the peers to fetch a version that was committed only here
 EFFECT_TIMEOUT_S = 60.0  # limit for a change to take effect, unless a resource is starting
 PROGRESS_DELAY_S, PROGRESS_INTERVAL_S = 2.0, 10.0  # when a wait is first reported, and how often after that
 LINK_TIMEOUT_S = 10.0  # for the first heartbeat on a link; allows for ARP and multicast snooping
@@ -417,7 +420,7 @@ class Rollout:
             self._call_peer(node, ApiClient.load_config)
 
     def await_loaded(self, version: ConfigVersion, expected: Mapping[str, ValidateConfigResult]) -> None:
-        """Wait until every node that is up runs `version` or a later one. The daemons load it by themselves.
+        """Wait until every node that is up runs `version` or a descendant. The daemons load it by themselves.
 
         The nodes in `expected` must also have the settings of that result, which depend on their ha.cf.
 
@@ -435,6 +438,15 @@ class Rollout:
                     self._raise_if_refused(node)
                 time.sleep(POLL_INTERVAL_S)
 
+    def await_fetched(self, version: ConfigVersion, nodes: Sequence[str]) -> bool:
+        """True if the `nodes`, which were not sent the version, run it within FETCH_TIMEOUT_S."""
+        deadline = time.monotonic() + FETCH_TIMEOUT_S
+        while not all(self._has_loaded(node, version, None) for node in nodes):
+            if time.monotonic() > deadline:
+                return False
+            time.sleep(POLL_INTERVAL_S)
+        return True
+
     def _has_loaded(self, name: str, version: ConfigVersion, expected: ValidateConfigResult | None) -> bool:
         """True if the node runs the version, or has gone down."""
         try:
@@ -443,7 +455,7 @@ class Rollout:
                 self._raise_if_down(name)
             running = version_from_ref(node.config_version)
             if running != version:
-                return running.number > version.number
+                return running.number > version.number and _is_in_local_history(running)
             if expected is None:
                 return True
             is_equal = node.config_digest == expected.config_digest
@@ -533,6 +545,11 @@ def query_peers(rollout: Rollout | None, nodes: Sequence[str], request: QueryReq
 
 def version_from_ref(ref: VersionRef | None) -> ConfigVersion:
     return ConfigVersion() if ref is None else ConfigVersion(ref.number, ref.digest)
+
+
+def _is_in_local_history(version: ConfigVersion) -> bool:
+    """True if this node has accepted the version, which it never does with a diverged one."""
+    return is_ancestor(version, VersionStore(get_config_dir()).read_committed().lineage)
 
 
 def _find_group(status: ClusterStatus, name: str) -> GroupStatus | None:

@@ -8,7 +8,7 @@ from pathlib import Path
 import yaml
 from msgspec import Struct
 
-from hbcore.admin.load_config import load_valid_config
+from hbcore.admin.load_config import load_valid_config, read_committed_files
 from hbcore.config.cluster import FILE_NAMES
 from hbcore.config.load import read_config_file
 from hbcore.config.parsers import haresources
@@ -62,7 +62,10 @@ def load_source(path: Path) -> ExportSource:
     """
     config, _, _ = load_valid_config(path, "export")
     directory = (path.parent if path.is_file() else path).absolute()
-    ha_text, resources_text, yaml_text = (read_config_file(directory, name, []) or "" for name in FILE_NAMES)
+    texts = {name: read_config_file(directory, name, []) or "" for name in FILE_NAMES}
+    for name, data in read_committed_files(directory).items():
+        texts[name] = (data or b"").decode("utf-8", "surrogateescape")
+    ha_text, resources_text, yaml_text = (texts[name] for name in FILE_NAMES)
     return ExportSource(
         config,
         directory,

@@ -28,6 +28,13 @@ def note_newer_version(state: EngineState, peer: PeerView) -> None:
             group.superseded_by = number if has_other_config and definition_differs(peer, group) else 0
 
 
+def note_unloaded_version(state: EngineState, number: int, changed: Sequence[str]) -> None:
+    """Record which groups are changed by a version that this node has committed but not loaded."""
+    for name, group in state.groups.items():
+        if name in changed:
+            group.superseded_by = max(group.superseded_by, number)
+
+
 def list_exclusive_keys(groups: Iterable[GroupDef]) -> set[int]:
     return list_resource_keys(resource for group in groups if group.exclusive for resource in group.resources)
 

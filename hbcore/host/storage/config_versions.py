@@ -196,6 +196,12 @@ class VersionStore:
         """Return the newest stored version, or None if there is none."""
         return next(self._iter_versions(), None)
 
+    def find_damaged_head(self) -> Path | None:
+        """Return the newest record if it is unreadable, so that `read_head` returns a superseded version."""
+        newest = max(self._list_numbers(), default=0)
+        head = self.read_head()
+        return self._get_path(newest) if head is not None and head.number < newest else None
+
     def read_committed(self) -> StoredVersion:
         """Return the newest version. If none is stored, the files are version 1. Raises OSError."""
         with contextlib.suppress(PermissionError):  # the history is private, but anyone may preview a change
@@ -307,7 +313,8 @@ class VersionStore:
             for name, data in select_shared(self.read_committed().files).items():
                 if expected[name] != data:
                     self._keep_copy(name, expected[name])
-                    _write_file(self.config_dir / name, data)
+                    # The mode of a deleted file is unknown, and it may contain passwords.
+                    _write_file(self.config_dir / name, data, default_mode=0o600)
 
     def _keep_copy(self, name: str, data: bytes | None) -> None:
         atomic_file.write_bytes(self.config_dir / (name + DISCARDED_SUFFIX), data or b"", 0o600)
@@ -398,14 +405,14 @@ def _read_file(path: Path) -> bytes | None:
     return data
 
 
-def _write_file(path: Path, data: bytes | None) -> None:
+def _write_file(path: Path, data: bytes | None, default_mode: int = 0o644) -> None:
     """Replace a file, or delete it if `data` is None. Symbolic links are followed and preserved."""
     target = path.resolve()
     if data is None:
         target.unlink(missing_ok=True)
         return
     old_stat = target.stat() if target.exists() else None
-    atomic_file.write_bytes(target, data, stat.S_IMODE(old_stat.st_mode) if old_stat else 0o644)
+    atomic_file.write_bytes(target, data, stat.S_IMODE(old_stat.st_mode) if old_stat else default_mode)
     if old_stat is not None:
         with contextlib.suppress(PermissionError):
             os.chown(target, old_stat.st_uid, old_stat.st_gid)

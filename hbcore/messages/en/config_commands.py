@@ -165,7 +165,8 @@ MESSAGES: dict[str, str] = {
     "alarm-config-diverged": "{node} and {peers} have committed different configurations. Running groups continue, "
     "but those that differ may not fail over. Run `hbctl config apply --force` on the node with the correct one",
     "alarm-config-outdated": "{node} runs configuration version {version} instead of {newest}, and starts no group "
-    "that differs. If it cannot fetch the files, run `hbctl config copy` on a node that has them",
+    "that differs. If it cannot fetch the files, it cannot verify that they include its own changes. Compare `hbctl "
+    "config history` on the nodes before you replace its files with `hbctl config copy`",
     "alarm-config-lost": "{node} runs configuration version {version}, and no server with version {newest} is up. "
     "Groups that differ do not start. Start that server, or continue without its changes: `hbctl config apply --local "
     "--force`",
@@ -183,6 +184,8 @@ MESSAGES: dict[str, str] = {
     "hbcored-edits-pending": "{path} has manual edits; starting with the committed version {version}",
     "hbcored-committed-invalid": "The errors are those of the committed version {version} with the current ha.cf. To "
     "use the edited files in {path} instead, run `hbctl config apply --local`.",
+    "hbcored-version-damaged": "The newest configuration version, {path}, is damaged. Delete that file, and the "
+    "running hbcored restores it. Reload once `hbctl config history` lists the version again.",
     "alarm-config-unloaded": "{node} has committed configuration version {version}, but has not been able to load it: "
     "see `hbctl events`",
 }

@@ -2,17 +2,25 @@
 
 from __future__ import annotations
 
+import errno
 from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
 
-from hbcore.admin.change import changeset, version_sync
-from hbcore.admin.change.rollout import NodeWentDownError
+from hbcore.admin import local_daemon
+from hbcore.admin.change import changeset, file_change, version_sync
+from hbcore.admin.change.rollout import NodeWentDownError, Rollout
+from hbcore.admin.dispatch import AdminContext
+from hbcore.admin.export.source import load_source
+from hbcore.admin.handlers.config import plan_apply
 from hbcore.admin.new_config import create_files
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import ValidateConfigResult, VersionRef
+from hbcore.api.requests.config import ApplyFiles
+from hbcore.api.schema import HaCfChange, ValidateConfigResult, VersionRef
+from hbcore.cli import hbcored
 from hbcore.daemon.api.config_worker import SyncRequest
+from hbcore.host.storage import node_state
 from hbcore.host.storage.config_versions import ConcurrentChangeError, VersionStore
 from hbcore.model.config import ConfigVersion
 from hbcore.model.config_sync import SyncAction, SyncStep
@@ -103,3 +111,92 @@ def test_witness_does_not_commit_after_losing_the_only_current_server(store: Ver
     with pytest.raises(ControlError) as refusal:
         changeset.Changeset(store, head.files, after, rollout, validations, parent=head.ref).write("edit")
     assert refusal.value.code == "review-outcome-unknown" and store.read_committed() == head
+
+
+def test_discard_restores_a_deleted_file_as_private(store: VersionStore) -> None:
+    path = store.config_dir / "hbcore.yaml"
+    path.unlink()
+    store.discard_edits(store.read_files())
+    assert path.stat().st_mode & 0o777 == 0o600
+
+
+def test_local_command_does_not_commit_manual_edits(store: VersionStore) -> None:
+    (store.config_dir / "haresources").write_text("n1 10.0.0.3/24/lo\n")
+    files = store.read_files()
+    with pytest.raises(ControlError) as refusal:
+        changeset.prepare(store.config_dir, store, files, {**files, "hbcore.yaml": None}, local_only=True)
+    assert refusal.value.code == "config-has-edits"
+
+
+def test_queries_ignore_manual_edits(store: VersionStore) -> None:
+    (store.config_dir / "haresources").write_text("n1 10.0.0.3/24/lo\n")
+    for config in (AdminContext(config_dir=store.config_dir).load_draft()[0], load_source(store.config_dir).config):
+        assert [group.name for group in config.groups] == ["10.0.0.1"]
+
+
+def load_successor_version() -> ConfigVersion | None:
+    settings = hbcored._load_settings(hbcored.build_parser().parse_args([]), joining=False)
+    return None if settings is None else settings.config.version
+
+
+def test_hot_restart_is_refused_until_a_damaged_record_is_restored(store: VersionStore) -> None:
+    running = commit_change(store)
+    record = store.config_dir / ".versions/2"
+    record.write_text("damaged")
+    assert load_successor_version() is None
+    record.unlink()
+    version_sync.synchronize(store.config_dir, store.config_dir, SyncRequest(running))
+    assert load_successor_version() == running
+
+
+def test_files_of_a_read_only_directory_are_always_version_1(
+    store: VersionStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    store.reset()
+    monkeypatch.setattr(VersionStore, "_lock", Mock(side_effect=OSError(errno.EROFS, "read-only")))
+    first = load_successor_version()
+    (store.config_dir / "haresources").write_text("n1 10.0.0.3/24/lo\n")
+    second = load_successor_version()
+    assert first and second and first.number == second.number == 1 and first.digest != second.digest
+
+
+def test_forced_local_apply_continues_without_a_lost_version(
+    store: VersionStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("HBCORE_NODE", "n1")
+    monkeypatch.setattr(node_state, "read_superseding_version", Mock(return_value=5))
+    daemon = Mock(local_node="n1", peers=[], status=Mock(nodes=[]))
+    monkeypatch.setattr(changeset, "find_daemon", Mock(return_value=daemon))
+    verify = Mock()
+    monkeypatch.setattr(changeset.Changeset, "verify", verify)
+    digest = store.read_committed().ref.digest
+    plan = plan_apply(
+        ApplyFiles(directory="", files={}, force=True), AdminContext(config_dir=store.config_dir, local_only=True)
+    )
+    assert plan.preview.changed and plan.apply(Mock()).refusal is None
+    assert store.read_committed().ref == ConfigVersion(6, digest)
+    verify.assert_called_once()
+
+
+@pytest.mark.parametrize("has_diverged", [False, True])
+def test_higher_version_counts_as_loaded_only_if_it_is_a_descendant(
+    store: VersionStore, monkeypatch: pytest.MonkeyPatch, has_diverged: bool
+) -> None:
+    awaited = store.read_committed().ref
+    newer = ConfigVersion(2, 7) if has_diverged else commit_change(store)
+    node = Mock(config_version=newer, reasons=[])
+    node.name = "n1"
+    status = Mock(node="n1", nodes=[node], groups=[])
+    monkeypatch.setattr(local_daemon, "get_status", Mock(return_value=status))
+    assert Rollout(store.config_dir, status)._has_loaded("n1", awaited, None) is not has_diverged
+
+
+def test_preview_stays_valid_if_a_peer_goes_down(store: VersionStore) -> None:
+    def compute_base(*nodes: str) -> str:
+        files = store.read_files()
+        rollout = Mock(local_node="n1", peers=nodes[1:], status=Mock(display_names={}))
+        validations = {node: Mock(ha_cf_base=node, ha_cf_diff=[]) for node in nodes}
+        draft = changeset.Changeset(store, files, files, rollout, validations, ha_cf=HaCfChange())
+        return file_change.build_preview(draft, AdminContext(config_dir=store.config_dir)).base
+
+    assert compute_base("n1", "n2", "n3") == compute_base("n1", "n3")

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
+from pathlib import Path
+from unittest.mock import AsyncMock, Mock
+
 import pytest
 from msgspec.structs import replace
 
@@ -9,6 +13,7 @@ from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.summary import format_applying
 from hbcore.api.schema import ClusterStatus
 from hbcore.daemon.api.status import StatusInputs, build_status
+from hbcore.daemon.config_follower import ConfigFollower
 from hbcore.daemon.config_progress import APPLY_TIMEOUT_NS, ProgressTracker
 from hbcore.model.config import MS, ConfigVersion
 from hbcore.model.heartbeat import NOT_APPLIED, GroupRunState, OwnershipState, Proposal
@@ -84,3 +89,65 @@ def test_edited_files_and_a_version_that_is_not_loaded_are_warnings() -> None:
     status = observer.hear(FIRST, edited=5)
     assert list_codes(status) == {"alarm-config-edited", "alarm-config-unloaded"}
     assert evaluate_health(status).state == "warning"
+
+
+def test_further_commits_do_not_hide_a_stuck_node() -> None:
+    observer = Observer()
+    observer.hear(SECOND)
+    status = observer.hear(ConfigVersion(3, 33), ms=APPLY_TIMEOUT_NS // MS)
+    assert status.applying is None and "alarm-config-outdated" in list_codes(status)
+
+
+@pytest.mark.parametrize(("earlier", "is_excused"), [(GroupRunState.STOPPING, False), (GroupRunState.STARTED, True)])
+def test_outdated_node_excuses_an_addition_but_no_restart(earlier: GroupRunState, is_excused: bool) -> None:
+    node = non_owner_node()
+    node.engine.load_config(replace(node.config, version=FIRST), node.now)
+    progress = ProgressTracker()
+    reports = (
+        (FIRST, GroupRunState.STARTED, None),
+        (SECOND, earlier, NOT_APPLIED),
+        (SECOND, GroupRunState.STARTING, 1),
+    )
+    for version, run_state, digest in reports:
+        event = node.heartbeat(OwnershipState.HOLDS, 4, state=run_state, digest=digest)
+        report = replace(event.heartbeat.report, config_version=version)
+        node.run(100, replace(event, heartbeat=replace(event.heartbeat, report=report)))
+        progress.update(node.engine.state, node.now)
+    assert progress.excuses("web") is is_excused
+
+
+@pytest.mark.parametrize("is_added", [False, True])
+def test_added_group_may_be_down_but_a_renamed_one_may_not(is_added: bool) -> None:
+    observer = Observer()
+    node = observer.node
+    kept = node.config.groups if is_added else ()
+    config = replace(node.config, version=SECOND, groups=(*kept, replace(node.config.groups[0], name="new")))
+    progress = observer.inputs.config.progress
+    progress.begin(node.engine.state, config, node.now)
+    node.engine.load_config(config, node.now)
+    progress.update(node.engine.state, node.now)
+    assert progress.excuses("new") is is_added
+
+
+@pytest.mark.parametrize("differs", [False, True])
+def test_version_that_awaits_a_restart_supersedes_the_groups_that_it_changes(tmp_path: Path, differs: bool) -> None:
+    observer = Observer()
+    node = observer.node
+    follower = ConfigFollower(
+        node.engine.state,
+        observer.inputs.config,
+        tmp_path,
+        tmp_path,
+        logged_version=0,
+        synchronize=AsyncMock(),
+        activate=AsyncMock(return_value=False),
+        can_fetch=Mock(),
+        on_released=AsyncMock(),
+        step=Mock(side_effect=node.step),
+        log=Mock(),
+    )
+    asyncio.run(follower._load([replace(node.config, version=SECOND, groups=() if differs else node.config.groups)]))
+    assert node.engine.state.is_outdated(node.group) is differs
+    observer.inputs.config.committed = SECOND.number
+    observer.inputs.config.progress = ProgressTracker()  # the period of the change has ended
+    assert list_codes(observer.hear(FIRST)) == {"alarm-config-unloaded"}
