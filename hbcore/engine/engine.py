@@ -157,6 +157,7 @@ class Engine:
             former_macs=stored.own_macs,
             version=version,
             exclusive_keys=stored.exclusive_keys,
+            unverified_replicas=stored.unverified_replicas,
         )
         self._restore_groups(stored, records, now_ns, resumed=resumed)
         for name in config.pings:

@@ -175,6 +175,7 @@ class EngineState:
         alarm_flags: The summary of this node's alarms to report in heartbeats.
         exclusive_keys: The `list_resource_keys` of the exclusive groups.
         former_exclusive_keys: Those of older versions, until every node has applied this one.
+        unverified_replicas: The DRBD resources with `Replica.unverified`, even if no group has them at present.
     """
 
     node_name: str
@@ -200,6 +201,7 @@ class EngineState:
     alarm_flags: int = 0
     exclusive_keys: tuple[int, ...] = ()
     former_exclusive_keys: tuple[int, ...] = ()
+    unverified_replicas: tuple[str, ...] = ()
 
     @property
     def peer(self) -> PeerView:
@@ -730,7 +732,15 @@ class EngineState:
             peer_off = StoredConfirmation(peer.name, self.membership.incarnation, peer.fenced_ns, peer.fenced_by_device)
         keys = self.exclusive_keys + self.former_exclusive_keys
         return StoredState(
-            groups, self.overrides.all(), self.peer_macs, self.peer_base_ips, macs, peer_off, keys, self.known_timers
+            groups,
+            self.overrides.all(),
+            self.peer_macs,
+            self.peer_base_ips,
+            macs,
+            peer_off,
+            keys,
+            self.known_timers,
+            self.unverified_replicas,
         )
 
 

@@ -113,7 +113,6 @@ class StoredGroup(Struct, frozen=True):
     frozen: bool = False  # see Group.frozen
     peer_protected: bool = False  # see Replica.peer_protected; survives a restart of hbcored only with the next field
     replicas_disconnected: bool = False  # every replica was UpToDate, and had no connection
-    unverified_replicas: tuple[str, ...] = ()  # see Replica.unverified
     failed_before_restart: bool = False  # see GroupLifecycle; ignored after another restart of hbcored
 
 
@@ -140,6 +139,7 @@ class StoredState(Struct, frozen=True):
     peer_off: StoredConfirmation | None = None
     exclusive_keys: tuple[int, ...] = ()  # see EngineState.exclusive_keys; includes the former ones
     known_timers: TakeoverTimers = NO_TIMERS  # this node's deadtime and grace period when its peer last heard it
+    unverified_replicas: tuple[str, ...] = ()  # see Replica.unverified
 
 
 class PersistState(Struct, frozen=True, tag="persist-state"):

@@ -27,6 +27,7 @@ from hbcore.lvs import control_socket
 from hbcore.model.config import (
     Address,
     ClusterConfig,
+    ConfigVersion,
     FenceDevice,
     GroupDef,
     GuardMode,
@@ -49,6 +50,7 @@ from hbcore.model.heartbeat import (
     NodeReport,
     Override,
     OwnershipState,
+    Proposal,
 )
 from hbcore.model.keys import AuthKey, AuthMethod
 from hbcore.model.tcp_flows import Flow
@@ -71,7 +73,7 @@ GROUPS = (  # every value of every enumeration, and every flag
     GroupReport(1, OwnershipState.NONE, 11, 21, False, GroupRunState.STOPPED, False, Connectivity.NONE),
     GroupReport(2, OwnershipState.CLAIMS, 12, 22, False, GroupRunState.STARTING, True, Connectivity.OK, 1),
     GroupReport(
-        3, OwnershipState.HOLDS, 2**38, 23, False, GroupRunState.STARTED, True, Connectivity.FAILED, 2, True, True
+        3, OwnershipState.HOLDS, 2**37, 23, False, GroupRunState.STARTED, True, Connectivity.FAILED, 2, True, True
     ),
     GroupReport(4, OwnershipState.RELEASED, 14, 24, False, GroupRunState.STOPPING, False, Connectivity.SUSPENDED),
     GroupReport(5, OwnershipState.NONE, 15, 25, True, GroupRunState.FAILED),
@@ -82,7 +84,17 @@ INTERFACES = (InterfaceInfo(b"\2\0\0\0\0\1", "192.0.2.1"), InterfaceInfo(b"\2\0\
 HEARTBEAT = Heartbeat(
     HeartbeatHeader(b"cluster1", 1, 1_753_000_000, 3, 5, 2**63 + 5, (Echo(0, 2**62 + 77, 4, 45_000),)),
     NodeReport(
-        NodeMode.ONLINE, 0xABCDEF12, GROUPS, INTERFACES, 0xABCDEF01, OVERRIDES, "1.2.3", 500, alarm_flags=0x2345
+        NodeMode.ONLINE,
+        0xABCDEF12,
+        GROUPS,
+        INTERFACES,
+        0xABCDEF01,
+        OVERRIDES,
+        "1.2.3",
+        500,
+        alarm_flags=0x2345,
+        config_version=ConfigVersion(7, 0x12345678),
+        proposal=Proposal(0x23456789, True),
     ),
     tuple(range(100, 107)),
 )

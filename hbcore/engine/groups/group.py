@@ -289,7 +289,6 @@ class Group:
             frozen=self.frozen,
             peer_protected=any(replica.peer_protected for replica in self.replicas),
             replicas_disconnected=bool(self.replicas) and all(one.is_disconnected_and_current for one in self.replicas),
-            unverified_replicas=tuple(replica.name for replica in self.replicas if replica.unverified),
             failed_before_restart=self.lifecycle.failed_before_restart,
         )
 
@@ -329,7 +328,6 @@ class Group:
             self.written_record = record
             self.lifecycle.restore_records(record.resources)
         for replica in self.replicas:
-            replica.unverified = replica.name in stored.unverified_replicas
             # A peer that is still connected may be reconfigured while hbcored is stopped here (safety.md 13).
             replica.peer_protected = stored.peer_protected and (resumed or stored.replicas_disconnected)
         if stored.frozen:

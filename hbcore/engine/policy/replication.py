@@ -79,6 +79,8 @@ def share_replicas(state: EngineState) -> None:
         for replica in group.replicas:
             if replica.name not in known or replica != Replica(replica.name):
                 known[replica.name] = replica
+    for name, replica in known.items():
+        replica.unverified = name in state.unverified_replicas
     for group in state.groups.values():
         group.replicas = tuple(known[replica.name] for replica in group.replicas)
 
@@ -324,6 +326,8 @@ def apply_event(state: EngineState, event: ReplicaChanged | ExclusionRequested |
         return
     _log_state_change(group, replica, event.state, state.node_name, find_peer(state, group).name)
     replica.record_state(event.state, find_off_proof(state, find_peer(state, group), now_ns), now_ns)
+    if replica.unverified != (replica.name in state.unverified_replicas):
+        state.unverified_replicas = tuple(sorted({replica.name}.symmetric_difference(state.unverified_replicas)))
     if isinstance(event, OutdateFinished):
         replica.outdating, replica.next_outdate_ns = False, now_ns + OUTDATE_RETRY_NS
         if not rules.is_excluded(event.state):

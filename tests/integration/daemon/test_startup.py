@@ -23,6 +23,7 @@ from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef, Resource, T
 from hbcore.model.effects import PublishReport
 from hbcore.model.events import HeartbeatReceived
 from hbcore.model.heartbeat import MAX_GROUPS, Heartbeat, HeartbeatHeader, NodeReport
+from hbcore.model.pulse_snapshot import PeerSnapshot, PulseSnapshot
 from tests.support.daemon.pulse_hello import make_hello
 from tests.support.engine.two_nodes import NAMES, two_node_config
 from tests.support.net.netns import in_namespace, ip
@@ -78,9 +79,9 @@ def test_slow_startup_does_not_declare_the_peer_lost() -> None:
     async def run_daemon(sock: socket.socket, pulse: protocol.IpcChannel, folder: str) -> None:
         now, deadtime = clock.now_ns(), 60 * SECOND  # long enough not to expire again during the test
         cluster = replace(two_node_config(), groups=(), logfile=f"{folder}/log", timing=Timing(deadtime_ns=deadtime))
-        hello = replace(
-            make_hello(cluster, folder), started_ns=now - deadtime, silent_since_ns=now - deadtime + 50 * MS
-        )
+        heard_ns = now - deadtime + 50 * MS
+        snapshot = PulseSnapshot(peers={1: PeerSnapshot(1, NodeReport(), heard_ns, heard_ns, 0)}, reported_ns=heard_ns)
+        hello = replace(make_hello(cluster, folder), started_ns=now - deadtime, snapshot=snapshot)
         daemon_loop = DaemonLoop(sock, hello, {"state": folder, "runtime": folder}, [])
         time.sleep(0.1)  # noqa: ASYNC251  # let the deadtime expire
         pulse.send(HeartbeatReceived("eth0", clock.now_ns(), heartbeat))

@@ -31,7 +31,8 @@ async def serving(
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with suppress(OSError, EOFError):
             await handler(reader, writer)
-        writer.close()
+        if not writer.is_closing():  # in Python 3.11.2, a TLS transport that was closed twice cannot be aborted
+            writer.close()
 
     def on_connect(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         connections[writer] = asyncio.create_task(serve(reader, writer))

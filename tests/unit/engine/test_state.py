@@ -8,6 +8,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.policy.two_node_table import DecisionInputs
 from hbcore.engine.state import NEIGHBOUR_FRESH_NS
@@ -197,3 +198,12 @@ def test_connectivity_is_not_stable_right_after_startup() -> None:
 
 
 # -- Group definitions -------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.rule("0003.22")
+def test_claim_ends_when_stored_ownership_is_confirmed() -> None:
+    node = SingleNode(stored=replace(KNOWN_PEER, groups=(StoredGroup("web", 4, assigned=True),)))
+    while "claiming" not in node.codes:
+        node.run(50)
+    node.step(node.heartbeat())
+    assert (node.group.ownership.acquired_by, node.group.phase) == ("stored", GroupPhase.RUNNING)

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from hbcore.engine.policy import replication
 from hbcore.model.config import ClusterConfig, ConfigVersion
+from hbcore.model.events import ReplicaChanged
 from hbcore.model.replication import DiskState
 from tests.support.engine.replicated import GROUP, ReplicatedSim, replicated_config
 
@@ -38,8 +39,16 @@ def test_handler_is_answered_while_its_resource_is_in_two_groups() -> None:
 
 def test_disk_stays_unverified_in_another_group() -> None:
     sim = ReplicatedSim(replicated_config())
-    sim.group(2).replicas[0].unverified = True
-    sim.node(2).load_config(rename_group(sim))
+    renamed = rename_group(sim)
+    (replica,) = sim.group(2).replicas
+    for disk in (DiskState.CONSISTENT, DiskState.UP_TO_DATE):
+        reported = replace(replica.reported, disk=disk, peer_disk=DiskState.DISKLESS)
+        sim.node(2).send_event(ReplicaChanged(replica.name, reported))
+    (group,) = sim.node(2).config.groups
+    others = tuple(resource for resource in group.resources if not resource.drbd_resource)
+    sim.node(2).load_config(replace(renamed, groups=(replace(group, resources=others),)))
+    assert not sim.group(2).replicas
+    sim.node(2).load_config(renamed)
     assert sim.state(2).groups[RENAMED].replicas[0].unverified
 
 

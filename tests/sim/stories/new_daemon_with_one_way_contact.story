@@ -1,6 +1,5 @@
-# A killed daemon restarts and finds its service running. Its heartbeats do not reach the peer, so it claims the group
-# with one-way contact. Two-way contact returns during the claim, which must then end. (Found by the simulator, seed
-# 80.)
+# A killed daemon restarts and finds its service running. Its heartbeats do not reach the peer, but it inherits the
+# ownership, because the lease has not expired.
 cluster non-exclusive
 links eth0
 11.90 heartbeats node1 eth0 to for 0.85
