@@ -127,13 +127,14 @@ def list_awaited_nodes(state: EngineState, group: Group, now_ns: int) -> list[st
 def _may_overlap(state: EngineState, node: str, group: Group, now_ns: int) -> bool:
     """True if a live peer may be running new resources that tolerate an overlap.
 
-    Its probes of new services are awaited only for the grace period.
+    Services wait for its probes, but only for the grace period. Addresses wait while it runs an unknown group.
     """
     peer = state.peers[node]
     has_new_service = any(resource.is_service for resource in group.uncleared_resources)
     if has_new_service and now_ns - group.configured_ns < state.lease.grace_ns:
         return node not in state.config.witnesses and not _is_accounted_for(state, peer, group, now_ns)
-    if _find_applied_report(state, peer, group) is not None:
+    has_new_address = any(resource.address for resource in group.uncleared_resources)
+    if not has_new_address or _find_applied_report(state, peer, group) is not None:
         return False
     known = {(other.wire_id, other.digest) for other in state.groups.values() if not other.is_removed}
     return any(

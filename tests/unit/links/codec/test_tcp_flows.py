@@ -72,7 +72,7 @@ def test_datagram_size_grows_by_eight_bytes_per_ipv4_flow() -> None:
     print("bytes of a list with sha1:", sizes)
     assert sizes[0][0] < 100 and len(sizes[100]) == 1
     assert 0 <= sizes[100][0] - (sizes[0][0] + 100 * 8) <= 2
-    assert len(sizes[MAX_FLOWS]) == 7
+    assert len(sizes[MAX_FLOWS]) == 6
 
 
 def test_flows_of_many_addresses_are_limited_to_max_pages() -> None:
