@@ -125,6 +125,8 @@ def render_top_line(
         right.append((5, ((text, "muted"), ("  ", "text"))) if fresh else (0, ((text, tone), (" ", "text"))))
     if status is not None:
         left.append((1, ((" " + truncate(status.cluster, max(12, width // 5), glyphs), "strong"),)))
+        if fresh and (applying := format_applying(status)):
+            left.append((1, ((f"   {applying}", "text"),)))
         left += zip((3, 4, 2 if fresh else 6), _render_counts(status, fresh=fresh), strict=True)
         node = formatting.build_short_names([node.name for node in status.nodes]).get(current.name, current.name)
         if current.role != "admin":
@@ -159,9 +161,7 @@ def _render_counts(status: ClusterStatus, *, fresh: bool) -> list[Cell]:
         (_("nodes"), online, len(status.nodes), "text" if online == len(status.nodes) else "warn"),
         (_("groups"), up, len(status.groups), group_tone),
     )
-    applying = format_applying(status) if fresh else ""
     return [
-        *([((f"   {applying}", "text"),)] if applying else []),
         *(
             ((f"   {label} ", "muted"), (f"{count}/{total}", tone) if fresh else (f"?/{total}", "muted"))
             for label, count, total, tone in counts

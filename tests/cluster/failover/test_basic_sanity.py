@@ -15,7 +15,6 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from itertools import dropwhile
 from pathlib import Path
 from typing import Any
 
@@ -262,11 +261,9 @@ def test_single_node_with_absent_peer_starts_reloads_and_stops_cleanly(lab: Lab)
     second = hbcored_pids(c)
     assert not set(second[0] + second[1]) & set(first[0] + first[1])
     until(lambda: cl_status("hbparameter", "-p", "keepalive") == (0, "20ms"))
-    # The new daemon reports the group as held as soon as it finds the address, but claims it only after initdead.
-    # Wait for that claim, or its events would appear during the key change below.
-    until(lambda: "taken-over" in dropwhile(lambda code: code != "daemon-reloaded", lab.events()), 90)
     until(lambda: cl_status("rscstatus") == (0, "all"))
     assert read_ha_log(c, "node1").count(": daemon-reloaded: ") == 1
+    assert lab.events().count("taken-over") == 1, "the new daemon must inherit the ownership"
 
     # Switch from key 1 to key 2 and reload. The keys are read once, nothing restarts, no heartbeat is skipped, and the
     # new key signs all later heartbeats.
