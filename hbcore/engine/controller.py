@@ -89,6 +89,7 @@ def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
         _shut_down(state, group, now_ns)
         return
     if group.is_removed and group.phase in STOPPABLE_PHASES and reconcile.may_interrupt(state, group, now_ns):
+        reconcile.waive_stops(state, group, now_ns)
         group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, "group-removed")
     match verdict := policy.decide(state, group, now_ns):
         case Keep():
@@ -216,6 +217,7 @@ def _follow_placement(state: EngineState, group: Group, now_ns: int) -> None:
     if group.phase in UNSTARTED_PHASES and _must_wait_for_maintenance(state, group, now_ns):
         return
     if group.is_removed and group.phase in ACTIVE_PHASES:  # its stop has to wait
+        _recover_if_failed(state, group, now_ns)
         return
     if group.lifecycle.has_deferred and group.phase in RESUMABLE_PHASES and can_start_resources(state, group, now_ns):
         reconcile.resume(state, group, now_ns)
@@ -228,10 +230,15 @@ def _follow_placement(state: EngineState, group: Group, now_ns: int) -> None:
         return
     elif group.phase in (GroupPhase.IDLE, GroupPhase.FOUND):
         _start(state, group, now_ns)
-    elif group.lifecycle.needs_recovery and can_start_resources(state, group, now_ns):
-        group.lifecycle.begin_recovery(now_ns)
+    else:
+        _recover_if_failed(state, group, now_ns)
     if group.phase is GroupPhase.IDLE and not select_policy(state).OWNS_STOPPED_GROUPS:
         _release(state, group, now_ns)
+
+
+def _recover_if_failed(state: EngineState, group: Group, now_ns: int) -> None:
+    if group.lifecycle.needs_recovery and can_start_resources(state, group, now_ns):
+        group.lifecycle.begin_recovery(now_ns)
 
 
 # -- Probing -----------------------------------------------------------------------------------------------------------

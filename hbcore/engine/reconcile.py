@@ -16,8 +16,10 @@ from hbcore.engine.policy import clearance, replication
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.interface import OwnershipPolicy
 from hbcore.engine.state import ACTIVE_STATES, EngineState
-from hbcore.model.config import GroupDef
+from hbcore.model.config import GroupDef, Resource
+from hbcore.model.effects import RecordStage
 from hbcore.model.group_change import list_resource_keys, list_stops, subtract
+from hbcore.model.heartbeat import NOT_APPLIED, GroupRunState
 
 # In these phases, new resources are probed in the same way as at startup.
 UNMANAGED_PHASES = (GroupPhase.PROBING, GroupPhase.IDLE, GroupPhase.MAINTENANCE)
@@ -70,7 +72,7 @@ def _link_groups(state: EngineState, now_ns: int) -> None:
     """Set each group's `sharing_groups` and `donors`."""
     groups = [group for group in state.groups.values() if not group.is_removed]
     services = {group.name: group.configured.services for group in groups}
-    leaving = {name: keys for name, group in state.groups.items() if (keys := _list_leaving_keys(group))}
+    leaving = {name: keys for name, group in state.groups.items() if (keys := list_resource_keys(_list_leaving(group)))}
     for group in groups:
         group.sharing_groups = tuple(
             name for name in services if name != group.name and services[name] & services[group.name]
@@ -85,9 +87,9 @@ def _link_groups(state: EngineState, now_ns: int) -> None:
             group.lifecycle.postpone_probes(now_ns)
 
 
-def _list_leaving_keys(group: Group) -> set[int]:
-    wanted = () if group.is_removed else group.configured.resources
-    return list_resource_keys(subtract(group.definition.resources, wanted))
+def _list_leaving(group: Group) -> list[Resource]:
+    """Return the resources of the active definition that the configuration has changed or taken from the group."""
+    return subtract(group.definition.resources, () if group.is_removed else group.configured.resources)
 
 
 def drop_removed_groups(state: EngineState, now_ns: int) -> bool:
@@ -105,7 +107,7 @@ def drop_removed_groups(state: EngineState, now_ns: int) -> bool:
 
 
 def _has_ended(state: EngineState, group: Group, now_ns: int) -> bool:
-    if _holds_old_resources(state, group) or group.hooks.pending or group.written_record is not None:
+    if _holds_old_resources(state, group) or group.written_record is not None:
         return False
     live_peers = state.live_peers(now_ns)
     reports = state.peer_reports(group).items()
@@ -115,8 +117,8 @@ def _has_ended(state: EngineState, group: Group, now_ns: int) -> bool:
 def _holds_old_resources(state: EngineState, group: Group) -> bool:
     """True if resources that the configuration has taken from the group may run, or be started, as part of it."""
     if group.is_removed:
-        return group.phase is not GroupPhase.IDLE or state.maintenance_of(group.name) is not None
-    return bool(subtract(group.definition.resources, group.configured.resources))
+        return group.phase is not GroupPhase.IDLE or group.hooks.pending or state.maintenance_of(group.name) is not None
+    return bool(_list_leaving(group))
 
 
 # -- One group ---------------------------------------------------------------------------------------------------------
@@ -126,7 +128,7 @@ def advance(state: EngineState, group: Group, policy: OwnershipPolicy, now_ns: i
     """Take the steps that are due, up to the probes. The controller stops a removed group, and calls `resume`."""
     lifecycle = group.lifecycle
     if group.is_removed:
-        _wind_down(group, now_ns)
+        _wind_down(state, group, now_ns)
         return
     if group.definition_seq <= state.durable_seq:
         group.definition_seq = 0
@@ -155,7 +157,8 @@ def may_interrupt(state: EngineState, group: Group, now_ns: int) -> bool:
         return False
     if group.phase is GroupPhase.FOUND and not group.lifecycle.fully_running:
         return True
-    is_active = group.lifecycle.is_managed and group.phase in (*ACTIVE_PHASES, GroupPhase.PROBING)
+    is_in_use = group.lifecycle.is_managed or group.lifecycle.has_started
+    is_active = is_in_use and group.phase in (*ACTIVE_PHASES, GroupPhase.PROBING)
     return not is_active or clearance.may_stop_obsolete(state, group, now_ns)
 
 
@@ -163,19 +166,53 @@ def resume(state: EngineState, group: Group, now_ns: int) -> None:
     """Let the deferred resources start if they are probed and cleared. The caller has verified the ownership."""
     if not group.is_applied or not group.is_cleared or group.lifecycle.has_unprobed or is_frozen(state, group, now_ns):
         return
+    if any(_is_restarting(state, state.groups[name], now_ns) for name in group.definition.after):
+        return
     if not clearance.list_obstacles(state, group, now_ns) and not replication.find_local_blocker(state, group, now_ns):
         group.lifecycle.start_deferred(now_ns)
 
 
-def _wind_down(group: Group, now_ns: int) -> None:
+def _is_restarting(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the group is starting on a live node, or has yet to apply a change there."""
+    if not group.is_applied or group.lifecycle.run_state is GroupRunState.STARTING:
+        return True
+    live_peers = state.live_peers(now_ns)
+    reports = (report for node, report in state.peer_reports(group).items() if node in live_peers)
+    return any(report.state is GroupRunState.STARTING or report.digest == NOT_APPLIED for report in reports)
+
+
+def _wind_down(state: EngineState, group: Group, now_ns: int) -> None:
     lifecycle = group.lifecycle
     group.stray_address = False
     if group.phase is GroupPhase.PROBING:
         lifecycle.abandon_inconclusive_probes(now_ns, leaving=False)
     elif group.phase is GroupPhase.IDLE:
         lifecycle.skip_probe()  # what it would find belongs to another group now
-    elif group.phase is GroupPhase.BLOCKED:
+    elif group.phase in (GroupPhase.STOPPING, GroupPhase.BLOCKED):
         lifecycle.mark_obsolete(group.definition.resources, now_ns)
+        waive_stops(state, group, now_ns)
+
+
+def waive_stops(state: EngineState, group: Group, now_ns: int) -> None:
+    """Forget the leaving resources that another group runs too, and those that have neither run nor can be stopped.
+
+    The latter are typically mistyped, so that every operation fails.
+    """
+    shared = {
+        entry.resource.service_id
+        for other in state.groups.values()
+        for entry in other.lifecycle.running
+        if other is not group
+        and other.lifecycle.is_managed
+        and entry.resource.is_service
+        and entry.resource not in _list_leaving(other)
+    }
+    leaving = _list_leaving(group)
+    for entry in () if group.lifecycle.busy else group.lifecycle.resources:
+        is_unusable = entry.record is RecordStage.SUSPECTED and entry.stop_failures > 0
+        is_shared = entry.record is not None and entry.resource.service_id in shared
+        if entry.resource in leaving and (is_unusable or is_shared):
+            group.lifecycle.waive_stop(entry, now_ns)
 
 
 def _replace_resources(state: EngineState, group: Group, policy: OwnershipPolicy, now_ns: int) -> None:
@@ -184,10 +221,12 @@ def _replace_resources(state: EngineState, group: Group, policy: OwnershipPolicy
     if group.phase is GroupPhase.CLAIMING and not lifecycle.has_instance:
         policy.withdraw_claim(state, group, now_ns)
     running = [entry.resource for entry in lifecycle.resources if entry.may_run]
-    stops = list_stops(group.definition, group.configured, running)
-    if stops and not lifecycle.has_obsolete and not may_interrupt(state, group, now_ns):
+    # The whole definition decides, because a recovery may have stopped the obsolete resources for a moment.
+    is_interrupting = not lifecycle.has_obsolete and list_stops(group.definition, group.configured)
+    if is_interrupting and not may_interrupt(state, group, now_ns):
         return
-    lifecycle.mark_obsolete(stops, now_ns)
+    lifecycle.mark_obsolete(list_stops(group.definition, group.configured, running), now_ns)
+    waive_stops(state, group, now_ns)
     if any(entry.is_obsolete and entry.may_run for entry in lifecycle.resources):
         return
     becomes_exclusive = group.configured.exclusive and not group.exclusive

@@ -394,7 +394,7 @@ class EngineState:
     def _is_unprobed(self, peer: PeerView, group: Group, now_ns: int) -> bool:
         """True if the peer's probe is pending, has failed or hangs, or the peer has not probed these resources."""
         report = peer.group_report(group.wire_id)
-        if report is not None and report.state is GroupRunState.UNKNOWN:
+        if report is not None and report.state is GroupRunState.UNKNOWN and not peer.left:
             return True
         if self.is_forced_peer(peer) and not self.quorum_forced:  # it may start the group at any time, without votes
             return True

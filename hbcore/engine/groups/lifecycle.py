@@ -155,7 +155,7 @@ class GroupLifecycle:
                     self._count_check_failure(now_ns, entry)
             entry.is_obsolete = False
             self.resources.append(entry)
-        if any(entry.failures for entry in previous):  # as in Pacemaker, new parameters get a new chance
+        if previous or follows_new:  # as in Pacemaker, new parameters get a new chance
             self.failed = self.failed_earlier = False
             self.failure_streak = 0
 
@@ -213,6 +213,11 @@ class GroupLifecycle:
                     entry.set_state(ResourcePhase.FAILED, now_ns)
         if resources and self.phase in (GroupPhase.STARTING, GroupPhase.RUNNING):
             self.begin_recovery(now_ns)
+
+    def waive_stop(self, entry: ResourceState, now_ns: int) -> None:
+        """Erase the record of a resource that is leaving the group, as if it had stopped."""
+        entry.op = 0
+        self._record_stopped(now_ns, entry)
 
     def postpone_probes(self, now_ns: int) -> None:
         """Defer the resources that await their first probe, which could find another group's instance."""
@@ -925,7 +930,7 @@ class GroupLifecycle:
         name = entry.resource.name
         entry.failures += 1
         entry.set_state(ResourcePhase.FAILED, now_ns)
-        self.failed = True
+        self.failed |= not entry.is_obsolete
         self.log.add("start-failed", "error", "failure", resource=name, detail=entry.detail)
         if self.phase in (GroupPhase.STARTING, GroupPhase.RUNNING):
             self.begin_stop(now_ns, AfterStop.RELEASE, "start-failed", resource=name, detail=entry.detail)

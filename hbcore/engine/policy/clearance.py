@@ -13,7 +13,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState, definition_differs
 from hbcore.model.config import GroupDef, Resource
-from hbcore.model.group_change import list_resource_keys
+from hbcore.model.group_change import list_resource_keys, subtract
 from hbcore.model.heartbeat import NOT_APPLIED, GroupReport, GroupRunState
 
 
@@ -93,8 +93,15 @@ def update(state: EngineState, group: Group, now_ns: int) -> None:
     awaited = set(list_awaited_nodes(state, group, now_ns))
     if any(report.located for report in reports):  # that peer has accounted for the silent nodes, but not for itself
         awaited &= live_peers
-    if is_serving or not awaited:
+    if is_serving or _has_exclusive_use(group) or not awaited:
         group.grant_clearance()
+
+
+def _has_exclusive_use(group: Group) -> bool:
+    """True if this node has started all the configured resources as an exclusive group, and still owns them."""
+    if not group.exclusive or not group.lifecycle.has_started or group.lifecycle.has_deferred:
+        return False
+    return not subtract(group.configured.resources, group.definition.resources)
 
 
 def _is_serving(report: GroupReport) -> bool:
@@ -154,14 +161,11 @@ def _is_accounted_for(state: EngineState, peer: PeerView, group: Group, now_ns: 
 
 
 def runs_nothing(state: EngineState, peer: PeerView, now_ns: int) -> bool:
-    """True if the peer has left, is confirmed off, or has been reset by its watchdog."""
-    if peer.state(now_ns) in REACHABLE_STATES:
-        return False
-    if peer.left or state.is_known_off(peer):
-        return True
-    # `GroupReport.armed` refers to the watchdog only for a group that was already exclusive.
-    groups = (group for group in state.groups.values() if group.configured.exclusive and group.cleared_ids)
-    return any(state.is_down(peer, group, now_ns) for group in groups)
+    """True if the peer has left or is confirmed off.
+
+    A watchdog proves nothing here. It fires only for the groups that are exclusive in the peer's own version.
+    """
+    return peer.state(now_ns) not in REACHABLE_STATES and (peer.left or state.is_known_off(peer))
 
 
 def may_become_exclusive(state: EngineState, group: Group) -> bool:
@@ -176,23 +180,22 @@ def may_become_exclusive(state: EngineState, group: Group) -> bool:
 def may_stop_obsolete(state: EngineState, group: Group, now_ns: int) -> bool:
     """True unless stopping the group's obsolete resources now could leave a service down.
 
-    A group that other groups wait for cannot wait for their clearance in turn. It only waits until the servers have the
+    A group that other groups wait for cannot wait for their clearance in turn. It only waits until the nodes have the
     version, after which they need nothing else to apply it.
     """
     recipients = [other for other in state.groups.values() if group.name in other.donors]
     if not any(other.awaits_all_servers for other in (group, *recipients)):
         return True
-    return bool(recipients) and not _list_outdated_servers(state, now_ns)
+    return bool(recipients) and _is_version_distributed(state, now_ns)
 
 
-def _list_outdated_servers(state: EngineState, now_ns: int) -> list[str]:
-    return [
-        name
-        for name, peer in state.peers.items()
-        if peer.report.config_version.number < state.config.version.number
-        and name not in state.config.witnesses
-        and not runs_nothing(state, peer, now_ns)
-    ]
+def _is_version_distributed(state: EngineState, now_ns: int) -> bool:
+    """True if a majority has this node's version, and so does every server that may run something."""
+    number = state.config.version.number
+    outdated = [peer for peer in state.peers.values() if peer.report.config_version.number < number]
+    if state.uses_majority and len(state.config.nodes) - len(outdated) < state.majority:
+        return False
+    return all(peer.name in state.config.witnesses or runs_nothing(state, peer, now_ns) for peer in outdated)
 
 
 def list_obstacles(state: EngineState, group: Group, now_ns: int) -> list[str]:

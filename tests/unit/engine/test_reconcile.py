@@ -267,7 +267,9 @@ def test_owner_that_cannot_stop_an_obsolete_resource_is_fenced(base: ClusterConf
 def test_nothing_stops_while_a_server_lacks_the_version(base: ClusterConfig, after: str) -> None:
     cluster = Cluster(base, "ip db:old")
     cluster.commit(after, without=cluster.second)
-    assert cluster.run(8) == ""
+    assert cluster.run(4) == ""
+    cluster.first.kernel.services.clear()
+    assert cluster.run(4) == "-db:old +db:old"
     cluster.commit("ip db:old")
     assert cluster.run(3) == ""
 
@@ -288,3 +290,52 @@ def test_address_and_notifier_do_not_wait_for_an_absent_standby(base: ClusterCon
     cluster.commit("ip alias db MailTo")
     assert cluster.run(3) == "+alias +MailTo"
     assert cluster.second.powered
+
+
+def test_watchdog_does_not_account_for_a_group_that_was_not_exclusive(base: ClusterConfig) -> None:
+    cluster = Cluster(replace(base, fencing=(), watchdog="/dev/watchdog", majority=True), "ip db ~ | ip2 fs")
+    cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
+    cluster.isolate(cluster.first)
+    cluster.commit("ip db | ip2 fs", without=cluster.first)
+    assert "+db" not in cluster.run(30)
+
+
+def test_shutdown_during_a_change_hands_over_the_new_group(base: ClusterConfig) -> None:
+    cluster = Cluster(base, "ip db")
+    cluster.first.agents["ip", "db"] = AgentBehavior(stop_ns=SECOND)
+    cluster.commit("ip2 db")
+    cluster.run(0.5)
+    cluster.first.request_shutdown()
+    assert cluster.run(6) == "-db -ip +ip2@2 +db@2"
+
+
+def test_mistyped_parameter_can_be_reverted(base: ClusterConfig) -> None:
+    cluster = Cluster(base, "ip db")
+    cluster.second.agents["ip", "web"] = AgentBehavior(failing=frozenset({"stop", "status"}))
+    cluster.commit("ip db web:typo")
+    cluster.run(2)
+    cluster.commit("ip db")
+    cluster.run(1)
+    cluster.first.request_shutdown()
+    assert cluster.run(4) == "-db -ip +ip@2 +db@2"
+
+
+def test_edit_ends_the_backoff_of_a_failed_group(base: ClusterConfig) -> None:
+    cluster = Cluster(base, "ip fs")
+    for machine in cluster.world.machines:
+        machine.agents["ip", "db"] = AgentBehavior(failing=frozenset({"start"}))
+    cluster.commit("ip fs db")
+    cluster.run(1)
+    for machine in cluster.world.machines:
+        machine.agents.clear()
+    cluster.commit("ip fs:corrected db")
+    cluster.run(7)
+    assert cluster.hosts("db")
+
+
+def test_owner_gives_up_exclusivity_without_its_standby(base: ClusterConfig) -> None:
+    cluster = Cluster(base, "ip db")
+    cluster.second.kill_hbcored()
+    cluster.run(10)
+    cluster.commit("ip db ~")
+    assert (cluster.run(3), cluster.second.powered) == ("-ip +ip", True)

@@ -8,10 +8,12 @@ import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec.structs import replace
 from rich.cells import cell_len
 
 from hbcore.api.analysis.summary import count_links
-from hbcore.api.schema import CheckStatus, ClusterEvent, ClusterStatus, GroupStatus, PlannedEffect
+from hbcore.api.client.public import format_applying
+from hbcore.api.schema import CheckStatus, ClusterEvent, ClusterStatus, ConfigProgress, GroupStatus, PlannedEffect
 from hbtui.data import filter
 from hbtui.data.latency_history import BUCKET_S, LOST_SAMPLE, MAX_BUCKETS, SampleSeries
 from hbtui.data.node_views import AlarmEntry
@@ -307,6 +309,12 @@ def test_freshness_text_reflects_connection_phase_and_data_age() -> None:
     source.retry_at = math.inf
     assert header.describe_freshness(source, 107.0)[0].startswith("disconnected")
     assert header.describe_freshness(StatusSource("x"), 0.0) == ("connecting", "warn")
+
+
+def test_top_line_shows_a_change_in_progress() -> None:
+    status = replace(shop_status(), applying=ConfigProgress(version=7, done=2, total=3))
+    source = StatusSource("x", phase="live", role="admin", node="node2", status=status, received_at=100.0)
+    assert format_applying(status) in join(header.render_top_line(source, 100.3, 0.0, UNICODE, 80))
 
 
 @pytest.mark.parametrize("width", [40, 60, 80, 120])
