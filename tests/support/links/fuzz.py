@@ -87,7 +87,7 @@ def corrupt_bytes(data: bytes, rng: random.Random) -> bytes:
     return bytes(out)
 
 
-def corrupt_fields(payload: bytes, rng: random.Random) -> bytes:
+def corrupt_fields(payload: bytes, rng: random.Random, *, is_nested: bool = False) -> bytes:
     """Return a well-formed MessagePack array with one to three fields of `payload` replaced, dropped or added."""
     values: list[object] = [
         0,
@@ -110,8 +110,8 @@ def corrupt_fields(payload: bytes, rng: random.Random) -> bytes:
     values += ["x" * rng.randrange(200), rng.randbytes(rng.randrange(200)), [rng.randrange(9)] * rng.randrange(40)]
     fields: list[object] = msgspec.msgpack.decode(payload, type=list[object])
     report = fields[-1]
-    if isinstance(report, bytes) and rng.random() < 0.7:  # the report is a nested array
-        return msgspec.msgpack.encode([*fields[:-1], corrupt_fields(report, rng)])
+    if not is_nested and isinstance(report, bytes) and rng.random() < 0.7:  # the report is a nested array
+        return msgspec.msgpack.encode([*fields[:-1], corrupt_fields(report, rng, is_nested=True)])
     for _ in range(rng.choice([1, 1, 2, 3])):
         index = rng.randrange(len(fields) + 1)
         last_field = fields[-1]
