@@ -42,8 +42,9 @@ def test_disk_stays_unverified_in_another_group() -> None:
     renamed = rename_group(sim)
     (replica,) = sim.group(2).replicas
     for disk in (DiskState.CONSISTENT, DiskState.UP_TO_DATE):
-        reported = replace(replica.reported, disk=disk, peer_disk=DiskState.DISKLESS)
+        reported = replace(replica.reported, disk=disk, peer_disk=DiskState.DISKLESS, peer_primary=False)
         sim.node(2).send_event(ReplicaChanged(replica.name, reported))
+    assert replica.unverified
     (group,) = sim.node(2).config.groups
     others = tuple(resource for resource in group.resources if not resource.drbd_resource)
     sim.node(2).load_config(replace(renamed, groups=(replace(group, resources=others),)))
