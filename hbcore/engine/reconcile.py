@@ -109,9 +109,7 @@ def drop_removed_groups(state: EngineState, now_ns: int) -> bool:
 def _has_ended(state: EngineState, group: Group, now_ns: int) -> bool:
     if _holds_old_resources(state, group) or group.written_record is not None:
         return False
-    live_peers = state.live_peers(now_ns)
-    reports = state.peer_reports(group).items()
-    return not any(node in live_peers and report.state in ACTIVE_STATES for node, report in reports)
+    return not any(report.state in ACTIVE_STATES for report in state.live_reports(group, now_ns))
 
 
 def _holds_old_resources(state: EngineState, group: Group) -> bool:
@@ -176,8 +174,7 @@ def _is_restarting(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if the group is starting on a live node, or has yet to apply a change there."""
     if not group.is_applied or group.lifecycle.run_state is GroupRunState.STARTING:
         return True
-    live_peers = state.live_peers(now_ns)
-    reports = (report for node, report in state.peer_reports(group).items() if node in live_peers)
+    reports = state.live_reports(group, now_ns)
     return any(report.state is GroupRunState.STARTING or report.digest == NOT_APPLIED for report in reports)
 
 

@@ -443,6 +443,11 @@ class EngineState:
             else group.ownership.epoch + 1
         )
 
+    def live_reports(self, group: Group, now_ns: int) -> list[GroupReport]:
+        """Return the live peers' latest reports of the group."""
+        live_peers = self.live_peers(now_ns)
+        return [report for node, report in self.peer_reports(group).items() if node in live_peers]
+
     def peer_reports(self, group: Group) -> dict[str, GroupReport]:
         """Return each peer's latest report on the group, by node name. Peers without one are omitted."""
         reports = {name: peer.group_report(group.wire_id) for name, peer in self.peers.items()}

@@ -94,14 +94,15 @@ def find_replica_obstacle(state: EngineState, group: Group, now_ns: int) -> tupl
     """
     if not group.replicas or not state.is_enabled(group.name) or state.maintenance_of(group.name) is not None:
         return None
-    nodes, live = group.definition.prefer, state.live_peers(now_ns)
-    run_states = [report.state for node, report in state.peer_reports(group).items() if node in live]
+    nodes = group.definition.prefer
+    run_states = [report.state for report in state.live_reports(group, now_ns)]
     if not replication.INACTIVE_STATES.issuperset((group.lifecycle.run_state, *run_states)):
         return None
     if not all(find_blocker(state, node, group, now_ns, CONSTRAINT_BLOCKERS) for node in nodes):
         return None
     if code := replication.find_local_blocker(state, group, now_ns):
         return code, state.node_name
+    live = state.live_peers(now_ns)
     blocked = (node for node in nodes if node in live and replication.is_blocked_on(state, group, node, now_ns))
     return next(((Blocker.PEER_REPLICA_NOT_IN_SYNC, node) for node in blocked), None)
 
