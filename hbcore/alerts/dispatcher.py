@@ -105,7 +105,7 @@ class AlertDispatcher:
         return self._state.incidents
 
     def set_targets(self, targets: tuple[AlertTarget, ...]) -> None:
-        """Send future notifications to `targets`. Start `run` again if there were none, or are none now."""
+        """Replace the alert targets. The caller must restart `run` if the old or the new list is empty."""
         if not self._targets:
             self._events.clear()
         if [target.to for target in targets] != [target.to for target in self._targets]:

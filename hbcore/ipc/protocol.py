@@ -80,7 +80,7 @@ class DaemonReady(Struct, frozen=True, tag="daemon-ready"):
 
 
 class SetConfig(Struct, frozen=True, tag="set-config"):
-    """The configuration that the daemon is about to load, and that pulse must give to every later daemon."""
+    """The configuration that the daemon is about to load. Pulse passes it to the daemon after a restart."""
 
     config: ClusterConfig
 

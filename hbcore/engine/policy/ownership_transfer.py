@@ -18,7 +18,7 @@ from hbcore.model.pulse_snapshot import PulseSnapshot
 
 
 def inherit_ownership(state: EngineState, snapshot: PulseSnapshot) -> None:
-    """Mark the groups that the previous daemon owned, and that pulse has held for it without interruption.
+    """Mark the groups whose ownership was not interrupted by the restart of the daemon.
 
     A group that was active needs a lease that has not expired. The stored epoch must be the one in the heartbeats.
     """
