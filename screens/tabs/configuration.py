@@ -185,6 +185,9 @@ class ConfigurationTab(TableDetailView):
     def show_section(self, section: Section) -> None:
         if section != self.section:
             self.section, self.error = section, ""
+            if section == "history":  # otherwise the cursor would stay on a version that is no longer the newest
+                self.data.history = None
+                self.data.loaded.pop(section, None)
             self.table.show(self.columns[section], [])  # the cursor starts at the top
             self.start_polling()
             self.app.repaint()

@@ -77,6 +77,7 @@ def open_section(tui: Tmux, label: str, column: str) -> None:
 
 def test_setting_is_changed_shown_in_the_history_and_rolled_back(c: Cluster, tui: Tmux) -> None:
     before = web_pids(c)
+    open_section(tui, "History", "initial configuration")  # the next visit must not start from this list
     open_section(tui, "Settings", "SETTING")
     tui.select("auto_failback")
     tui.press_until("e", has_dialog)
