@@ -184,7 +184,7 @@ class VersionRef(ApiStruct, frozen=True, kw_only=True):
         digest: A 32-bit digest of haresources, hbcore.yaml and ldirectord.cf.
     """
 
-    number: Annotated[int, msgspec.Meta(ge=0, lt=2**30)] = 0
+    number: Annotated[int, msgspec.Meta(ge=0, lt=2**29)] = 0
     digest: Annotated[int, msgspec.Meta(ge=0, lt=2**32)] = 0
 
 
@@ -1345,7 +1345,7 @@ class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
     """
 
     id: str
-    number: Annotated[int, msgspec.Meta(ge=0, lt=2**30)] = 0
+    number: Annotated[int, msgspec.Meta(ge=0, lt=2**29)] = 0
     ancestors: Annotated[bytes, msgspec.Meta(max_length=8192)] = b""
     incomplete: bool = False
     digest: str

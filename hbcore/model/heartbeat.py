@@ -23,7 +23,7 @@ MAX_OVERRIDES = 16
 MAX_MACS = 8
 MAX_NAME = 64
 MAX_REASON = 120
-MAX_CONFIG_VERSION = 2**30 - 1
+MAX_CONFIG_VERSION = 2**29 - 1
 AGE_MAX_MS = 65535
 NOT_APPLIED = 0  # replaces a group's digest while its resources may still run under an older definition
 MAX_BYTES = 1414  # fits in one Ethernet frame with room for the signature
@@ -268,6 +268,7 @@ class NodeReport(Struct, frozen=True, cache_hash=True):
     alarm_flags: int = 0  # AlarmFlag bits
     config_version: ConfigVersion = ConfigVersion()  # ClusterConfig.version
     proposal: Proposal = Proposal()
+    is_handing_over: bool = False  # set by pulse: the daemon has exited for a hot restart
 
     @property
     def macs(self) -> tuple[bytes, ...]:

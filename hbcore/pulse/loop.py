@@ -204,7 +204,7 @@ class PulseLoop:
     def _run_once(self) -> None:
         now = clock.now_ns()
         deadline = min(self._core.next_deadline(now), self._gates.next_deadline())
-        if self._daemon.pipe is None:
+        if self._daemon.pipe is None and not self._core.handover.is_waiting:
             deadline = min(deadline, max(self._daemon.next_start_ns, now))
         if self._coalesce_ns:  # batch reads, so that unauthenticated hosts or many peers cannot set the wakeup rate
             time.sleep(min(self._coalesce_ns - now % self._coalesce_ns, max(0, deadline - now)) / SECOND)
@@ -294,7 +294,7 @@ class PulseLoop:
         self._request_handover(now)
         if self._daemon.pipe is None:
             if self._hot_restart is not None and self._hot_restart.accepted:
-                self._hand_over(self._hot_restart)
+                self._hand_over_if_due(self._hot_restart, now)
             elif now >= self._daemon.next_start_ns:
                 self._start_daemon(now)
         elif now - self._daemon_seen_ns > (HANG_TIMEOUT_NS if self._daemon_ready else STARTUP_TIMEOUT_NS):
@@ -341,7 +341,16 @@ class PulseLoop:
         self._poll.unregister(restart.pipe.fileno())
         restart.pipe.close()
         self._core.announce_timers(NO_TIMERS, 0)
+        self._core.handover.cancel()
         self._hot_restart = None
+
+    def _hand_over_if_due(self, restart: HotRestart, now: int) -> None:
+        assert restart.ready is not None
+        changes_nodes = restart.ready.voters.nodes != self._settings.config.voters.nodes
+        if self._shutdown_ns:  # the successor would not know of the request
+            self._abort_hot_restart(restart)
+        elif self._core.poll_handover(now, with_peers=changes_nodes):
+            self._hand_over(restart)
 
     def _hand_over(self, restart: HotRestart) -> None:
         """Complete a hot restart by sending the state to the new hbcored and exiting. Keep running if that fails.
@@ -368,6 +377,7 @@ class PulseLoop:
         config = self._settings.config
         state = renumber_state(handover.state, self._settings.node, handover.voters, config.voters)
         self._core.restore_state(state, now)
+        self._core.handover.resume(now)
         self._settings = replace(self._settings, incarnation=state.incarnation, generation=state.generation)
         self._started_ns = handover.started_ns
         self._resumed = True

@@ -17,6 +17,7 @@ from hbcore.engine.pulse.daemon_liveness import DaemonLiveness
 from hbcore.engine.pulse.duplicate_name import DuplicateNameDetector
 from hbcore.engine.pulse.effects import ForwardEvent, PulseEffect, RemoveAddresses, SendHeartbeat, SendPing
 from hbcore.engine.pulse.elections import ElectionClaim, Elections
+from hbcore.engine.pulse.handover_schedule import RATE_FACTOR, HandoverSchedule
 from hbcore.engine.pulse.leases import Lease, LeaseTable, RenewalResults
 from hbcore.engine.pulse.peer_session import HeartbeatClass, PeerSession, SavedPeerSession
 from hbcore.engine.pulse.ping_schedule import PingSchedule
@@ -111,6 +112,7 @@ class PulseCore:
         self.peers = {node: PeerSession(timing) for node in range(node_count) if node != node_index}
         self.pings = PingSchedule(ping_targets, dict.fromkeys(ping_targets, now_ns), {})
         self.daemon = DaemonLiveness()
+        self.handover = HandoverSchedule(timing)
         self._uses_majority = force_majority or node_count > 2
         self._elections = Elections(node_index, node_count)
         self._last_renewal_ns, self._next_renewal_ns = 0, NEVER  # used in majority mode only
@@ -210,6 +212,15 @@ class PulseCore:
     def find_unaware_peers(self, now_ns: int) -> tuple[int, ...] | None:
         """Return the indexes of the peers that have not confirmed `announce_timers`, or None while they still may."""
         return self._advertised.find_unaware_peers(self.peers, now_ns)
+
+    def poll_handover(self, now_ns: int, *, with_peers: bool) -> bool:
+        """Return True when it is time for `export_state`. Call this after every `on_timer` once the daemon has exited.
+
+        With `with_peers`, all live nodes hand over together, as a new node list requires.
+        """
+        if not self.handover.is_waiting:
+            self._next_heartbeat_ns = now_ns
+        return self.handover.poll(self.peers.values() if with_peers else (), now_ns)
 
     # -- Received heartbeats -------------------------------------------------------------------------------------------
 
@@ -424,7 +435,7 @@ class PulseCore:
         wakes up only once to receive and send. The owner gets an echo right after each heartbeat, so its lease survives
         two consecutive losses (docs/decisions/0024-idle-cpu-usage.md).
         """
-        if len(self.peers) != 1:
+        if len(self.peers) != 1 or self.handover.is_rate_raised(self._last_sent_ns):
             return False
         ((peer_index, peer),) = self.peers.items()
         peer_owns_group = peer.report is not None and any(
@@ -445,6 +456,8 @@ class PulseCore:
     def _next_heartbeat_time(self, due_ns: int, now_ns: int) -> int:
         """Return when to send the heartbeat after the one due at `due_ns`. Missed heartbeats are not caught up."""
         keepalive_ns = self._timing.keepalive_ns
+        if self.handover.is_rate_raised(now_ns):
+            return now_ns + keepalive_ns // RATE_FACTOR
         if self._follows_peer_schedule:  # slightly after the peer's next heartbeat is expected
             return now_ns + keepalive_ns * 17 // 16
         due_ns = max(due_ns + keepalive_ns, now_ns + keepalive_ns // 2)
@@ -580,6 +593,8 @@ class PulseCore:
         )
         self._last_header = replace(self._last_header, seq=seq, echoes=echoes)
         report = self._advertised.apply(report, now_ns)
+        if self.handover.is_waiting:
+            report = replace(report, is_handing_over=True)
         if refused:
             report = replace(report, mode=NodeMode.REFUSED, groups=(), overrides=())
         ping_targets = (*self.daemon.ping_targets, *[""] * len(report.groups))[: len(report.groups)]
@@ -598,7 +613,8 @@ class PulseCore:
         Call this after every `on_timer()`. It also arms the stall detector: a call that comes more than one heartbeat
         interval after the deadline is reported as a stall.
         """
-        times = [self._next_heartbeat_ns, self._next_renewal_ns, *self.pings.due_ns.values()]
+        times = [self._next_heartbeat_ns, self._next_renewal_ns, self.handover.due_ns]
+        times += self.pings.due_ns.values()
         times.append(self._steady_state.update_deadline(self.peers, self.pings))
         times += self.leases.deadlines_ns()
         due_ns = min(times)

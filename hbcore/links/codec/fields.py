@@ -75,7 +75,8 @@ _EPOCH_SHIFT = 10
 
 # The low bits of the number from `pack_config_version`.
 _HAS_PROPOSAL, _PROPOSAL_READY = 0x1, 0x2
-_VERSION_SHIFT = 2
+_HANDING_OVER = 0x4
+_VERSION_SHIFT = 3
 
 _INTERFACE = struct.Struct(">6s4s")  # MAC, IPv4 address; 0.0.0.0 = none
 INTERFACE_BYTES = _INTERFACE.size
@@ -160,8 +161,9 @@ def pack_epoch(report: GroupReport) -> int:
 
 
 def pack_config_version(report: NodeReport) -> tuple[int, bytes]:
-    """Return the version's number and the proposal's flags in 32 bits, and the digests of the two."""
+    """Return the version's number and three flags in 32 bits, and the digests of the version and the proposal."""
     bits = clamp(report.config_version.number, MAX_CONFIG_VERSION) << _VERSION_SHIFT
+    bits |= _HANDING_OVER * report.is_handing_over
     digests = report.config_version.digest.to_bytes(4, "big")
     if report.proposal.digest:
         bits |= _HAS_PROPOSAL | _PROPOSAL_READY * report.proposal.is_ready
@@ -172,6 +174,11 @@ def pack_config_version(report: NodeReport) -> tuple[int, bytes]:
 def count_digest_bytes(bits: int) -> int:
     """Return the length of the digests that belong to a number from `pack_config_version`."""
     return 8 if bits & _HAS_PROPOSAL else 4
+
+
+def is_handing_over(bits: int) -> bool:
+    """Decode `NodeReport.is_handing_over` from a number from `pack_config_version`."""
+    return bool(bits & _HANDING_OVER)
 
 
 def decode_config_version(bits: int, digests: bytes) -> tuple[ConfigVersion, Proposal]:

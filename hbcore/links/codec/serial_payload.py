@@ -231,6 +231,7 @@ def _read_heartbeat(reader: _FrameReader, cluster: bytes) -> Heartbeat:
             grace_ms=grace_ms,
             config_version=config_version,
             proposal=proposal,
+            is_handing_over=fields.is_handing_over(version_bits),
         ),
         tuple(ages_ms),
     )

@@ -204,4 +204,5 @@ def _decode_report(data: bytes) -> NodeReport:
         alarm_flags=wire.alarm_flags,
         config_version=config_version,
         proposal=proposal,
+        is_handing_over=fields.is_handing_over(version_bits),
     )

@@ -82,7 +82,7 @@ def _field_spec(
 
 FIELDS: dict[type, FieldSpec] = {
     PulseCore: _field_spec(
-        constant="lease_timing _timing _elections _uses_majority _steady_state _advertised",
+        constant="lease_timing _timing _elections _uses_majority _steady_state _advertised handover",
         ages={"_last_received_ns": 1},
         custom="leases duplicate_detector peers pings daemon _last_header _send_times _next_heartbeat_ns"
         " _stall_detector",

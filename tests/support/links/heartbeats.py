@@ -85,6 +85,7 @@ def largest_heartbeat() -> Heartbeat:
             alarm_flags=MAX_ALARM_FLAGS,
             config_version=ConfigVersion(MAX_CONFIG_VERSION, 2**32 - 1),
             proposal=Proposal(2**32 - 1, is_ready=True),
+            is_handing_over=True,
         ),
         (65535,) * MAX_GROUPS,
     )
