@@ -23,7 +23,7 @@ from hbcore.engine.policy.reconfiguration import list_node_versions, needs_opera
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
 from hbcore.host.storage import loaded_files
-from hbcore.host.storage.config_versions import StoredVersion, VersionStore, compute_wire_digest
+from hbcore.host.storage.config_versions import StoredVersion, VersionStore
 from hbcore.host.timer_alignment import seconds_until_tick
 from hbcore.model.config import ClusterConfig
 from hbcore.model.config_sync import SyncAction, SyncStep, list_steps
@@ -151,15 +151,14 @@ class ConfigFollower:
             return
         self._signature = signature
         try:
-            self._head, files = await asyncio.to_thread(self._store.read_snapshot)
-            is_interrupted = await asyncio.to_thread(lambda: self._store.has_pending)
+            snapshot = await asyncio.to_thread(self._store.read_snapshot)
         except OSError as error:
             self._inspection.record(ControlError.from_os_error(error).message)
             return
-        running = self._state.config.version
+        self._head = snapshot.committed if snapshot.committed.is_stored else None
         if self._head is None:  # the directory is read-only, so only a reload loads the files
             return
-        if is_interrupted or self._head.ref != running or compute_wire_digest(files) != running.digest:
+        if snapshot.is_interrupted or snapshot.has_edits or self._head.ref != self._state.config.version:
             self._inspection = _Attempt(0.0)
             for attempt in self._attempts.values():
                 if attempt.failure is not None:

@@ -255,7 +255,7 @@ class Changeset(Struct, frozen=True):
         """Return the new version, preceded by one for any manual edits in a directory that hbcored does not use."""
         head = self.store.read_committed()
         if head.ref != self.parent:
-            raise ControlError("config-changed-here", by=head.by or "-", command=head.command or "-")
+            raise _make_conflict_error(head)
         versions = []
         if compute_wire_digest(self.before) != head.ref.digest:
             head = head.derive(self.before, time.time())
@@ -408,8 +408,11 @@ def prepare(
     edits_ha_cf = node_change is not None or ha_cf is not None
     has_changes = edits_ha_cf or any(before[name] != after[name] for name in VERSIONED_FILES)
     rollout = Rollout.from_config_dir(config_dir) if has_changes and not local_only else None
-    head = store.read_committed()
+    snapshot = store.read_snapshot()
+    head = snapshot.committed
     if has_changes and is_host_config(config_dir) and compute_wire_digest(before) != head.ref.digest:
+        if not snapshot.has_edits:
+            raise _make_conflict_error(head)
         raise ControlError("config-has-edits", node=rollout.local_node if rollout else get_local_node_name())
     if rollout is not None and policy is not EditPolicy.REFUSE and before["ha.cf"] == after["ha.cf"]:
         rollout.detach_unreachable(compute_wire_digest(after))
@@ -423,6 +426,8 @@ def prepare(
             remote = pool.submit(rollout.validate_on_peers, files, node_change, ha_cf)
             validations = {rollout.local_node: validate_files(config_dir, after, rollout.config_digest)}
         validations |= remote.result()
+    if has_changes and (latest := store.read_committed()).number > head.number:
+        raise _make_conflict_error(latest)
     draft = Changeset(
         store,
         before,
@@ -444,6 +449,11 @@ def prepare(
     if rollout is None or node_change is not None or draft.has_errors:
         return draft
     return msgspec.structs.replace(draft, transition=_plan_transition(draft, rollout))
+
+
+def _make_conflict_error(head: StoredVersion) -> ControlError:
+    """Return the refusal of a change that was prepared before this node committed `head`."""
+    return ControlError("config-changed-here", by=head.by or "-", command=head.command or "-")
 
 
 def is_host_config(config_dir: Path) -> bool:

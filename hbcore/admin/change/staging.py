@@ -109,10 +109,12 @@ def validate_files(
             edited since; "" skips this comparison.
     """
     node = os.environ.get("HBCORE_NODE")
-    committed = VersionStore(config_dir).read_committed()
+    snapshot = VersionStore(config_dir).read_snapshot()  # a concurrent commit must not look like a manual edit
+    committed = snapshot.committed
+    on_disk = snapshot.files
     current = run_preflight(config_dir, node, committed=select_shared(committed.files) if committed.is_stored else None)
     existing_problems = {(item.code, item.args) for item in current.problems if item.code != "secret-readable"}
-    if read_config_file(config_dir / LDIRECTORD_CF) != committed.files[LDIRECTORD_CF]:  # it was checked as edited
+    if on_disk[LDIRECTORD_CF] != committed.files[LDIRECTORD_CF]:  # it was checked as edited
         existing_problems -= {(p.code, p.args) for p in current.problems if p.location.file.endswith(LDIRECTORD_CF)}
     secrets = shared_secrets.select_missing(config_dir, files, "")
     staged = {name: data for name, data in files.items() if name in secrets or not is_shared_secret(name)}
@@ -151,7 +153,6 @@ def validate_files(
             )
         )
     config_digest = f"{result.config.digest():08x}" if result.config else ""
-    on_disk = VersionStore(config_dir).read_files()
     old_ha_cf, new_ha_cf = on_disk["ha.cf"] or b"", files.get("ha.cf", on_disk["ha.cf"]) or b""
     subnets: dict[str, list[str]] = {}
     for subnet, device in list_connected_subnets(PROC) if "ha.cf" in files else ():

@@ -127,12 +127,13 @@ def synchronize(config_dir: Path, runtime_dir: Path, request: SyncRequest) -> Sy
         if request.step is not None:
             _take_step(store, runtime_dir, request.step)
         _restore_running(store, request.running)
-        head, files = store.read_snapshot()
-        if head is None:
+        snapshot = store.read_snapshot()
+        head = snapshot.committed
+        if not head.is_stored:
             return SyncResult()
         must_load = request.load or head != previous or head.ref != request.running
         configs = _load_versions(store, head, request.running.number) if must_load else []
-        return SyncResult(configs=configs, edited=_inspect_edits(store, head, files, runtime_dir))
+        return SyncResult(configs=configs, edited=_inspect_edits(store, head, snapshot.files, runtime_dir))
     except ConcurrentChangeError as name:
         return SyncResult(failure=make_message("review-changed", name=name))
     except ControlError as error:

@@ -120,6 +120,25 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True):
         return replace(self, parent_number=previous.number)
 
 
+class StoreSnapshot(msgspec.Struct, frozen=True):
+    """The history and the files, with no commit in between.
+
+    Attributes:
+        committed: See `VersionStore.read_committed`.
+        files: See `VersionStore.read_files`.
+        is_interrupted: A commit has yet to be completed.
+    """
+
+    committed: StoredVersion
+    files: dict[str, bytes | None]
+    is_interrupted: bool = False
+
+    @property
+    def has_edits(self) -> bool:
+        """True if the shared files differ from the committed version."""
+        return compute_wire_digest(self.files) != self.committed.ref.digest
+
+
 class _PendingCommit(msgspec.Struct, frozen=True):
     versions: list[StoredVersion]  # oldest first
     replaced: dict[str, bytes | None]  # a file with other contents was edited by hand
@@ -210,10 +229,13 @@ class VersionStore:
         files = self.read_files()
         return StoredVersion(number=1, id=f"1-{compute_shared_digest(files)}", at=0.0, files=files)
 
-    def read_snapshot(self) -> tuple[StoredVersion | None, dict[str, bytes | None]]:
-        """Return `read_head` and `read_files`, with no commit in between. Raises OSError."""
-        with self._lock() if self._versions_dir.exists() else contextlib.nullcontext():
-            return self.read_head(), self.read_files()
+    def read_snapshot(self) -> StoreSnapshot:
+        """Read the committed version and the files, after any commit in progress. Raises OSError."""
+        if not os.access(self._versions_dir, os.R_OK):  # there is no history, or it is private
+            committed = self.read_committed()
+            return StoreSnapshot(committed, committed.files)
+        with self._lock():
+            return StoreSnapshot(self.read_committed(), self.read_files(), self.has_pending)
 
     def has_version(self, number: int, id: str) -> bool:
         """True if this version is stored. A commit in progress is completed first."""
@@ -223,7 +245,7 @@ class VersionStore:
 
     def has_edits(self) -> bool:
         """True if the shared files differ from the committed version. Raises OSError."""
-        return compute_wire_digest(self.read_files()) != self.read_committed().ref.digest
+        return self.read_snapshot().has_edits
 
     @property
     def has_pending(self) -> bool:

@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from hbcore.admin import local_daemon
-from hbcore.admin.change import changeset, file_change, version_sync
+from hbcore.admin.change import changeset, file_change, staging, version_sync
 from hbcore.admin.change.rollout import NodeWentDownError, Rollout
 from hbcore.admin.dispatch import AdminContext
 from hbcore.admin.export.source import load_source
@@ -126,6 +126,25 @@ def test_local_command_does_not_commit_manual_edits(store: VersionStore) -> None
     with pytest.raises(ControlError) as refusal:
         changeset.prepare(store.config_dir, store, files, {**files, "hbcore.yaml": None}, local_only=True)
     assert refusal.value.code == "config-has-edits"
+
+
+def test_commit_during_a_validation_is_no_manual_edit(store: VersionStore, monkeypatch: pytest.MonkeyPatch) -> None:
+    def validate_agents(*_: object) -> tuple[()]:
+        commit_change(store)
+        return ()
+
+    monkeypatch.setattr(staging, "validate_ocf_resources", validate_agents)
+    result = staging.validate_files(store.config_dir, store.read_files())
+    assert store.read_committed().number == 2
+    assert result.version and result.base.startswith(f"{result.version.digest:08x}")
+
+
+def test_commit_after_a_command_has_read_the_files_is_no_manual_edit(store: VersionStore) -> None:
+    files = store.read_files()
+    commit_change(store)
+    with pytest.raises(ControlError) as refusal:
+        changeset.prepare(store.config_dir, store, files, {**files, "hbcore.yaml": None}, local_only=True)
+    assert refusal.value.code == "config-changed-here"
 
 
 def test_queries_ignore_manual_edits(store: VersionStore) -> None:
