@@ -1,6 +1,7 @@
 """Power loss or SIGKILL during a configuration change: the nodes must converge on one version.
 
-A change that hbctl reported as successful must be in the files afterward. The fault comes later in each round, and
+A change that hbctl reported as successful must be in the files afterward. Half of the faults are timed from the
+start of the command. The others are timed from its first write, because the duration of a change varies with the load.
 tests/integration/host/storage/test_config_versions.py interrupts each individual write step.
 """
 
@@ -8,7 +9,7 @@ from __future__ import annotations
 
 import random
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -19,6 +20,7 @@ from tests.support.cluster.queries import HOST, start_hbcored, until, wait_event
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
 
 GROUP = "192.168.100.101"
+COMMIT_S = 0.2  # roughly the time from the first write until both nodes have the version
 
 
 def _change(c: Cluster, args: list[str]) -> RunResult:
@@ -37,6 +39,15 @@ def _is_converged(c: Cluster) -> bool:
     node1_view, node2_view = (c.status(node)["nodes"] for node in HOST)
     digests = {node["config_digest"] for node in [*node1_view, *node2_view]}
     return len(set(_read_haresources(c))) == 1 and len(digests) == 1 and digests != {""}
+
+
+def _await_first_write(c: Cluster, change: Future[RunResult], had_group: bool) -> None:
+    while True:
+        has_ended = change.done()
+        if any((GROUP in text) is not had_group for text in _read_haresources(c)):
+            return
+        assert not has_ended, change.result()
+        time.sleep(0.002)
 
 
 def _has_author(c: Cluster) -> bool:
@@ -62,9 +73,15 @@ def test_interrupted_change_is_applied_on_both_nodes_or_neither(tmp_path: Path, 
             before = GROUP in _read_haresources(c)[0]
             rng = random.Random(number)
             victim, power = rng.choice(list(HOST)), rng.random() < 0.5
-            wait_s = 1.2 * change_s * (number + rng.random()) / rounds
+            follows_write = number % 2 == 1
+            span_s = COMMIT_S if follows_write else 1.2 * change_s
+            wait_s = span_s * (number + rng.random()) / rounds
+            started_at = time.monotonic()
             future = pool.submit(_change, c, ["delete" if before else "add", GROUP])
+            if follows_write:
+                _await_first_write(c, future, before)
             time.sleep(wait_s)
+            elapsed_s = time.monotonic() - started_at
             if power:
                 c.power_off(victim)
             else:
@@ -76,11 +93,11 @@ def test_interrupted_change_is_applied_on_both_nodes_or_neither(tmp_path: Path, 
                 start_hbcored(c, victim)
             until(lambda: _is_converged(c), 90)
             after = GROUP in _read_haresources(c)[0]
-            if result.code == 0:
+            if result.code == 0 or follows_write:
                 assert after is not before, f"round {number}: {result}"
             if after is not before:
                 applied += 1
                 until(lambda: _has_author(c), 30)
-            fault = f"{victim} {'off' if power else 'killed'} after {wait_s:.1f} s"
+            fault = f"{victim} {'off' if power else 'killed'} after {elapsed_s:.1f} s"
             print(f"{number}: {fault}, exit {result.code}, in the files: {after}")
     assert 0 < applied < rounds, "expected both early and late interruptions"
