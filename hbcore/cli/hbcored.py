@@ -112,7 +112,7 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
     version = _read_committed(store)
     if not joining and version is not None and version.is_stored and (damaged := store.find_damaged_head()):
         # The running groups would be restarted with the previous version.
-        print(format_message("hbcored-version-damaged", path=damaged), file=sys.stderr)
+        print(format_message("hbcored-version-damaged", path=store.get_path(damaged)), file=sys.stderr)
         return None
     committed = select_shared(version.files) if version is not None and version.is_stored else None
     checked = run_preflight(options.config, node, joining=joining, state_dir=options.state, committed=committed)

@@ -112,6 +112,18 @@ class ConfigFollower:
         self._restart_config: ClusterConfig | None = None  # what the last requested hot restart is to load
         self._heard: object = None
 
+    async def check_history(self) -> list[GroupsSuperseded]:
+        """Return the events for the engine's first step: if a newer version is damaged, any group may differ in it."""
+        try:
+            number = await asyncio.to_thread(self._store.find_damaged_head)
+        except OSError:  # the first poll reports it
+            return []
+        if number <= self._state.config.version.number:
+            return []
+        args = (("node", self._state.node_name), ("path", str(self._store.get_path(number))))
+        self._log(LogEvent("config-version-damaged", args, "error", "config"))
+        return [GroupsSuperseded(number, tuple(self._state.groups))]
+
     def request_load(self) -> None:
         """Load the committed version with the current ha.cf, without waiting for the next poll."""
         self._must_load = True

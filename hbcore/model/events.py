@@ -348,7 +348,7 @@ class ConfigPending(Struct, frozen=True, tag="config-pending"):
 
 
 class GroupsSuperseded(Struct, frozen=True, tag="groups-superseded"):
-    """This node has committed version `number`, which changes the resources of `groups`, but cannot load it yet."""
+    """This node has committed version `number`, which may change the resources of `groups`, but cannot load it yet."""
 
     number: int
     groups: tuple[str, ...]

@@ -200,7 +200,7 @@ class VersionStore:
     def read_version(self, number: int) -> StoredVersion | None:
         """Return a stored version, or None if it is missing or unreadable."""
         try:
-            return atomic_file.read(self._get_path(number), FORMAT, StoredVersion)
+            return atomic_file.read(self.get_path(number), FORMAT, StoredVersion)
         except atomic_file.StateFileError:
             return None
 
@@ -215,11 +215,11 @@ class VersionStore:
         """Return the newest stored version, or None if there is none."""
         return next(self._iter_versions(), None)
 
-    def find_damaged_head(self) -> Path | None:
-        """Return the newest record if it is unreadable, so that `read_head` returns a superseded version."""
+    def find_damaged_head(self) -> int:
+        """Return the newest record's number if it is unreadable and `read_head` returns an older one; otherwise 0."""
         newest = max(self._list_numbers(), default=0)
         head = self.read_head()
-        return self._get_path(newest) if head is not None and head.number < newest else None
+        return newest if head is not None and head.number < newest else 0
 
     def read_committed(self) -> StoredVersion:
         """Return the newest version. If none is stored, the files are version 1. Raises OSError."""
@@ -261,7 +261,7 @@ class VersionStore:
     def _initialize(self, first: StoredVersion, at: float) -> None:
         if self.read_head() is None:
             self._set_aside()
-            atomic_file.write(self._get_path(first.number), FORMAT, replace(first, at=at))
+            atomic_file.write(self.get_path(first.number), FORMAT, replace(first, at=at))
 
     def reset(self) -> None:
         """Begin a new history, because the host joins another cluster. Raises OSError."""
@@ -271,7 +271,7 @@ class VersionStore:
                 self._set_aside()
 
     def _set_aside(self) -> None:
-        for path in map(self._get_path, sorted(self._list_numbers())):
+        for path in map(self.get_path, sorted(self._list_numbers())):
             path.rename(path.with_suffix(".old"))
 
     def commit(
@@ -345,7 +345,7 @@ class VersionStore:
         if expired := sorted(self._list_numbers())[:-MAX_VERSIONS]:
             secrets = self._list_generated_secrets()
             for old in expired:
-                self._get_path(old).unlink()
+                self.get_path(old).unlink()
             for name in secrets - self._list_generated_secrets() if secrets else ():
                 (self.config_dir / name.decode()).unlink(missing_ok=True)
 
@@ -386,13 +386,13 @@ class VersionStore:
         for name, data in head.files.items():
             if files[name] != data and (files[name] or b"") == (pending.replaced[name] or b""):
                 _write_file(self.config_dir / name, data)
-        atomic_file.write(self._get_path(head.number), FORMAT, head)
+        atomic_file.write(self.get_path(head.number), FORMAT, head)
 
     def _finish_commit(self, pending: _PendingCommit) -> None:
         """Store the ancestors. They come last, so that none of them is ever taken for the committed version."""
         with contextlib.suppress(OSError):  # the version is committed, even if the history has a gap
             for version in pending.versions[:-1]:
-                atomic_file.write(self._get_path(version.number), FORMAT, version)
+                atomic_file.write(self.get_path(version.number), FORMAT, version)
         (self._versions_dir / _PENDING_FILE).unlink()
 
     @contextlib.contextmanager
@@ -410,7 +410,8 @@ class VersionStore:
             return [int(entry.name) for entry in entries if entry.name.isdecimal()]
         return []
 
-    def _get_path(self, number: int) -> Path:
+    def get_path(self, number: int) -> Path:
+        """Return the file that stores a version."""
         return self._versions_dir / str(number)
 
 

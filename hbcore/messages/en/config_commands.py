@@ -186,6 +186,8 @@ MESSAGES: dict[str, str] = {
     "use the edited files in {path} instead, run `hbctl config apply --local`.",
     "hbcored-version-damaged": "The newest configuration version, {path}, is damaged. Delete that file, and the "
     "running hbcored restores it. Reload once `hbctl config history` lists the version again.",
+    "config-version-damaged": "the newest configuration version on {node}, {path}, is damaged. The node starts no "
+    "group until a peer supplies that version, or you commit the files with `hbctl config apply --local --force`",
     "alarm-config-unloaded": "{node} has committed configuration version {version}, but has not been able to load it: "
     "see `hbctl events`",
 }

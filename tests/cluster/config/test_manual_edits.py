@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -113,3 +114,28 @@ def test_edit_found_at_startup_holds_the_group_and_diverged_histories_wait_for_a
         run(c, "node1", "config apply --force")
         until(lambda: (list_versions(c), list_running(c)) == ([4, 4], ["node1 other"]), 30)
         assert "db::newer" in c.hbctl("node2", "config", "show", "3").out
+
+
+@pytest.mark.slow
+def test_node_with_a_damaged_newest_version_does_not_start_the_previous_one() -> None:
+    with start_pair(AUTHKEYS) as c:
+        edit(c, "node1", "new")
+        run(c, "node1", "config apply")
+        stop_hbcored(c, "node2")
+        stop_hbcored(c, "node1")
+        for node in NODES:
+            (c.directory(node, "config") / ".versions/2").write_text("damaged")
+            edit(c, node, "old")  # nothing but the damaged record shows that version 1 is superseded
+            start_hbcored(c, node)
+        until(lambda: all("alarm-config-lost" in list_alarms(c, node) for node in NODES), 30)
+        until(lambda: list_versions(c) == [1, 1] and c.status("node1")["groups"][0]["state"] == "stopped", 30)
+        time.sleep(2)
+        assert list_running(c) == []
+        edit(c, "node2", "new")
+        run(c, "node2", "config apply --local --force")
+        until(lambda: (list_versions(c), list_running(c)) == ([3, 3], ["node1 new"]), 30)
+
+        stop_hbcored(c, "node1")
+        (c.directory("node1", "config") / ".versions/3").write_text("damaged")
+        start_hbcored(c, "node1")
+        until(lambda: list_versions(c) == [3, 3] and not list_alarms(c, "node1"), 30)

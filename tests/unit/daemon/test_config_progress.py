@@ -15,6 +15,7 @@ from hbcore.api.schema import ClusterStatus
 from hbcore.daemon.api.status import StatusInputs, build_status
 from hbcore.daemon.config_follower import ConfigFollower
 from hbcore.daemon.config_progress import APPLY_TIMEOUT_NS, ProgressTracker
+from hbcore.host.storage.config_versions import VersionStore
 from hbcore.model.config import MS, ConfigVersion
 from hbcore.model.heartbeat import NOT_APPLIED, GroupRunState, OwnershipState, Proposal
 from tests.support.engine.single_node import non_owner_node, owner_node
@@ -42,6 +43,31 @@ class Observer:
     def build_status(self) -> ClusterStatus:
         self.inputs.config.progress.update(self.node.engine.state, self.node.now)
         return build_status(self.node.engine, self.inputs, self.node.now)
+
+
+def create_follower(observer: Observer, directory: Path) -> ConfigFollower:
+    node = observer.node
+    return ConfigFollower(
+        node.engine.state,
+        observer.inputs.config,
+        directory,
+        directory,
+        logged_version=0,
+        synchronize=AsyncMock(),
+        activate=AsyncMock(return_value=False),
+        can_fetch=Mock(),
+        on_released=AsyncMock(),
+        step=Mock(side_effect=node.step),
+        log=Mock(),
+    )
+
+
+def create_history(directory: Path, count: int) -> VersionStore:
+    store = VersionStore(directory)
+    for number in range(2, count + 1):
+        version = store.read_committed().derive({"haresources": b"# %d" % number}, 1.0)
+        store.commit([version], store.read_files())
+    return store
 
 
 def list_codes(status: ClusterStatus) -> set[str]:
@@ -133,21 +159,20 @@ def test_added_group_may_be_down_but_a_renamed_one_may_not(is_added: bool) -> No
 def test_version_that_awaits_a_restart_supersedes_the_groups_that_it_changes(tmp_path: Path, differs: bool) -> None:
     observer = Observer()
     node = observer.node
-    follower = ConfigFollower(
-        node.engine.state,
-        observer.inputs.config,
-        tmp_path,
-        tmp_path,
-        logged_version=0,
-        synchronize=AsyncMock(),
-        activate=AsyncMock(return_value=False),
-        can_fetch=Mock(),
-        on_released=AsyncMock(),
-        step=Mock(side_effect=node.step),
-        log=Mock(),
-    )
+    follower = create_follower(observer, tmp_path)
     asyncio.run(follower._load([replace(node.config, version=SECOND, groups=() if differs else node.config.groups)]))
     assert node.engine.state.is_outdated(node.group) is differs
     observer.inputs.config.committed = SECOND.number
     observer.inputs.config.progress = ProgressTracker()  # the period of the change has ended
     assert list_codes(observer.hear(FIRST)) == {"alarm-config-unloaded"}
+
+
+def test_damaged_newer_version_supersedes_all_groups(tmp_path: Path) -> None:
+    observer = Observer()
+    follower = create_follower(observer, tmp_path)
+    store = create_history(tmp_path, 2)
+    assert not asyncio.run(follower.check_history())
+    store.get_path(2).write_text("damaged")
+    observer.node.step(*asyncio.run(follower.check_history()))
+    assert "alarm-config-lost" in list_codes(observer.hear(FIRST))
+    assert observer.node.engine.state.is_outdated(observer.node.group)
