@@ -29,7 +29,7 @@ from hbcore.api.local_settings import build_local_settings
 from hbcore.api.schema import ConfigFinding, ValidateConfigResult, VersionRef
 from hbcore.config.load import CONFIG_FILES, LDIRECTORD_CF, get_size_limit
 from hbcore.host.net.procfs_net import PROC, list_connected_subnets
-from hbcore.host.storage.config_versions import VersionStore, compute_shared_digest, select_shared
+from hbcore.host.storage.config_versions import VersionStore, choose_new_file_mode, compute_shared_digest, select_shared
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import SECRETS_DIR, Problem, is_shared_secret
 
@@ -54,7 +54,7 @@ def stage_files(config_dir: Path, files: Mapping[str, bytes | None]) -> Iterator
         staging_dir = Path(temp_dir)
         for name in CONFIG_FILES:
             if (data := files.get(name)) is not None:
-                _create_file(staging_dir / name, data, choose_file_mode(config_dir, name))
+                _create_file(staging_dir / name, data, choose_file_mode(config_dir, name, data))
         (staging_dir / SECRETS_DIR).mkdir(mode=0o700)
         for name in filter(is_shared_secret, files):
             _create_file(staging_dir / name, files[name] or b"", 0o600)
@@ -65,13 +65,13 @@ def stage_files(config_dir: Path, files: Mapping[str, bytes | None]) -> Iterator
         yield staging_dir
 
 
-def choose_file_mode(config_dir: Path, name: str) -> int:
-    """Return the mode for a new copy of a file: its current mode, but always 0600 for keys and secrets."""
+def choose_file_mode(config_dir: Path, name: str, data: bytes) -> int:
+    """Return the mode for a new copy of a file: its current mode if any, but always 0600 for keys and secrets."""
     if is_private_file(name):
         return 0o600
     with contextlib.suppress(OSError):
         return stat.S_IMODE((config_dir / name).stat().st_mode) & 0o666
-    return 0o644
+    return choose_new_file_mode(config_dir, data)
 
 
 def is_private_file(name: str) -> bool:

@@ -138,7 +138,9 @@ def _install(request: InstallFiles, directory: Path, before: FileContents, after
             VersionStore(directory).reset()
         directory.mkdir(mode=0o755, exist_ok=True)
         for name, data in after.items():
-            path, previous, mode = directory / name, before[name], choose_file_mode(directory, name)
+            path = directory / name
+            previous = before[name]
+            mode = choose_file_mode(directory, name, data or b"")
             if previous == data:
                 if is_private_file(name) and _is_exposed(path):
                     path.chmod(mode)

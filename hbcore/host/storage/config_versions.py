@@ -26,6 +26,7 @@ from msgspec.structs import replace
 from hbcore.host.storage import atomic_file
 from hbcore.model.config import ConfigVersion
 from hbcore.model.config_sync import is_ancestor, merge_lineages
+from hbcore.redact import mask_config_line
 
 LDIRECTORD_CF = "ldirectord.cf"
 SHARED_FILES = ("haresources", "hbcore.yaml", LDIRECTORD_CF)  # identical on all nodes
@@ -428,14 +429,28 @@ def _read_file(path: Path) -> bytes | None:
     return data
 
 
-def _write_file(path: Path, data: bytes | None, default_mode: int = 0o644) -> None:
+def choose_new_file_mode(config_dir: Path, data: bytes) -> int:
+    """Return the mode for a configuration file that does not exist yet.
+
+    Only root needs the file, but other users' `hbctl config show` reads it too. It is therefore world-readable, unless
+    it contains a password or the administrator has restricted another configuration file.
+    """
+    has_password = any(mask_config_line(line) != line for line in data.decode(errors="replace").splitlines())
+    paths = (config_dir / name for name in VERSIONED_FILES)
+    is_restricted = any(path.exists() and not path.stat().st_mode & stat.S_IROTH for path in paths)
+    return 0o600 if has_password or is_restricted else 0o644
+
+
+def _write_file(path: Path, data: bytes | None, default_mode: int | None = None) -> None:
     """Replace a file, or delete it if `data` is None. Symbolic links are followed and preserved."""
     target = path.resolve()
     if data is None:
         target.unlink(missing_ok=True)
         return
-    old_stat = target.stat() if target.exists() else None
-    atomic_file.write_bytes(target, data, stat.S_IMODE(old_stat.st_mode) if old_stat else default_mode)
-    if old_stat is not None:
-        with contextlib.suppress(PermissionError):
-            os.chown(target, old_stat.st_uid, old_stat.st_gid)
+    if not target.exists():
+        atomic_file.write_bytes(target, data, default_mode or choose_new_file_mode(path.parent, data))
+        return
+    old_stat = target.stat()
+    atomic_file.write_bytes(target, data, stat.S_IMODE(old_stat.st_mode))
+    with contextlib.suppress(PermissionError):
+        os.chown(target, old_stat.st_uid, old_stat.st_gid)

@@ -120,6 +120,20 @@ def test_discard_restores_a_deleted_file_as_private(store: VersionStore) -> None
     assert path.stat().st_mode & 0o777 == 0o600
 
 
+@pytest.mark.parametrize(
+    ("data", "other_mode", "mode"),
+    [(b"quiescent=no\n", 0o644, 0o644), (b'passwd="x"\n', 0o644, 0o600), (b"quiescent=no\n", 0o640, 0o600)],
+)
+def test_new_file_is_private_if_it_may_hold_secrets(
+    store: VersionStore, data: bytes, other_mode: int, mode: int
+) -> None:
+    (store.config_dir / "haresources").chmod(other_mode)
+    assert staging.choose_file_mode(store.config_dir, "ldirectord.cf", data) == mode
+    files = store.read_files()
+    store.commit([store.read_committed().derive({**files, "ldirectord.cf": data}, 2.0)], files)
+    assert (store.config_dir / "ldirectord.cf").stat().st_mode & 0o777 == mode
+
+
 def test_local_command_does_not_commit_manual_edits(store: VersionStore) -> None:
     (store.config_dir / "haresources").write_text("n1 10.0.0.3/24/lo\n")
     files = store.read_files()
