@@ -259,13 +259,20 @@ class ConfigFollower:
 
     def _report_failures(self) -> None:
         self._status.committed = 0 if self._head is None else self._head.number
-        self._status.diverged = []
+        self._status.diverged = self._list_diverged_older_peers()
         self._status.failure = self._inspection.failure
         for step, attempt in self._attempts.items():
             if attempt.failure is not None and attempt.failure.code == DIVERGED_CODE:
                 self._status.diverged.append(step.node)
             elif self._status.failure is None:
                 self._status.failure = attempt.failure
+
+    def _list_diverged_older_peers(self) -> list[str]:
+        """Compare the heartbeats with this node's history. Without a tunnel, those peers cannot find out themselves."""
+        if self._head is None:
+            return []
+        peers = list_node_versions(self._state, clock.now_ns())[1:]
+        return [peer.node for peer in peers if self._head.has_diverged_from(peer.version)]
 
     def _log_failure(self, failure: Message, step: SyncStep | None) -> None:
         if step is not None and failure.code == DIVERGED_CODE:

@@ -166,7 +166,7 @@ class ConfigState(Struct):
     Attributes:
         progress: The change in progress.
         committed: The number of this node's newest stored version.
-        diverged: The peers whose higher version does not descend from this node's.
+        diverged: The peers whose version has another number, and is neither an ancestor nor a descendant.
         failure: Why this node cannot commit or load a version.
         edit_error: The first error in this node's edited files.
     """

@@ -97,6 +97,11 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True):
         size = len(self.ancestors) - len(self.ancestors) % _PACKED_VERSION.size
         return self.ref, *(ConfigVersion(*entry) for entry in _PACKED_VERSION.iter_unpack(self.ancestors[:size]))
 
+    def has_diverged_from(self, older: ConfigVersion) -> bool:
+        """True if `older` has a lower number, and is known not to be an ancestor."""
+        may_have_skipped = 0 < self.replay_after < older.number  # heartbeats carry no ancestors
+        return older.number < self.number and not may_have_skipped and not is_ancestor(older, self.lineage)
+
     def derive(
         self, files: FileContents, at: float, number: int = 0, merged: Iterable[ConfigVersion] = ()
     ) -> StoredVersion:

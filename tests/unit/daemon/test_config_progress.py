@@ -176,3 +176,21 @@ def test_damaged_newer_version_supersedes_all_groups(tmp_path: Path) -> None:
     observer.node.step(*asyncio.run(follower.check_history()))
     assert "alarm-config-lost" in list_codes(observer.hear(FIRST))
     assert observer.node.engine.state.is_outdated(observer.node.group)
+
+
+@pytest.mark.parametrize(("is_ancestor", "health"), [(True, "warning"), (False, "critical")])
+def test_newer_node_detects_a_divergence_without_a_tunnel(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_ancestor: bool, health: str
+) -> None:
+    observer = Observer()
+    node = observer.node
+    monkeypatch.setattr("hbcore.host.clock.now_ns", lambda: node.now)
+    head = create_history(tmp_path, 3).read_committed()
+    node.engine.load_config(replace(node.config, version=head.ref), node.now)
+    observer.inputs.config.progress = ProgressTracker()  # the period of the change has ended
+    observer.hear(head.lineage[1] if is_ancestor else SECOND)
+    follower = create_follower(observer, tmp_path)
+    asyncio.run(follower._poll_store())
+    follower._report_failures()
+    assert evaluate_health(observer.build_status()).state == health
+    assert not replace(head, replay_after=1).has_diverged_from(SECOND)
