@@ -27,7 +27,13 @@ from hbcore.host import clock, procfs
 from hbcore.host.process import async_writer, instance_lock
 from hbcore.host.sd_notify import SystemdNotifier
 from hbcore.host.storage import atomic_file, loaded_files, migration_files, node_state
-from hbcore.host.storage.config_versions import StoredVersion, VersionStore, compute_wire_digest, select_shared
+from hbcore.host.storage.config_versions import (
+    StoredVersion,
+    VersionStore,
+    compute_shared_digest,
+    compute_wire_digest,
+    select_shared,
+)
 from hbcore.ipc.protocol import PulseLogEvent, read_hello_memfd
 from hbcore.links.sockets import LinkError
 from hbcore.links.udp import UdpLinks
@@ -176,7 +182,7 @@ def _record_edits(options: argparse.Namespace, config: ClusterConfig, *, joining
         held = list_edited_groups(config.groups, parse_draft(files).groups)
         if not joining:
             held = [name for name in loaded_files.read(options.runtime).held_groups if name in held]
-        loaded = loaded_files.LoadedFiles(loaded_files.compute_digest(files), tuple(held))
+        loaded = loaded_files.LoadedFiles(compute_shared_digest(files), tuple(held))
     loaded_files.write(options.runtime, loaded)
 
 

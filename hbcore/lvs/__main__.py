@@ -4,7 +4,7 @@ The file is reloaded when it changes, and on SIGHUP. If it is invalid, the previ
 errors are logged, by default to standard error.
 
 hbcored starts this process on each node with `--socket`. It then checks the real servers all the time, but balances
-only when hbcored requests it.
+only when hbcored requests it. It also follows the committed version of the file; see `hbcore.lvs.config_watcher`.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ import sys
 from pathlib import Path
 
 from hbcore.checks.memory_limit import apply_memory_limit
+from hbcore.host.storage.config_versions import LDIRECTORD_CF, VersionStore
 from hbcore.lvs.config_watcher import LvsConfigWatcher
 from hbcore.lvs.control_socket import DirectorControlServer
 from hbcore.lvs.director import LoadBalancer
@@ -34,10 +35,11 @@ def main() -> int:
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
     apply_memory_limit()
     sync = ConnectionSyncConfig(options.sync[0], int(options.sync[1])) if options.sync else None
-    watcher = LvsConfigWatcher(options.file)
     if options.socket is not None:
-        asyncio.run(serve(watcher, sync, options.socket))
+        store = VersionStore(options.file.parent) if options.file.name == LDIRECTORD_CF else None
+        asyncio.run(serve(LvsConfigWatcher(options.file, store), sync, options.socket))
         return 0
+    watcher = LvsConfigWatcher(options.file)
     watcher.poll(force=True)
     print(*(error.text for error in watcher.errors), sep="\n", end="\n" * bool(watcher.errors), file=sys.stderr)
     if watcher.config is None:

@@ -2,16 +2,21 @@
 
 An invalid file is reported and does not replace the current configuration. A changed file is loaded only after it has
 stayed the same for two consecutive polls, because it may still be being written.
+
+In a cluster, the committed ldirectord.cf is used instead of the file, unless it sets `autoreload=yes`
+(docs/decisions/0047).
 """
 
 from __future__ import annotations
 
+import contextlib
 import os
 from pathlib import Path
 
 from hbcore.api.schema import Message
 from hbcore.config.lvs import load
 from hbcore.config.lvs.model import DirectorConfig
+from hbcore.host.storage.config_versions import LDIRECTORD_CF, VersionStore
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import Problem, Severity
 
@@ -25,7 +30,9 @@ class LvsConfigWatcher:
         errors: The errors found when the file was last loaded.
     """
 
-    def __init__(self, file: Path) -> None:
+    def __init__(self, file: Path, store: VersionStore | None = None) -> None:
+        """Watch `file`. `store` has its committed versions, if it is a shared file."""
+        self._store = store
         self.file = file
         self.config: DirectorConfig | None = None
         self.errors: list[Message] = []
@@ -47,7 +54,7 @@ class LvsConfigWatcher:
         return self._load()
 
     def is_current(self) -> bool:
-        """True if `config` reflects the file as it is now."""
+        """True if `config` reflects the current file or committed version."""
         return self._read_signature() == self._loaded_signature and not self.errors
 
     def list_maintenance(self) -> frozenset[str]:
@@ -59,7 +66,9 @@ class LvsConfigWatcher:
             return frozenset()
 
     def _read_signature(self) -> object:
-        """Return a value that changes when the file does: its mtime, size and inode, or an errno."""
+        """Return a value that changes when the file or its committed version does."""
+        if self._store is not None:
+            return self._store.read_signature()
         try:
             stat = self.file.stat()
         except OSError as error:
@@ -67,12 +76,29 @@ class LvsConfigWatcher:
         return stat.st_mtime_ns, stat.st_size, stat.st_ino
 
     def _load(self) -> bool:
-        config, problems = load.load(self.file.parent, self.file.name)
+        previous = self.config
+        committed = self._read_committed()
+        if committed is None:
+            self._accept(*load.load(self.file.parent, self.file.name))
+        else:
+            config, problems = load.parse_committed(committed)
+            if previous is None or not config.autoreload:  # a new process must balance even if an edit is invalid
+                self._accept(config, problems)
+            if config.autoreload:
+                self._accept(*load.load(self.file.parent, self.file.name))
+        return self.config is not previous
+
+    def _read_committed(self) -> bytes | None:
+        """Return the committed contents, or None if they are unknown. The file is then the best source."""
+        with contextlib.suppress(OSError):
+            if self._store is not None and not self._store.find_damaged_head() and (head := self._store.read_head()):
+                return head.files[LDIRECTORD_CF]
+        return None
+
+    def _accept(self, config: DirectorConfig, problems: tuple[Problem, ...]) -> None:
         self.errors = [self._to_message(problem) for problem in problems if problem.severity is Severity.ERROR]
-        if self.errors or config == self.config:
-            return False
-        self.config = config
-        return True
+        if not self.errors and config != self.config:
+            self.config = config
 
     def _to_message(self, problem: Problem) -> Message:
         location = f"{self.file}:{problem.location.line}" if problem.location.line else str(self.file)

@@ -20,9 +20,11 @@ from hbcore.api.client.public import ConnectionTarget, ControlError, connect
 from hbcore.api.errors import make_message
 from hbcore.api.schema import ConfigFinding, ConfigVersionInfo, HaCfChange, InstallConfigResult, Message, NodeChange
 from hbcore.config.load import load_config, parse_draft
+from hbcore.config.lvs.load import parse_committed
 from hbcore.daemon.api.config_worker import DIVERGED_CODE, EditedFiles, SyncRequest, SyncResult
 from hbcore.host.storage import loaded_files
 from hbcore.host.storage.config_versions import (
+    LDIRECTORD_CF,
     ConcurrentChangeError,
     FileContents,
     StoredVersion,
@@ -266,6 +268,13 @@ def _inspect_edits(
         digest=compute_wire_digest(files),
         draft=draft,
         error=_find_error(validate_files(store.config_dir, files).findings),
-        is_loaded=loaded_files.compute_digest(files) in (loaded.digest, loaded_files.compute_digest(head.files)),
+        is_loaded=compute_shared_digest(files) == loaded.digest or _is_autoreloaded(head, files),
         held_groups=tuple(name for name in loaded.held_groups if name in edited_groups),
     )
+
+
+def _is_autoreloaded(head: StoredVersion, files: FileContents) -> bool:
+    """True if only ldirectord.cf was edited, and the load balancer rereads it by itself."""
+    committed = head.files[LDIRECTORD_CF] or b""
+    has_other_edits = compute_wire_digest({**files, LDIRECTORD_CF: committed}) != head.ref.digest
+    return not has_other_edits and parse_committed(committed)[0].autoreload

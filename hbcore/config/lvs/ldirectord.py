@@ -130,6 +130,7 @@ def _parse_command(word: str) -> str | ParseFailure:
 
 _POSITIVE_INT, _BOOL = _make_int_parser(1), values.parse_bool
 GLOBAL_OPTIONS: dict[str, Callable[[str], object]] = {
+    "autoreload": _BOOL,
     "maintenancedir": values.parse_directory,
 }
 SERVICE_OPTIONS: dict[str, Callable[[str], object]] = {
@@ -172,7 +173,6 @@ IGNORED = {
     "load": "lvs-ignored-load",
     "logfile": "lvs-ignored-logfile",
     "execute": "lvs-ignored-execute",
-    "autoreload": "lvs-ignored-autoreload",
     "callback": "lvs-ignored-callback",
     "readdquiescent": "lvs-ignored-readd",
     "cleanstop": "lvs-ignored-cleanstop",

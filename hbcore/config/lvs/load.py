@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from hbcore.config.load import read_config_file
+from hbcore.config.load import LDIRECTORD_CF, read_config_file
 from hbcore.config.lvs import ipvsadm, ldirectord
 from hbcore.config.lvs.model import DirectorConfig
 from hbcore.model.config import Problem
@@ -16,6 +16,11 @@ def load(directory: Path, name: str) -> tuple[DirectorConfig, tuple[Problem, ...
     text = read_config_file(directory, name, problems)
     director, parse_problems = parse(text, name) if text is not None else (DirectorConfig(), ())
     return director, (*problems, *parse_problems)
+
+
+def parse_committed(data: bytes) -> tuple[DirectorConfig, tuple[Problem, ...]]:
+    """Parse the ldirectord.cf of a stored version."""
+    return parse(data.decode("utf-8", "surrogateescape"), LDIRECTORD_CF)
 
 
 def parse(text: str, name: str) -> tuple[DirectorConfig, tuple[Problem, ...]]:

@@ -7,7 +7,6 @@ from pathlib import Path
 import msgspec
 
 from hbcore.host.storage import atomic_file
-from hbcore.host.storage.config_versions import LDIRECTORD_CF, FileContents, compute_shared_digest
 
 _FILE = "loaded-files.json"
 
@@ -16,17 +15,12 @@ class LoadedFiles(msgspec.Struct, frozen=True):
     """The manual edits that hbcored found.
 
     Attributes:
-        digest: `compute_digest` of the files at the last start or reload; "" if they were not edited.
+        digest: `compute_shared_digest` of the files at the last start or reload; "" if they were not edited.
         held_groups: The exclusive groups that were edited at the last start, and must not start on this node.
     """
 
     digest: str = ""
     held_groups: tuple[str, ...] = ()
-
-
-def compute_digest(files: FileContents) -> str:
-    """Hash the shared files that need a reload. The load balancer rereads its file by itself."""
-    return compute_shared_digest({**files, LDIRECTORD_CF: None})
 
 
 def read(runtime_dir: Path) -> LoadedFiles:

@@ -679,7 +679,6 @@ LDIRECTORD = {
     "lvs-ignored-supervised": "supervised has no effect: hbcored starts and supervises the health checks",
     "lvs-ignored-load": "load has no effect: ldirectord ignores it too",
     "lvs-ignored-logfile": "logfile has no effect: health checks are logged in hbcored's log",
-    "lvs-ignored-autoreload": "autoreload has no effect: the file is always reloaded when it changes",
     "lvs-ignored-callback": "callback has no effect: use `hbctl config copy` to copy the file to the other nodes",
     "lvs-ignored-readd": "readdquiescent has no effect: with quiescent=yes, a failed server always stays in the table",
     "lvs-ignored-monitorfile": "monitorfile has no effect: `hbctl lb status` shows each server's last check result",

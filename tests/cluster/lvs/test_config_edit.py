@@ -6,6 +6,7 @@ The lab's kernel may lack IPVS; the health checks run without it.
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Iterator
 
 import pytest
@@ -73,6 +74,17 @@ def test_drain_and_restore_apply_on_both_nodes(pair: Cluster) -> None:
     assert {(pair.directory(node, "config") / "ldirectord.cf").read_text() for node in ("node1", "node2")} == {FILE}
     result = pair.hbctl("node2", "lvs", "drain", "10.9.0.7")
     assert result.code == 1 and "available: 10.9.0.1, 10.9.0.2" in result.err, result
+
+
+@pytest.mark.slow
+def test_manual_edit_applies_only_once_it_is_committed(pair: Cluster) -> None:
+    wait_states(pair, "up", "up")
+    (pair.directory("node1", "config") / "ldirectord.cf").write_text(FILE.replace("gate 5", "gate 0"))
+    time.sleep(3)  # longer than the load balancer takes to reread a file
+    assert server_states(pair)[HOST["node1"]][SERVER1] == "up"
+    assert pair.hbctl("node1", "config", "apply", "--yes").code == 0
+    wait_states(pair, "drained", "up")
+    assert pair.hbctl("node1", "config", "undo", "--yes").code == 0
 
 
 @pytest.mark.needs("tmux")

@@ -22,6 +22,7 @@ from hbcore.cli import hbcored
 from hbcore.daemon.api.config_worker import SyncRequest
 from hbcore.host.storage import node_state
 from hbcore.host.storage.config_versions import ConcurrentChangeError, VersionStore
+from hbcore.lvs.config_watcher import LvsConfigWatcher
 from hbcore.model.config import ConfigVersion
 from hbcore.model.config_sync import SyncAction, SyncStep
 
@@ -233,3 +234,35 @@ def test_preview_stays_valid_if_a_peer_goes_down(store: VersionStore) -> None:
         return file_change.build_preview(draft, AdminContext(config_dir=store.config_dir)).base
 
     assert compute_base("n1", "n2", "n3") == compute_base("n1", "n3")
+
+
+@pytest.mark.parametrize(("option", "is_loaded"), [("", False), ("autoreload=no", False), ("autoreload=yes", True)])
+def test_load_balancer_follows_manual_edits_only_with_autoreload(
+    store: VersionStore, option: str, is_loaded: bool
+) -> None:
+    def commit_files() -> ConfigVersion:
+        files = store.read_files()
+        store.commit([store.read_committed().derive(files, 2.0)], files)
+        return store.read_committed().ref
+
+    def poll_weight(watcher: LvsConfigWatcher) -> int:
+        watcher.poll()
+        watcher.poll()
+        assert watcher.config is not None
+        return watcher.config.services[0].real_servers[0].weight
+
+    file = store.config_dir / "ldirectord.cf"
+    text = f"{option}\nvirtual=10.0.0.1:80\n    real=10.0.0.2:80 gate "
+    file.write_text(text + "1\n")
+    running = commit_files()
+    watcher = LvsConfigWatcher(file, store)
+    assert poll_weight(watcher) == 1
+    file.write_text(text + "20\n")
+    assert poll_weight(watcher) == (20 if is_loaded else 1)
+    edited = version_sync.synchronize(store.config_dir, store.config_dir, SyncRequest(running)).edited
+    assert edited is not None and edited.is_loaded is is_loaded
+    commit_files()
+    assert not watcher.is_current()
+    assert poll_weight(watcher) == 20
+    file.write_text("invalid\n")
+    assert poll_weight(LvsConfigWatcher(file, store)) == 20
