@@ -117,38 +117,48 @@ class ProgressTracker(Struct):
     def _measure(self, state: EngineState, nodes: list[NodeVersion], now_ns: int) -> ConfigProgress | None:
         done = sum(node.version.number == self._newest for node in nodes)
         reconciling = list_reconciling(state, now_ns)
-        is_loaded = state.config.version.number == self._newest
-        groups = []
-        for name, group in state.groups.items():
-            change = self._groups.get(name)
-            reports = [report for node, report in state.peer_reports(group).items() if node in self._live]
-            run_states = {group.lifecycle.run_state, *(report.state for report in reports)}
-            if not run_states.isdisjoint(FAULTY_STATES):
-                continue
-            if not is_loaded:
-                # Peers report a removed group as not applied, and later not at all.
-                is_kept = len(reports) == len(nodes) - 1 and all(report.digest != NOT_APPLIED for report in reports)
-                is_down = is_kept and run_states == {GroupRunState.STOPPED} and state.is_enabled(name)
-                if is_down or GroupRunState.STOPPING in run_states:
-                    self._interrupted.add(name)
-                is_redefined = any(report.digest not in (NOT_APPLIED, group.digest) for report in reports)
-                is_restarting = is_redefined and name in self._interrupted and GroupRunState.STARTED not in run_states
-                is_excused = name in reconciling and not is_down and not is_restarting
-            elif change is None or now_ns >= change.deadline_ns:
-                is_excused = False
-            elif GroupRunState.STARTED in run_states or not state.is_enabled(name):
-                is_excused = name in reconciling or GroupRunState.UNKNOWN in run_states or _is_unchecked(group, reports)
-            else:
-                is_excused = change.may_be_down or GroupRunState.STARTING in run_states
-            if is_excused:
-                groups.append(name)
+        groups = [
+            name for name, group in state.groups.items() if self._is_excused(state, group, name in reconciling, now_ns)
+        ]
         if done == len(nodes) and not groups and not reconciling:
             return None
         return ConfigProgress(version=self._newest, done=done, total=len(nodes), groups=groups)
 
+    def _is_excused(self, state: EngineState, group: Group, is_reconciling: bool, now_ns: int) -> bool:
+        """True if the change explains the group's state."""
+        reports = [report for node, report in state.peer_reports(group).items() if node in self._live]
+        run_states = _collect_run_states(group, reports)
+        if not run_states.isdisjoint(FAULTY_STATES):
+            return False
+        if state.config.version.number != self._newest:
+            is_interrupted = self._track_interruption(state, group, reports)
+            return is_reconciling and not is_interrupted
+        change = self._groups.get(group.name)
+        if change is None or now_ns >= change.deadline_ns:
+            return False
+        if GroupRunState.STARTED in run_states or not state.is_enabled(group.name):
+            return is_reconciling or GroupRunState.UNKNOWN in run_states or _is_unchecked(group, reports)
+        return change.may_be_down or GroupRunState.STARTING in run_states
+
+    def _track_interruption(self, state: EngineState, group: Group, reports: list[GroupReport]) -> bool:
+        """Note if the group stops while this node lacks the new version. Return True if it is down or restarting."""
+        run_states = _collect_run_states(group, reports)
+        # Peers report a removed group as not applied, and later not at all.
+        is_kept = len(reports) == len(self._live) - 1 and all(report.digest != NOT_APPLIED for report in reports)
+        is_down = is_kept and run_states == {GroupRunState.STOPPED} and state.is_enabled(group.name)
+        if is_down or GroupRunState.STOPPING in run_states:
+            self._interrupted.add(group.name)
+        is_redefined = any(report.digest not in (NOT_APPLIED, group.digest) for report in reports)
+        is_restarting = is_redefined and group.name in self._interrupted and GroupRunState.STARTED not in run_states
+        return is_down or is_restarting
+
     def excuses(self, group: str) -> bool:
         """True if the group is only being loaded, probed or started for the first time."""
         return self.current is not None and group in self.current.groups
+
+
+def _collect_run_states(group: Group, reports: list[GroupReport]) -> set[GroupRunState]:
+    return {group.lifecycle.run_state, *(report.state for report in reports)}
 
 
 def _is_unchecked(group: Group, reports: list[GroupReport]) -> bool:

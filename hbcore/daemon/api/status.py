@@ -1081,8 +1081,7 @@ def _add_overdue_alarm(
     A group that is stopped, failed or blocked on every node is critical at once, without this alarm.
     """
     run_states = {group.lifecycle.run_state}
-    live_peers = state.live_peers(now_ns)
-    run_states.update(report.state for node, report in state.peer_reports(group).items() if node in live_peers)
+    run_states.update(report.state for report in state.live_reports(group, now_ns))
     is_changing = not run_states.isdisjoint((GroupRunState.STARTING, GroupRunState.STOPPING))
     is_pending = GroupRunState.STARTED not in run_states and (is_changing or GroupRunState.UNKNOWN in run_states)
     if not is_pending or not state.is_enabled(group.name) or state.maintenance_of(group.name) is not None:
