@@ -28,7 +28,7 @@ from hbcore.host.timer_alignment import seconds_until_tick
 from hbcore.model.config import ClusterConfig
 from hbcore.model.config_sync import SyncAction, SyncStep, list_steps
 from hbcore.model.effects import LogEvent
-from hbcore.model.events import EngineStep, GroupsSuperseded, ProposalChanged
+from hbcore.model.events import EngineStep, GroupsSuperseded, ProposalChanged, VersionDamaged
 from hbcore.model.group_change import has_same_resources
 from hbcore.model.heartbeat import Proposal
 
@@ -112,8 +112,8 @@ class ConfigFollower:
         self._restart_config: ClusterConfig | None = None  # what the last requested hot restart is to load
         self._heard: object = None
 
-    async def check_history(self) -> list[GroupsSuperseded]:
-        """Return the events for the engine's first step: if a newer version is damaged, any group may differ in it."""
+    async def check_history(self) -> list[VersionDamaged]:
+        """Log it if a newer version than the loaded one is damaged. Return the events for the engine's first step."""
         try:
             number = await asyncio.to_thread(self._store.find_damaged_head)
         except OSError:  # the first poll reports it
@@ -122,7 +122,7 @@ class ConfigFollower:
             return []
         args = (("node", self._state.node_name), ("path", str(self._store.get_path(number))))
         self._log(LogEvent("config-version-damaged", args, "error", "config"))
-        return [GroupsSuperseded(number, tuple(self._state.groups))]
+        return [VersionDamaged(number)]
 
     def request_load(self) -> None:
         """Load the committed version with the current ha.cf, without waiting for the next poll."""

@@ -438,8 +438,8 @@ class DaemonLoop:
         await self._network.remove_stale_gates()
         await self._scsi_key.start()
         released = [GroupsAbandoned(tuple(self._hello.released_epochs.items()))] if self._hello.released_epochs else []
-        superseded = await self._follower.check_history()
-        await self._interfaces.refresh(*superseded, *released, events.AlarmsChanged(int(AlarmFlag.UNVERIFIED)))
+        history_events = await self._follower.check_history()
+        await self._interfaces.refresh(*history_events, *released, events.AlarmsChanged(int(AlarmFlag.UNVERIFIED)))
         await self._server.start()
         self._loop.add_reader(self._pipe.fileno(), self._on_pulse_readable)
         self._pipe.send(protocol.DaemonReady(protocol.VERSION))

@@ -46,6 +46,7 @@ from hbcore.model.events import (
     SteadyStateBegan,
     SteadyStateEnded,
     Tick,
+    VersionDamaged,
     WallClockRead,
     WatchdogStatus,
 )
@@ -124,6 +125,9 @@ def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[E
             state.config_sync.pending_digest = digest
         case GroupsSuperseded():
             clearance.note_unloaded_version(state, event.number, event.groups)
+        case VersionDamaged(number):
+            state.config_sync.damaged_version = number
+            clearance.note_unloaded_version(state, number, list(state.groups))  # any of them may differ
         case ProposalChanged(proposal):
             state.config_sync.proposal = proposal
         case AlarmsChanged(flags):

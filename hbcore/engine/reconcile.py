@@ -132,7 +132,7 @@ def advance(state: EngineState, group: Group, policy: OwnershipPolicy, now_ns: i
         group.definition_seq = 0
     clearance.update(state, group, now_ns)
     # A change that has begun is completed, so that the old resources do not start again.
-    if not group.is_current and (lifecycle.has_obsolete or not is_frozen(state, group, now_ns)):
+    if not group.is_current and (lifecycle.has_obsolete or not _is_paused(state, group, now_ns)):
         _replace_resources(state, group, policy, now_ns)
     donors = (state.groups[name] for name in group.donors if name in state.groups)
     group.donors = tuple(donor.name for donor in donors if _holds_old_resources(state, donor))
@@ -149,9 +149,14 @@ def is_frozen(state: EngineState, group: Group, now_ns: int) -> bool:
     return group.frozen or state.is_held_for_maintenance(group, now_ns)
 
 
+def _is_paused(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True in maintenance, and while the running resources may stem from a newer version than the loaded one."""
+    return is_frozen(state, group, now_ns) or state.config_sync.damaged_version > state.config.version.number
+
+
 def may_interrupt(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if the stops that a change requires may begin. A group that may be serving first waits for the others."""
-    if is_frozen(state, group, now_ns):
+    if _is_paused(state, group, now_ns):
         return False
     if group.phase is GroupPhase.FOUND and not group.lifecycle.fully_running:
         return True
@@ -162,7 +167,7 @@ def may_interrupt(state: EngineState, group: Group, now_ns: int) -> bool:
 
 def resume(state: EngineState, group: Group, now_ns: int) -> None:
     """Let the deferred resources start if they are probed and cleared. The caller has verified the ownership."""
-    if not group.is_applied or not group.is_cleared or group.lifecycle.has_unprobed or is_frozen(state, group, now_ns):
+    if not group.is_applied or not group.is_cleared or group.lifecycle.has_unprobed or _is_paused(state, group, now_ns):
         return
     if any(_is_restarting(state, state.groups[name], now_ns) for name in group.definition.after):
         return

@@ -64,6 +64,7 @@ class ConfigSync(Struct):
         mismatch: A peer has this node's version number, but matches neither digest.
         node_list_mismatch_ns: When a host with the cluster's key but a different node list was last heard; 0 if never.
         proposal: This node's edited files, for its heartbeats.
+        damaged_version: The number of a committed version that was unreadable at startup; 0 if there was none.
     """
 
     digest: int
@@ -71,6 +72,7 @@ class ConfigSync(Struct):
     mismatch: bool = False
     node_list_mismatch_ns: int = 0
     proposal: Proposal = Proposal()
+    damaged_version: int = 0
 
     def has_node_list_mismatch(self, now_ns: int) -> bool:
         return self.node_list_mismatch_ns > 0 and now_ns - self.node_list_mismatch_ns <= NODE_LIST_MISMATCH_TTL_NS

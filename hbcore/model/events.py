@@ -347,8 +347,14 @@ class ConfigPending(Struct, frozen=True, tag="config-pending"):
     digest: int  # its ClusterConfig.digest(); 0 if no change is pending anymore
 
 
+class VersionDamaged(Struct, frozen=True, tag="version-damaged"):
+    """This node has committed version `number`, but runs an older one because the record is unreadable."""
+
+    number: int
+
+
 class GroupsSuperseded(Struct, frozen=True, tag="groups-superseded"):
-    """This node has committed version `number`, which may change the resources of `groups`, but cannot load it yet."""
+    """This node has committed version `number`, which changes the resources of `groups`, but cannot load it yet."""
 
     number: int
     groups: tuple[str, ...]
@@ -400,6 +406,7 @@ ObservedEvent = (
     | NodeListMismatch
     | ConfigPending
     | GroupsSuperseded
+    | VersionDamaged
     | ProposalChanged
     | AlarmsChanged
     | FenceFinished

@@ -139,3 +139,24 @@ def test_node_with_a_damaged_newest_version_does_not_start_the_previous_one() ->
         (c.directory("node1", "config") / ".versions/3").write_text("damaged")
         start_hbcored(c, "node1")
         until(lambda: list_versions(c) == [3, 3] and not list_alarms(c, "node1"), 30)
+
+
+@pytest.mark.slow
+def test_owner_with_a_damaged_newest_version_does_not_return_to_the_previous_one() -> None:
+    with start_pair(AUTHKEYS) as c:
+        edit(c, "node1", "new")
+        run(c, "node1", "config apply")
+        stop_hbcored(c, "node2")
+        c.kill("node1", "hbcore")
+        for node in NODES:
+            (c.directory(node, "config") / ".versions/2").write_text("damaged")
+            edit(c, node, "old")
+            start_hbcored(c, node)
+        until(lambda: list_versions(c) == [1, 1] and "alarm-config-lost" in list_alarms(c, "node1"), 30)
+        for _ in range(10):
+            assert list_running(c) == ["node1 new"]
+            time.sleep(0.5)
+        edit(c, "node1", "new")
+        run(c, "node1", "config apply --local --force")
+        until(lambda: list_versions(c) == [3, 3] and not list_alarms(c, "node1"), 30)
+        assert list_running(c) == ["node1 new"]

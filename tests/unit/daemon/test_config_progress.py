@@ -17,6 +17,7 @@ from hbcore.daemon.config_follower import ConfigFollower
 from hbcore.daemon.config_progress import APPLY_TIMEOUT_NS, ProgressTracker
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.model.config import MS, ConfigVersion
+from hbcore.model.events import VersionDamaged
 from hbcore.model.heartbeat import NOT_APPLIED, GroupRunState, OwnershipState, Proposal
 from tests.support.engine.single_node import non_owner_node, owner_node
 
@@ -194,3 +195,15 @@ def test_newer_node_detects_a_divergence_without_a_tunnel(
     follower._report_failures()
     assert evaluate_health(observer.build_status()).state == health
     assert not replace(head, replay_after=1).has_diverged_from(SECOND)
+
+
+@pytest.mark.parametrize("is_damaged", [False, True])
+def test_owner_does_not_reconcile_with_the_predecessor_of_a_damaged_version(is_damaged: bool) -> None:
+    observer = Observer()
+    node = observer.node
+    group = node.group
+    if is_damaged:
+        node.step(VersionDamaged(SECOND.number))
+    node.engine.load_config(replace(node.config, version=FIRST, groups=()), node.now)
+    node.run(200)
+    assert group.lifecycle.fully_running is is_damaged
