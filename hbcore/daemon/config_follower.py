@@ -23,12 +23,12 @@ from hbcore.engine.policy.reconfiguration import list_node_versions, needs_opera
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
 from hbcore.host.storage import loaded_files
-from hbcore.host.storage.config_versions import StoredVersion, VersionStore, compute_wire_digest
+from hbcore.host.storage.config_versions import StoredVersion, VersionStore
 from hbcore.host.timer_alignment import seconds_until_tick
 from hbcore.model.config import ClusterConfig
 from hbcore.model.config_sync import SyncAction, SyncStep, list_steps
 from hbcore.model.effects import LogEvent
-from hbcore.model.events import EngineStep, GroupsSuperseded, ProposalChanged
+from hbcore.model.events import EngineStep, GroupsSuperseded, ProposalChanged, VersionDamaged
 from hbcore.model.group_change import has_same_resources
 from hbcore.model.heartbeat import Proposal
 
@@ -112,6 +112,18 @@ class ConfigFollower:
         self._restart_config: ClusterConfig | None = None  # what the last requested hot restart is to load
         self._heard: object = None
 
+    async def check_history(self) -> list[VersionDamaged]:
+        """Log it if a newer version than the loaded one is damaged. Return the events for the engine's first step."""
+        try:
+            number = await asyncio.to_thread(self._store.find_damaged_head)
+        except OSError:  # the first poll reports it
+            return []
+        if number <= self._state.config.version.number:
+            return []
+        args = (("node", self._state.node_name), ("path", str(self._store.get_path(number))))
+        self._log(LogEvent("config-version-damaged", args, "error", "config"))
+        return [VersionDamaged(number)]
+
     def request_load(self) -> None:
         """Load the committed version with the current ha.cf, without waiting for the next poll."""
         self._must_load = True
@@ -151,15 +163,14 @@ class ConfigFollower:
             return
         self._signature = signature
         try:
-            self._head, files = await asyncio.to_thread(self._store.read_snapshot)
-            is_interrupted = await asyncio.to_thread(lambda: self._store.has_pending)
+            snapshot = await asyncio.to_thread(self._store.read_snapshot)
         except OSError as error:
             self._inspection.record(ControlError.from_os_error(error).message)
             return
-        running = self._state.config.version
+        self._head = snapshot.committed if snapshot.committed.is_stored else None
         if self._head is None:  # the directory is read-only, so only a reload loads the files
             return
-        if is_interrupted or self._head.ref != running or compute_wire_digest(files) != running.digest:
+        if snapshot.is_interrupted or snapshot.has_edits or self._head.ref != self._state.config.version:
             self._inspection = _Attempt(0.0)
             for attempt in self._attempts.values():
                 if attempt.failure is not None:
@@ -248,13 +259,20 @@ class ConfigFollower:
 
     def _report_failures(self) -> None:
         self._status.committed = 0 if self._head is None else self._head.number
-        self._status.diverged = []
+        self._status.diverged = self._list_diverged_older_peers()
         self._status.failure = self._inspection.failure
         for step, attempt in self._attempts.items():
             if attempt.failure is not None and attempt.failure.code == DIVERGED_CODE:
                 self._status.diverged.append(step.node)
             elif self._status.failure is None:
                 self._status.failure = attempt.failure
+
+    def _list_diverged_older_peers(self) -> list[str]:
+        """Compare the heartbeats with this node's history. Without a tunnel, those peers cannot find out themselves."""
+        if self._head is None:
+            return []
+        peers = list_node_versions(self._state, clock.now_ns())[1:]
+        return [peer.node for peer in peers if self._head.has_diverged_from(peer.version)]
 
     def _log_failure(self, failure: Message, step: SyncStep | None) -> None:
         if step is not None and failure.code == DIVERGED_CODE:

@@ -26,6 +26,7 @@ from msgspec.structs import replace
 from hbcore.host.storage import atomic_file
 from hbcore.model.config import ConfigVersion
 from hbcore.model.config_sync import is_ancestor, merge_lineages
+from hbcore.redact import mask_config_line
 
 LDIRECTORD_CF = "ldirectord.cf"
 SHARED_FILES = ("haresources", "hbcore.yaml", LDIRECTORD_CF)  # identical on all nodes
@@ -96,6 +97,11 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True):
         size = len(self.ancestors) - len(self.ancestors) % _PACKED_VERSION.size
         return self.ref, *(ConfigVersion(*entry) for entry in _PACKED_VERSION.iter_unpack(self.ancestors[:size]))
 
+    def has_diverged_from(self, older: ConfigVersion) -> bool:
+        """True if `older` has a lower number, and is known not to be an ancestor."""
+        may_have_skipped = 0 < self.replay_after < older.number  # heartbeats carry no ancestors
+        return older.number < self.number and not may_have_skipped and not is_ancestor(older, self.lineage)
+
     def derive(
         self, files: FileContents, at: float, number: int = 0, merged: Iterable[ConfigVersion] = ()
     ) -> StoredVersion:
@@ -118,6 +124,25 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True):
         if is_second_step or previous.number >= self.number:
             return replace(self, parent_number=previous.parent_number)
         return replace(self, parent_number=previous.number)
+
+
+class StoreSnapshot(msgspec.Struct, frozen=True):
+    """The history and the files, with no commit in between.
+
+    Attributes:
+        committed: See `VersionStore.read_committed`.
+        files: See `VersionStore.read_files`.
+        is_interrupted: A commit has yet to be completed.
+    """
+
+    committed: StoredVersion
+    files: dict[str, bytes | None]
+    is_interrupted: bool = False
+
+    @property
+    def has_edits(self) -> bool:
+        """True if the shared files differ from the committed version."""
+        return compute_wire_digest(self.files) != self.committed.ref.digest
 
 
 class _PendingCommit(msgspec.Struct, frozen=True):
@@ -181,7 +206,7 @@ class VersionStore:
     def read_version(self, number: int) -> StoredVersion | None:
         """Return a stored version, or None if it is missing or unreadable."""
         try:
-            return atomic_file.read(self._get_path(number), FORMAT, StoredVersion)
+            return atomic_file.read(self.get_path(number), FORMAT, StoredVersion)
         except atomic_file.StateFileError:
             return None
 
@@ -196,11 +221,11 @@ class VersionStore:
         """Return the newest stored version, or None if there is none."""
         return next(self._iter_versions(), None)
 
-    def find_damaged_head(self) -> Path | None:
-        """Return the newest record if it is unreadable, so that `read_head` returns a superseded version."""
+    def find_damaged_head(self) -> int:
+        """Return the newest record's number if it is unreadable and `read_head` returns an older one; otherwise 0."""
         newest = max(self._list_numbers(), default=0)
         head = self.read_head()
-        return self._get_path(newest) if head is not None and head.number < newest else None
+        return newest if head is not None and head.number < newest else 0
 
     def read_committed(self) -> StoredVersion:
         """Return the newest version. If none is stored, the files are version 1. Raises OSError."""
@@ -210,10 +235,13 @@ class VersionStore:
         files = self.read_files()
         return StoredVersion(number=1, id=f"1-{compute_shared_digest(files)}", at=0.0, files=files)
 
-    def read_snapshot(self) -> tuple[StoredVersion | None, dict[str, bytes | None]]:
-        """Return `read_head` and `read_files`, with no commit in between. Raises OSError."""
-        with self._lock() if self._versions_dir.exists() else contextlib.nullcontext():
-            return self.read_head(), self.read_files()
+    def read_snapshot(self) -> StoreSnapshot:
+        """Read the committed version and the files, after any commit in progress. Raises OSError."""
+        if not os.access(self._versions_dir, os.R_OK):  # there is no history, or it is private
+            committed = self.read_committed()
+            return StoreSnapshot(committed, committed.files)
+        with self._lock():
+            return StoreSnapshot(self.read_committed(), self.read_files(), self.has_pending)
 
     def has_version(self, number: int, id: str) -> bool:
         """True if this version is stored. A commit in progress is completed first."""
@@ -223,7 +251,7 @@ class VersionStore:
 
     def has_edits(self) -> bool:
         """True if the shared files differ from the committed version. Raises OSError."""
-        return compute_wire_digest(self.read_files()) != self.read_committed().ref.digest
+        return self.read_snapshot().has_edits
 
     @property
     def has_pending(self) -> bool:
@@ -239,7 +267,7 @@ class VersionStore:
     def _initialize(self, first: StoredVersion, at: float) -> None:
         if self.read_head() is None:
             self._set_aside()
-            atomic_file.write(self._get_path(first.number), FORMAT, replace(first, at=at))
+            atomic_file.write(self.get_path(first.number), FORMAT, replace(first, at=at))
 
     def reset(self) -> None:
         """Begin a new history, because the host joins another cluster. Raises OSError."""
@@ -249,7 +277,7 @@ class VersionStore:
                 self._set_aside()
 
     def _set_aside(self) -> None:
-        for path in map(self._get_path, sorted(self._list_numbers())):
+        for path in map(self.get_path, sorted(self._list_numbers())):
             path.rename(path.with_suffix(".old"))
 
     def commit(
@@ -323,7 +351,7 @@ class VersionStore:
         if expired := sorted(self._list_numbers())[:-MAX_VERSIONS]:
             secrets = self._list_generated_secrets()
             for old in expired:
-                self._get_path(old).unlink()
+                self.get_path(old).unlink()
             for name in secrets - self._list_generated_secrets() if secrets else ():
                 (self.config_dir / name.decode()).unlink(missing_ok=True)
 
@@ -364,13 +392,13 @@ class VersionStore:
         for name, data in head.files.items():
             if files[name] != data and (files[name] or b"") == (pending.replaced[name] or b""):
                 _write_file(self.config_dir / name, data)
-        atomic_file.write(self._get_path(head.number), FORMAT, head)
+        atomic_file.write(self.get_path(head.number), FORMAT, head)
 
     def _finish_commit(self, pending: _PendingCommit) -> None:
         """Store the ancestors. They come last, so that none of them is ever taken for the committed version."""
         with contextlib.suppress(OSError):  # the version is committed, even if the history has a gap
             for version in pending.versions[:-1]:
-                atomic_file.write(self._get_path(version.number), FORMAT, version)
+                atomic_file.write(self.get_path(version.number), FORMAT, version)
         (self._versions_dir / _PENDING_FILE).unlink()
 
     @contextlib.contextmanager
@@ -388,7 +416,8 @@ class VersionStore:
             return [int(entry.name) for entry in entries if entry.name.isdecimal()]
         return []
 
-    def _get_path(self, number: int) -> Path:
+    def get_path(self, number: int) -> Path:
+        """Return the file that stores a version."""
         return self._versions_dir / str(number)
 
 
@@ -405,14 +434,28 @@ def _read_file(path: Path) -> bytes | None:
     return data
 
 
-def _write_file(path: Path, data: bytes | None, default_mode: int = 0o644) -> None:
+def choose_new_file_mode(config_dir: Path, data: bytes) -> int:
+    """Return the mode for a configuration file that does not exist yet.
+
+    Only root needs the file, but other users' `hbctl config show` reads it too. It is therefore world-readable, unless
+    it contains a password or the administrator has restricted another configuration file.
+    """
+    has_password = any(mask_config_line(line) != line for line in data.decode(errors="replace").splitlines())
+    paths = (config_dir / name for name in VERSIONED_FILES)
+    is_restricted = any(path.exists() and not path.stat().st_mode & stat.S_IROTH for path in paths)
+    return 0o600 if has_password or is_restricted else 0o644
+
+
+def _write_file(path: Path, data: bytes | None, default_mode: int | None = None) -> None:
     """Replace a file, or delete it if `data` is None. Symbolic links are followed and preserved."""
     target = path.resolve()
     if data is None:
         target.unlink(missing_ok=True)
         return
-    old_stat = target.stat() if target.exists() else None
-    atomic_file.write_bytes(target, data, stat.S_IMODE(old_stat.st_mode) if old_stat else default_mode)
-    if old_stat is not None:
-        with contextlib.suppress(PermissionError):
-            os.chown(target, old_stat.st_uid, old_stat.st_gid)
+    if not target.exists():
+        atomic_file.write_bytes(target, data, default_mode or choose_new_file_mode(path.parent, data))
+        return
+    old_stat = target.stat()
+    atomic_file.write_bytes(target, data, stat.S_IMODE(old_stat.st_mode))
+    with contextlib.suppress(PermissionError):
+        os.chown(target, old_stat.st_uid, old_stat.st_gid)

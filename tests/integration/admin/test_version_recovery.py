@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from hbcore.admin import local_daemon
-from hbcore.admin.change import changeset, file_change, version_sync
+from hbcore.admin.change import changeset, file_change, staging, version_sync
 from hbcore.admin.change.rollout import NodeWentDownError, Rollout
 from hbcore.admin.dispatch import AdminContext
 from hbcore.admin.export.source import load_source
@@ -22,6 +22,7 @@ from hbcore.cli import hbcored
 from hbcore.daemon.api.config_worker import SyncRequest
 from hbcore.host.storage import node_state
 from hbcore.host.storage.config_versions import ConcurrentChangeError, VersionStore
+from hbcore.lvs.config_watcher import LvsConfigWatcher
 from hbcore.model.config import ConfigVersion
 from hbcore.model.config_sync import SyncAction, SyncStep
 
@@ -120,12 +121,45 @@ def test_discard_restores_a_deleted_file_as_private(store: VersionStore) -> None
     assert path.stat().st_mode & 0o777 == 0o600
 
 
+@pytest.mark.parametrize(
+    ("data", "other_mode", "mode"),
+    [(b"quiescent=no\n", 0o644, 0o644), (b'passwd="x"\n', 0o644, 0o600), (b"quiescent=no\n", 0o640, 0o600)],
+)
+def test_new_file_is_private_if_it_may_hold_secrets(
+    store: VersionStore, data: bytes, other_mode: int, mode: int
+) -> None:
+    (store.config_dir / "haresources").chmod(other_mode)
+    assert staging.choose_file_mode(store.config_dir, "ldirectord.cf", data) == mode
+    files = store.read_files()
+    store.commit([store.read_committed().derive({**files, "ldirectord.cf": data}, 2.0)], files)
+    assert (store.config_dir / "ldirectord.cf").stat().st_mode & 0o777 == mode
+
+
 def test_local_command_does_not_commit_manual_edits(store: VersionStore) -> None:
     (store.config_dir / "haresources").write_text("n1 10.0.0.3/24/lo\n")
     files = store.read_files()
     with pytest.raises(ControlError) as refusal:
         changeset.prepare(store.config_dir, store, files, {**files, "hbcore.yaml": None}, local_only=True)
     assert refusal.value.code == "config-has-edits"
+
+
+def test_commit_during_a_validation_is_no_manual_edit(store: VersionStore, monkeypatch: pytest.MonkeyPatch) -> None:
+    def validate_agents(*_: object) -> tuple[()]:
+        commit_change(store)
+        return ()
+
+    monkeypatch.setattr(staging, "validate_ocf_resources", validate_agents)
+    result = staging.validate_files(store.config_dir, store.read_files())
+    assert store.read_committed().number == 2
+    assert result.version and result.base.startswith(f"{result.version.digest:08x}")
+
+
+def test_commit_after_a_command_has_read_the_files_is_no_manual_edit(store: VersionStore) -> None:
+    files = store.read_files()
+    commit_change(store)
+    with pytest.raises(ControlError) as refusal:
+        changeset.prepare(store.config_dir, store, files, {**files, "hbcore.yaml": None}, local_only=True)
+    assert refusal.value.code == "config-changed-here"
 
 
 def test_queries_ignore_manual_edits(store: VersionStore) -> None:
@@ -200,3 +234,35 @@ def test_preview_stays_valid_if_a_peer_goes_down(store: VersionStore) -> None:
         return file_change.build_preview(draft, AdminContext(config_dir=store.config_dir)).base
 
     assert compute_base("n1", "n2", "n3") == compute_base("n1", "n3")
+
+
+@pytest.mark.parametrize(("option", "is_loaded"), [("", False), ("autoreload=no", False), ("autoreload=yes", True)])
+def test_load_balancer_follows_manual_edits_only_with_autoreload(
+    store: VersionStore, option: str, is_loaded: bool
+) -> None:
+    def commit_files() -> ConfigVersion:
+        files = store.read_files()
+        store.commit([store.read_committed().derive(files, 2.0)], files)
+        return store.read_committed().ref
+
+    def poll_weight(watcher: LvsConfigWatcher) -> int:
+        watcher.poll()
+        watcher.poll()
+        assert watcher.config is not None
+        return watcher.config.services[0].real_servers[0].weight
+
+    file = store.config_dir / "ldirectord.cf"
+    text = f"{option}\nvirtual=10.0.0.1:80\n    real=10.0.0.2:80 gate "
+    file.write_text(text + "1\n")
+    running = commit_files()
+    watcher = LvsConfigWatcher(file, store)
+    assert poll_weight(watcher) == 1
+    file.write_text(text + "20\n")
+    assert poll_weight(watcher) == (20 if is_loaded else 1)
+    edited = version_sync.synchronize(store.config_dir, store.config_dir, SyncRequest(running)).edited
+    assert edited is not None and edited.is_loaded is is_loaded
+    commit_files()
+    assert not watcher.is_current()
+    assert poll_weight(watcher) == 20
+    file.write_text("invalid\n")
+    assert poll_weight(LvsConfigWatcher(file, store)) == 20
