@@ -538,7 +538,7 @@ class Engine:
             state.peer_base_ips,
             state.cluster_macs,
             neighbours=not self._is_network_verified(group, now_ns),
-            single_attempt=routine and group.is_owner,
+            single_attempt=routine and group.is_owner and group.is_cleared,
             ping_ips=self._overdue_ping_ips(group, now_ns) if active_owner else (),
         )
         if probe is not None:

@@ -166,8 +166,11 @@ def resume(state: EngineState, group: Group, now_ns: int) -> None:
         return
     if any(_is_restarting(state, state.groups[name], now_ns) for name in group.definition.after):
         return
-    if not clearance.list_obstacles(state, group, now_ns) and not replication.find_local_blocker(state, group, now_ns):
-        group.lifecycle.start_deferred(now_ns)
+    if clearance.list_obstacles(state, group, now_ns) or replication.find_local_blocker(state, group, now_ns):
+        return
+    if group.lifecycle.has_deferred_address:
+        group.address_probe.restart()  # the previous owner may have answered the round in progress
+    group.lifecycle.start_deferred(now_ns)
 
 
 def _is_restarting(state: EngineState, group: Group, now_ns: int) -> bool:

@@ -41,7 +41,14 @@ from hbcore.model.heartbeat import (
     OwnershipState,
     Proposal,
 )
-from hbcore.model.timing import NO_TIMERS, WATCHDOG_RESET_NS, LeaseTiming, TakeoverTimers
+from hbcore.model.timing import (
+    NO_TIMERS,
+    WATCHDOG_RESET_NS,
+    LeaseTiming,
+    TakeoverTimers,
+    address_lifetime_s,
+    extend_to_deadtime,
+)
 
 NODE_LIST_MISMATCH_TTL_NS = 5 * SECOND  # how long a mismatch counts after it was last seen
 STEADY_STATE_TTL_NS = 1500 * MS  # how long SteadyStateBegan is valid; pulse repeats it every second
@@ -433,6 +440,11 @@ class EngineState:
     def is_lost_to_majority(self, peer: PeerView, now_ns: int) -> bool:
         """True if a majority of the nodes, including this one, has had no contact with a lost peer for a deadtime."""
         return peer.state(now_ns) is PeerState.LOST and peer.unreachable_since_ns > 0
+
+    def have_addresses_expired(self, peer: PeerView, now_ns: int) -> bool:
+        """True if a peer has been lost for longer than the lifetime (`valid_lft`) of its non-exclusive addresses."""
+        lifetime_s = address_lifetime_s(extend_to_deadtime(self.lease, peer.deadtime_ns))
+        return now_ns - peer.lost_at_ns() >= lifetime_s * SECOND
 
     def next_epoch(self, group: Group) -> int:
         """Return an epoch higher than this node's and than any that a peer has reported."""

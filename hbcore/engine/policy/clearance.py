@@ -11,6 +11,7 @@ from collections.abc import Iterable, Sequence
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.policy.two_node_table import VipStatus
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState, definition_differs
 from hbcore.model.config import GroupDef, Resource
 from hbcore.model.group_change import list_resource_keys, subtract
@@ -122,7 +123,7 @@ def _find_applied_report(state: EngineState, peer: PeerView, group: Group) -> Gr
 def list_awaited_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
     """Return the peers that keep the group's new resources from being cleared."""
     if not group.needs_all_servers:
-        return [name for name in sorted(state.live_peers(now_ns)) if _may_overlap(state, name, group, now_ns)]
+        return [name for name in sorted(state.peers) if _may_overlap(state, state.peers[name], group, now_ns)]
     outdated = [name for name, peer in state.peers.items() if _find_applied_report(state, peer, group) is None]
     if state.uses_majority and len(state.config.nodes) - len(outdated) < state.majority:
         return [name for name in outdated if not runs_nothing(state, state.peers[name], now_ns)] or outdated
@@ -131,23 +132,44 @@ def list_awaited_nodes(state: EngineState, group: Group, now_ns: int) -> list[st
     return [peer.name for peer in servers if peer.name in unfenced or not _is_accounted_for(state, peer, group, now_ns)]
 
 
-def _may_overlap(state: EngineState, node: str, group: Group, now_ns: int) -> bool:
-    """True if a live peer may be running new resources that tolerate an overlap.
+def _may_overlap(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if the peer may be running new resources that tolerate an overlap.
 
-    Services wait for its probes, but only for the grace period. Addresses wait while it runs an unknown group.
+    Services wait for a live peer's probes, but only for the grace period. Addresses wait while it may have them.
     """
-    peer = state.peers[node]
+    if peer.name in state.config.witnesses:
+        return False
+    is_live = peer.state(now_ns) in REACHABLE_STATES
     has_new_service = any(resource.is_service for resource in group.uncleared_resources)
-    if has_new_service and now_ns - group.configured_ns < state.lease.grace_ns:
-        return node not in state.config.witnesses and not _is_accounted_for(state, peer, group, now_ns)
+    if is_live and has_new_service and now_ns - group.configured_ns < state.lease.grace_ns:
+        return not _is_accounted_for(state, peer, group, now_ns)
     has_new_address = any(resource.address for resource in group.uncleared_resources)
     if not has_new_address or _find_applied_report(state, peer, group) is not None:
         return False
+    if is_live:
+        return bool(_list_unknown_groups(state, peer, group))
+    return _may_still_answer(state, peer, group, now_ns)
+
+
+def _list_unknown_groups(state: EngineState, peer: PeerView, group: Group) -> list[GroupReport]:
+    """Return the peer's reports of the other groups that it runs under a definition that this node does not have."""
     known = {(other.wire_id, other.digest) for other in state.groups.values() if not other.is_removed}
-    return any(
-        report.state in ACTIVE_STATES and report.group != group.wire_id and (report.group, report.digest) not in known
-        for report in peer.report.groups
-    )
+    active = [report for report in peer.report.groups if report.state in ACTIVE_STATES]
+    return [report for report in active if report.group != group.wire_id and (report.group, report.digest) not in known]
+
+
+def _may_still_answer(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if a silent peer may answer for the group's new addresses. The evidence is the same as for a failover."""
+    if runs_nothing(state, peer, now_ns):
+        return False
+    if not state.uses_majority:
+        if not group.is_owner and not group.lifecycle.is_managed:
+            return False  # a takeover probes the addresses itself
+        return not group.is_current or group.address_probe.address_status(now_ns) is not VipStatus.FREE
+    reports = _list_unknown_groups(state, peer, group)
+    if not state.is_lost_to_majority(peer, now_ns):  # other voters may still renew its leases
+        return bool(reports)
+    return not all(report.armed for report in reports) and not state.have_addresses_expired(peer, now_ns)
 
 
 def _is_accounted_for(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:

@@ -26,7 +26,6 @@ from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import Connectivity, GroupReport, GroupRunState, OwnershipState
-from hbcore.model.timing import address_lifetime_s, extend_to_deadtime
 
 OWNS_STOPPED_GROUPS = False
 LEASE_LOSS = OwnershipLoss.NO_QUORUM
@@ -261,8 +260,7 @@ def _can_withdraw_vote(state: EngineState, group: Group, now_ns: int) -> bool:
             state, group, now_ns
         )
     report = peer.group_report(group.wire_id)
-    lifetime_s = address_lifetime_s(extend_to_deadtime(state.lease, peer.deadtime_ns))
-    expired = now_ns - peer.lost_at_ns() >= lifetime_s * SECOND
+    expired = state.have_addresses_expired(peer, now_ns)
     return report is None or report.armed or not group.definition.addresses or expired
 
 

@@ -29,7 +29,7 @@ POLICY = ResourcePolicy(monitor_ns=2 * SECOND, stop_ns=8 * SECOND)
 
 
 class Cluster(MajorityChecker):
-    """A simulated cluster in which no service may start while it runs anywhere.
+    """A simulated cluster in which no service or address may start while it runs anywhere.
 
     A layout is written as in haresources, with "|" between the groups. The group that begins with "ip2" prefers node2.
     A group is exclusive if it has "db" or "fs", unless it ends with "~".
@@ -96,6 +96,11 @@ class Cluster(MajorityChecker):
                 suffix = "" if machine is self.first else f"@{machine.index + 1}"
                 self.operations.append(sign + ":".join((run.resource.name, *run.resource.args)) + suffix)
                 assert run.operation == "stop" or not self.hosts(run.resource.name)
+                if run.operation == "start" and run.resource.address:
+                    assert not any(self.answers(peer, run.resource.address.ip) for peer in machine.peers)
+
+    def answers(self, machine: SimMachine, ip: str) -> bool:
+        return machine.kernel.is_answering(self.world.group_of[ip], ip, machine.now)
 
 
 def build_resource(word: str, policy: ResourcePolicy) -> Resource:
@@ -339,3 +344,28 @@ def test_owner_gives_up_exclusivity_without_its_standby(base: ClusterConfig) -> 
     cluster.run(10)
     cluster.commit("ip db ~")
     assert (cluster.run(3), cluster.second.powered) == ("-ip +ip", True)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_guard", [True, False])
+def test_moved_address_waits_while_its_silent_owner_may_answer(base: ClusterConfig, has_guard: bool) -> None:
+    cluster = Cluster(base, "ip alias | ip2")
+    if not has_guard:
+        cluster.first.kernel.supports_guard = False
+        cluster.first.kernel.flush_ruleset()
+        cluster.run(2)
+    for peer in cluster.first.peers:
+        cluster.world.network.heartbeats_cut |= {(DEVICE, 0, peer.index), (DEVICE, peer.index, 0)}
+    cluster.commit("ip | ip2 alias", without=cluster.first)
+    assert "-ip2@2" not in cluster.run(3)
+    assert ("+alias@2" in cluster.operations) == (has_guard and base.uses_majority)
+    cluster.first.power_off()
+    assert "+alias@2" in cluster.run(12)
+
+
+def test_address_that_has_yet_to_leave_its_old_group_is_no_conflict(base: ClusterConfig) -> None:
+    cluster = Cluster(base, "ip alias web | ip2")
+    cluster.first.agents["ip", "web"] = AgentBehavior(stop_ns=2 * SECOND)
+    cluster.commit("ip web | ip2 alias")
+    assert sorted(cluster.run(5).split()) == ["+alias@2", "+web", "-alias", "-web"]
+    assert "vip-conflict" not in cluster.counts
