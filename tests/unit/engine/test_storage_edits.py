@@ -90,3 +90,15 @@ def test_announcement_ends_with_an_attempt_whose_device_was_removed() -> None:
     sim.until(lambda: sim.state(2).is_being_fenced("node1"))
     sim.node(2).load_config(replicated_config(fencing=False))
     sim.until(lambda: not sim.state(2).is_being_fenced("node1"), 10)
+
+
+def test_completed_fence_outlasts_its_device() -> None:
+    config = replicated_config()
+    sim = ReplicatedSim(config)
+    sim.lose(1)
+    sim.until(lambda: sim.writers() == [2])
+    sim.node(2).load_config(with_agent(config, "fence_other"))
+    sim.run(1)
+    state = sim.state(2)
+    assert state.is_known_off(state.peer)
+    assert sim.writers() == [2]
