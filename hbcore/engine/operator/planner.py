@@ -26,7 +26,7 @@ from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership import quorum
 from hbcore.engine.operator import maintenance_plans, pins, restart
 from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES, OverrideSet
-from hbcore.engine.operator.postconditions import VERBS_THAT_END_A_REMOVAL, PendingCommand, is_started_on
+from hbcore.engine.operator.postconditions import VERBS_THAT_END_A_REMOVAL, PendingCommand, is_started_on, track_command
 from hbcore.engine.operator.what_if import forecast_node_loss, list_targets, warn_of_unhealthy_targets
 from hbcore.engine.policy import constraints, eligibility, forced_quorum, health, replication
 from hbcore.engine.policy.placement import FAILBACK_DELAYED, FAILBACK_FAILED_EARLIER
@@ -117,7 +117,7 @@ def execute_plan(
     while len(pending_commands) >= MAX_PENDING_COMMANDS:
         del pending_commands[min(pending_commands)]
     persist_seq = state.next_persist_seq if state.to_stored() != stored else 0
-    pending_commands[event.command_id] = PendingCommand(now_ns, plan, persist_seq, state.overrides.max_version)
+    pending_commands[event.command_id] = track_command(state, plan, persist_seq, now_ns)
 
 
 def apply_overrides(overrides: OverrideSet, plan: CommandPlan, now_s: int, by: str, reason: str = "") -> None:

@@ -47,7 +47,7 @@ class PendingCommand(Struct):
         started_ns: When the command was executed.
         plan: The plan that was executed.
         persist_seq: The state write that contains the command; 0 if it changed nothing that is stored.
-        max_version: The highest version of any override just after the command was executed.
+        pin_versions: The version of each pin that the command has set, by group.
         node_off: The target of a fence command was confirmed off. It may have rebooted since.
         done_ns: When the postcondition was met; 0 until then.
         failed_ns: When the postcondition turned out to be unreachable; 0 otherwise.
@@ -57,7 +57,7 @@ class PendingCommand(Struct):
     started_ns: int
     plan: CommandPlan
     persist_seq: int = 0
-    max_version: int = 0
+    pin_versions: dict[str, int] = field(default_factory=dict)
     node_off: bool = False
     done_ns: int = 0
     failed_ns: int = 0
@@ -70,6 +70,12 @@ class PendingCommand(Struct):
 
 
 Check = Callable[[EngineState, PendingCommand, int], Iterator[Unmet]]
+
+
+def track_command(state: EngineState, plan: CommandPlan, persist_seq: int, now_ns: int) -> PendingCommand:
+    """Return the record for a command whose overrides are in force on this node."""
+    pins = (state.overrides.get(kind, subject) for kind, subject, _, _ in plan.overrides if kind == "pin")
+    return PendingCommand(now_ns, plan, persist_seq, {pin.subject: pin.version for pin in pins if pin is not None})
 
 
 def update_pending_commands(state: EngineState, commands: Iterable[PendingCommand], now_ns: int) -> None:
@@ -125,9 +131,7 @@ def _check_replicated(state: EngineState, pending: PendingCommand, now_ns: int) 
         # The target cancels a move when the group fails there, which `_check_planned_locations` reports.
         if kind == "pin" and current.by == value:
             continue
-        # A canceled move may have restored an earlier pin to the same node.
-        is_canceled = kind == "pin" and current.version > pending.max_version and current.by in state.config.nodes
-        if current.value != value or is_canceled:
+        if current.value != value or (kind == "pin" and _is_move_canceled(state, pending, subject)):
             yield _unmet("command-superseded", final=True, subject=subject)
     for name in sorted(state.live_peers(now_ns)):
         if not _has_overrides(state, state.peers[name]):
@@ -135,6 +139,14 @@ def _check_replicated(state: EngineState, pending: PendingCommand, now_ns: int) 
     # Nodes are confirmed off without quorum in order to force it.
     if plan.command.verb is not CommandVerb.FENCE and not quorum.can_accept_commands(state, now_ns):
         yield _unmet("command-no-majority", node=state.node_name)
+
+
+def _is_move_canceled(state: EngineState, pending: PendingCommand, group: str) -> bool:
+    """True if a node has replaced the command's pin, possibly with an earlier one that names the same target."""
+    pin = state.overrides.get("pin", group)
+    if pin is None or group not in pending.pin_versions:
+        return False
+    return pin.version > pending.pin_versions[group] and pin.by in state.config.nodes
 
 
 def _has_overrides(state: EngineState, peer: PeerView) -> bool:
@@ -159,6 +171,8 @@ def _check_planned_locations(state: EngineState, pending: PendingCommand, now_ns
                 yield _explain_replica_blocker(group, blocker, node)
             elif _is_passed_over(state, group, node, now_ns):
                 yield _unmet("check-failed-on-node", final=True, group=name, node=node)
+            elif states.get(node) is GroupRunState.STOPPED and _is_move_canceled(state, pending, name):
+                yield _unmet("command-superseded", final=True, subject=name)
             else:
                 yield _unmet("not-started-on-node", group=name, node=node, state=group.lifecycle.run_state.name.lower())
 

@@ -15,7 +15,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import quorum
 from hbcore.engine.operator import planner
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
-from hbcore.engine.operator.postconditions import PendingCommand, Unmet, update_pending_commands
+from hbcore.engine.operator.postconditions import PendingCommand, Unmet, track_command, update_pending_commands
 from hbcore.engine.policy import eligibility, forced_quorum, replication, two_node
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandPlan, CommandVerb, MessageArgs
@@ -48,7 +48,7 @@ def find_repetition(state: EngineState, plan: CommandPlan, now_ns: int) -> Repet
     plans = list(_list_conditions(state, plan, now_ns))
     if not plans:
         return None
-    conditions = tuple(PendingCommand(now_ns, item, state.persist_seq, state.overrides.max_version) for item in plans)
+    conditions = tuple(track_command(state, item, state.persist_seq, now_ns) for item in plans)
     if not plan.refused:
         return Repetition("already-confirmed-off", (("node", plan.command.node),), conditions)
     return Repetition(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.operator.pins import is_move_pending
+from hbcore.engine.operator.pins import cancel_move, is_move_pending
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND
 from hbcore.model.events import WallClockRead
@@ -159,3 +159,24 @@ def test_renamed_group_inherits_its_pin_as_a_preference(nodes: int, witnesses: i
     sim.run(0.5)
     overrides = [machine.engine.state.overrides for machine in sim.world.machines if machine.engine is not None]
     assert {(each.value("pin", "new"), is_move_pending(each, "new")) for each in overrides} == {("node2", False)}
+
+
+def test_move_of_several_groups_fails_if_only_the_first_is_canceled() -> None:
+    sim = MajoritySim(replace(build_cluster(2, groups=2), auto_failback=False))
+    for verb in ("takeover", "standby", "online"):  # the groups end up on node1, and the first is pinned to node2
+        assert sim.node(1).run_command(verb, "node2") == ""
+        sim.run(1)
+    assert sim.node(1).run_command("takeover", "node2") == ""
+    engine = sim.node(1).engine
+    assert engine is not None
+    cancel_move(engine.state.overrides, GROUP, now_s=0, by="node1")
+    assert run_until_finished(sim, 1) == ["command-superseded"]
+
+
+def test_move_fails_if_its_target_cancels_it_without_a_failed_start() -> None:
+    sim = MajoritySim(build_cluster(3))
+    engine = sim.node(2).engine
+    assert engine is not None
+    assert sim.node(1).run_command("group-move", "node2", GROUP) == ""
+    engine.state.groups[GROUP].carrier_lost_ns = sim.node(2).now
+    assert run_until_finished(sim, 1) == ["command-superseded"]
