@@ -55,6 +55,7 @@ def select_policy(state: EngineState) -> OwnershipPolicy:
 
 def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
     """Make the transitions that are due for one group."""
+    _unpin_from_removed_node(state, group, now_ns)
     _evaluate_phase(state, group, now_ns)
     queue_hooks(state, group)
     if group.restart or restart.is_unanswered(state, group):
@@ -353,6 +354,13 @@ def _conclude_move(state: EngineState, group: Group, now_ns: int) -> None:
             group.log.add("pin-removed", "warning", "move")
         else:
             group.log.add("move-canceled", "warning", "move", to=pin.value)
+
+
+def _unpin_from_removed_node(state: EngineState, group: Group, now_ns: int) -> None:
+    """Remove a pin whose node is no longer a member. It would move the group if a node of that name ever joined."""
+    node = state.pinned_node(group.name)
+    if node and node not in state.config.nodes:
+        state.overrides.withdraw(pins.PIN_OVERRIDE, group.name, now_s=state.unix_s(now_ns), by=state.node_name)
 
 
 def _stop_if_unwanted(state: EngineState, group: Group, now_ns: int) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.operator.pins import cancel_move, is_move_pending
+from hbcore.engine.operator.pins import cancel_move, is_move_pending, set_pin
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND
 from hbcore.model.events import WallClockRead
@@ -180,3 +180,12 @@ def test_move_fails_if_its_target_cancels_it_without_a_failed_start() -> None:
     assert sim.node(1).run_command("group-move", "node2", GROUP) == ""
     engine.state.groups[GROUP].carrier_lost_ns = sim.node(2).now
     assert run_until_finished(sim, 1) == ["command-superseded"]
+
+
+def test_pin_ends_with_the_membership_of_its_node() -> None:
+    sim = MajoritySim(build_cluster(2))
+    for machine in sim.world.machines:
+        assert machine.engine is not None
+        set_pin(machine.engine.state.overrides, GROUP, "replaced", now_s=0, by="root")
+    sim.run(2)
+    assert (sim.owners(), pinned_nodes(sim)) == (["node1"], {""})
