@@ -86,9 +86,18 @@ class GroupDraft:
     def add_resource(self, resource: WizardResource) -> int:
         """Insert an address after the last address, or append any other resource. Return its index."""
         addresses = [number for number, other in enumerate(self.resources, 1) if other.kind == "address"]
-        index = max(addresses, default=0) if resource.kind == "address" else len(self.resources)
+        earliest = 1 if self._keeps_first_resource else 0
+        index = max(addresses, default=earliest) if resource.kind == "address" else len(self.resources)
         self.resources.insert(index, resource)
         return index
+
+    @property
+    def _keeps_first_resource(self) -> bool:
+        """True if the draft still begins with the resource by which hbcored identifies the group."""
+        if self.config is None or not self.resources or not self.has_checks:  # only hbcored has checks
+            return False
+        original = self.resources[0].original
+        return original is not None and original.name == self.config.members[0].name
 
     def is_duplicate(self, resource: WizardResource) -> bool:
         """True if a new resource equals another. The nodes would skip it, which shifts the positions in the request."""

@@ -355,20 +355,48 @@ class GroupFileEditor:
         line, current = self.list_groups()[group], group_edit.list_resources(self.files, group)
         if len(dropped) == len(current) and not added:
             raise ControlError("group-last-resource", group=self.list_display_names()[group])
+        keeps_first = 0 not in dropped and 0 not in replaced
         note = None if given.note is None else _flatten(given.note)
         edit = GroupEdit(
             preferred_node=self._resolve_node(given.prefer) if given.prefer else "",
             comment=None if note is None or note == self.describe_group(group).note else note,
             replaced={n: item.word for n, item in replaced.items()},
             removed=dropped,
-            added=[(_choose_predecessor(item.word, line) if n is None else n, item.word) for n, item in added],
+            added=[
+                (_choose_predecessor(item.word, line, keeps_first=keeps_first) if n is None else n, item.word)
+                for n, item in added
+            ],
         )
         with _refuse_unsafe_edit():
             self.files = group_edit.edit(self.files, group, edit)
+        if keeps_first and added:
+            self._check_added_addresses(group, line)
         moved = {current[n].word for n in dropped}
         new = [item for _, item in added if item.word not in moved]
         new += [item for n, item in replaced.items() if item.agent != current[n].agent]
         self._finish_edit(group, [*(item for _, item in added), *replaced.values()], new, given, policy)
+
+    def _check_added_addresses(self, group: int, old: GroupLine) -> None:
+        """Refuse a new address in front of the first resource, because the group would restart under another name.
+
+        If that resource is a service, warn that it starts before the group's first address.
+        """
+        lines, problems = haresources.parse(self.files.haresources)
+        if any(problem.severity is Severity.ERROR for problem in problems):
+            return  # the review reports them
+        resources = lines[group].resources
+        old_ips = {item.address.ip for item in old.resources if item.address}
+        added = [item for item in resources if item.address and item.address.ip not in old_ips]
+        if not added:
+            return
+        args = {"address": added[0].name, "resource": old.resources[0].name}
+        if added[0] is resources[0]:
+            raise ControlError("group-address-first", **args)
+        if not old_ips:
+            code = "group-address-later"
+            self.notes.append(
+                ConfigFinding(severity="warning", code=code, text=coded(code, **args), location="haresources")
+            )
 
     def _finish_edit(
         self,
@@ -604,14 +632,15 @@ def _read_advised_timeouts(resource: Resource, config_dir: Path) -> Policy:
     }
 
 
-def _choose_predecessor(word: str, group: GroupLine) -> int:
+def _choose_predecessor(word: str, group: GroupLine, *, keeps_first: bool) -> int:
     """Return the index of the resource after which to insert `word`, or -1 for the front.
 
-    An address goes after the last address, and any other resource at the end.
+    An address goes after the last address, and any other resource at the end. A group's first address goes as early as
+    possible, because the services may need it. With `keeps_first`, that is after the group's first resource.
     """
     if address.looks_like_ipv4(word) or address.looks_like_ipv6(word):
         indexes = [index for index, resource in enumerate(group.resources) if resource.address is not None]
-        return max(indexes, default=-1)  # the first address must precede the resources that need it
+        return max(indexes, default=0 if keeps_first else -1)
     return len(group.resources) - 1
 
 

@@ -75,6 +75,10 @@ MESSAGES: dict[str, str] = {
     "`hbctl resource set {resource}`, or reorder it with `hbctl group edit`.",
     "resource-second-instance": "{group} already has {resource}, and this adds another instance of the same agent. To "
     "change the existing one instead, use `hbctl resource set {resource} --group {group}`.",
+    "group-address-first": "{resource} identifies the group, so adding {address} in front of it would restart the "
+    "group. Add the address after it. If the order matters, change it afterward.",
+    "group-address-later": "{resource} stays first and starts before {address}, so that the group does not restart. If "
+    "it needs the address, change the start order, which restarts the group.",
     "resource-no-params": "{resource} takes no parameters. To replace it, run `hbctl group edit GROUP --set OLD NEW`.",
     # Health checks
     "help-resource-check": "Set or remove a resource's health check. It runs where the resource runs. If it fails, the "

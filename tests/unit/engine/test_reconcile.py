@@ -136,6 +136,7 @@ def base(request: pytest.FixtureRequest) -> ClusterConfig:
         ("ip web", "ip web db", "+db"),
         ("ip web db", "ip web", "-db -ip +ip"),
         ("ip db", "ip2 db", "-db -ip +ip2@2 +db@2"),
+        ("ip db", "ip2 ip db", "-db -ip +ip2@2 +ip@2 +db@2"),
         ("ip web", "ip2 web", "-web -ip +ip2@2 +web@2"),
         ("ip fs db", "ip fs | ip2 db", "-db +ip2@2 +db@2"),
         ("ip fs | ip2 db", "ip fs db", "-db@2 -ip2@2 +db"),

@@ -144,11 +144,20 @@ def test_group_and_its_checks_are_one_change(place: Path) -> None:
 
 def test_resource_that_is_moved_and_changed_keeps_its_policy_and_password(place: Path) -> None:
     change(place, "resource add web named x=1 password=- --stop-timeout 99", "secret\n")
-    edits = "--set named 'named::x=2::password=****' --add 192.168.100.111 --after ''"
-    change(place, f"group edit web --start-order named --start-order httpd {edits}")
+    change(place, "resource add web 192.168.100.111")
+    order = " ".join(f"--start-order {name}" for name in ("192.168.100.111", WEB, "named", "httpd"))
+    change(place, f"group edit web {order} --set named 'named::x=2::password=****'")
     group = load_group(place, 0)
     assert (group.title, [item.name for item in group.resources]) == ("web", ["192.168.100.111", WEB, "named", "httpd"])
     assert (group.resources[2].args, group.resources[2].policy.stop_ns) == (("x=2", "password=****"), 99 * SECOND)
+
+
+def test_added_address_never_renames_its_group(place: Path) -> None:
+    (place / "haresources").write_text(BASE["haresources"] + "node1 named\n")
+    for command in ("group edit web --add", "group edit named --add"):
+        assert hbctl(place, f"{command} 192.168.100.111 --after ''")[1]["error"]["code"] == "group-address-first"
+    change(place, "resource add named 192.168.100.111")
+    assert [item.name for item in load_group(place, -1).resources] == ["named", "192.168.100.111"]
 
 
 def test_group_without_an_address_does_not_pass_for_deleted_under_its_other_name(place: Path) -> None:

@@ -245,3 +245,11 @@ def test_availability_names_the_nodes_and_never_assumes_a_silent_one() -> None:
     assert catalog.list_web_servers(["apache2.service"]) == ["systemd:nginx"]
     assert catalog.format_availability("caddy").endswith(" node2")
     assert catalog.format_availability("systemd:nginx").endswith(" node1, node2")
+
+
+def test_first_address_goes_in_front_only_if_the_group_is_renamed_anyway() -> None:
+    config = replace(CONFIG, resources=CONFIG.resources[1:], members=CONFIG.members[1:])
+    assert GroupDraft.from_config("Filesystem", config).add_resource(parse_spec("10.0.0.6")) == 1
+    draft = GroupDraft.from_config("10.0.0.5", CONFIG)
+    del draft.resources[0]
+    assert draft.add_resource(parse_spec("10.0.0.6")) == 0
