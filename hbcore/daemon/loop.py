@@ -707,7 +707,7 @@ class DaemonLoop:
 
     def _execute(self, effects: list[Effect]) -> None:
         self._follow_definitions()
-        dispatch_effects(self._inputs.uptimes.filter_effects(effects), self._executor)
+        dispatch_effects(self._inputs.uptimes.filter_effects(effects, self._engine.state.groups), self._executor)
         if self._checks:
             self._checks.sync()
         if self._drbd:

@@ -4,19 +4,20 @@ Heartbeats carry no start times, so the uptime of a group on a peer counts from 
 
 A new daemon probes and adopts every running group, so to its engine they have just started. The previous daemon
 therefore saves their start times. That of a resource remains valid until it is started or stopped, and that of a group
-until any of its resources is. The adoption is not logged. This affects only the status and the log, never a decision.
+until it is interrupted. The adoption is not logged. This affects only the status and the log, never a decision.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from msgspec import Struct, field
 
 from hbcore.api.schema import ClusterStatus
 from hbcore.daemon import handover_files
+from hbcore.engine.groups.group import Group
 from hbcore.engine.membership.peer import PeerView
 from hbcore.model.effects import Effect, LogEvent, RunOperation
 from hbcore.model.heartbeat import GroupRunState
@@ -25,7 +26,7 @@ from hbcore.model.heartbeat import GroupRunState
 class LocalUptime(Struct, frozen=True):
     """The Unix times at which a group and its resources, by name, started on this node.
 
-    `since` is None once a resource has been started or stopped. That resource is then no longer listed.
+    `since` is None once the group has been interrupted. A resource that is started or stopped is no longer listed.
     """
 
     since: float | None
@@ -65,8 +66,9 @@ class Uptimes(Struct):
             for wire_id, report in peer.group_reports.items():
                 entry = previous.get(wire_id)
                 is_probing = report.state is GroupRunState.UNKNOWN  # as after a reload, which interrupts nothing
-                if entry is None or not (is_probing or (entry.state, entry.epoch) == (report.state, report.epoch)):
-                    entry = RemoteState(report.state, report.epoch, since)
+                state = GroupRunState.STARTED if report.stays_up else report.state
+                if entry is None or not (is_probing or (entry.state, entry.epoch) == (state, report.epoch)):
+                    entry = RemoteState(state, report.epoch, since)
                 current[wire_id] = entry
 
     def get_remote_since(self, node: str, wire_id: int) -> float | None:
@@ -85,7 +87,7 @@ class Uptimes(Struct):
                 local[group.name] = LocalUptime(group.since if is_complete else None, running)
         handover_files.save(path, Uptimes(local, self.remote))
 
-    def filter_effects(self, effects: list[Effect]) -> list[Effect]:
+    def filter_effects(self, effects: list[Effect], groups: Mapping[str, Group]) -> list[Effect]:
         """Forget the times that `effects` invalidate, and return the effects without the events of an adoption."""
         if not self.local:
             return effects
@@ -93,7 +95,8 @@ class Uptimes(Struct):
             if isinstance(effect, RunOperation) and effect.operation != "status" and effect.group in self.local:
                 resources = self.local[effect.group].resources
                 resources.pop(effect.resource.name, None)
-                self.local[effect.group] = LocalUptime(None, resources)
+                if not groups[effect.group].stays_up:
+                    self.local[effect.group] = LocalUptime(None, resources)
                 if not resources:
                     del self.local[effect.group]
             elif isinstance(effect, LogEvent) and effect.code == "group-stopped":  # finding it running again is news

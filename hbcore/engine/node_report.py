@@ -129,6 +129,7 @@ def urgent_fields(report: NodeReport) -> object:
             entry.replicas_connected,
             entry.stray,
             entry.unresolved,
+            entry.stays_up,
         )
         for entry in report.groups
     ]
@@ -162,6 +163,7 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         stray=group.lifecycle.is_stray and not group.frozen,
         unresolved=group.phase is GroupPhase.BLOCKED and group.lifecycle.is_precautionary_stop,
         holders_silent=_are_holders_silent(state, group, now_ns),
+        stays_up=group.stays_up,
     )
 
 

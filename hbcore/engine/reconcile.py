@@ -18,7 +18,7 @@ from hbcore.engine.policy.interface import OwnershipPolicy
 from hbcore.engine.state import ACTIVE_STATES, EngineState
 from hbcore.model.config import GroupDef, Resource
 from hbcore.model.effects import RecordStage
-from hbcore.model.group_change import list_resource_keys, list_stops, subtract
+from hbcore.model.group_change import causes_restart, list_resource_keys, list_stops, subtract
 from hbcore.model.heartbeat import NOT_APPLIED, GroupRunState
 
 # In these phases, new resources are probed in the same way as at startup.
@@ -225,7 +225,8 @@ def _replace_resources(state: EngineState, group: Group, policy: OwnershipPolicy
     is_interrupting = not lifecycle.has_obsolete and list_stops(group.definition, group.configured)
     if is_interrupting and not may_interrupt(state, group, now_ns):
         return
-    lifecycle.mark_obsolete(list_stops(group.definition, group.configured, running), now_ns)
+    stops = list_stops(group.definition, group.configured, running)
+    lifecycle.mark_obsolete(stops, now_ns, is_restart=causes_restart(group.definition, group.configured))
     waive_stops(state, group, now_ns)
     if any(entry.is_obsolete and entry.may_run for entry in lifecycle.resources):
         return

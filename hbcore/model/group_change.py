@@ -71,6 +71,13 @@ def list_stops(old: GroupDef, new: GroupDef | None, running: Sequence[Resource] 
     return [resource for resource in running if resource in obsolete or (replaces_addresses and resource.address)]
 
 
+def causes_restart(old: GroupDef, new: GroupDef) -> bool:
+    """True if the change both stops and starts resources other than notifiers."""
+    stops = list_stops(old, new)
+    starts = subtract(new.resources, subtract(old.resources, stops))
+    return any(not item.is_notifier for item in stops) and any(not item.is_notifier for item in starts)
+
+
 def has_same_resources(old: GroupDef, new: GroupDef) -> bool:
     """True if the change stops and starts nothing, and leaves `exclusive` as it is."""
     identities = [[resource.identity for resource in definition.resources] for definition in (old, new)]

@@ -160,6 +160,7 @@ class GroupReport(Struct, frozen=True):
         stray: Resources run on the sender, but the cluster has neither started nor adopted any of them.
         unresolved: The state remains UNKNOWN because a probe has failed, and so has the stop that followed it.
         holders_silent: The sender has probed the lost nodes that may be running the group, and none has answered.
+        stays_up: The state is STARTING only because an edit adds or removes resources, so the uptime continues.
     """
 
     group: int
@@ -182,6 +183,7 @@ class GroupReport(Struct, frozen=True):
     stray: bool = False
     unresolved: bool = False
     holders_silent: bool = False
+    stays_up: bool = False
 
     @property
     def is_blocked(self) -> bool:

@@ -351,12 +351,12 @@ def _build_group(
     if group.frozen:
         holder = _find_maintained_holder(state, group, now_ns)
     run_state = _group_run_state(state, group, holder, now_ns)
-    since = _to_unix_time(group.lifecycle.since_ns, now_ns)
+    since = _to_unix_time(group.lifecycle.up_since_ns or group.lifecycle.since_ns, now_ns)
     if holder in state.peers:
         since = None if run_state == "unknown" else inputs.uptimes.get_remote_since(holder, group.wire_id)
     resources = [_build_resource(state, group, m, holder, since, now_ns) for m in group.lifecycle.resources]
     if uptime := inputs.uptimes.local.get(group.name):
-        if (run_state, holder) == ("started", state.node_name):
+        if (run_state, holder) == ("started", state.node_name) or group.stays_up:
             since = uptime.since or since
         # A resource keeps its uptime while another one of the group is down.
         for member, resource in zip(group.lifecycle.resources, resources, strict=True):

@@ -207,6 +207,12 @@ class Group:
         """True until nothing remains of a change but ordinary probes and starts."""
         return not self.is_applied or not self.is_cleared or self.lifecycle.has_deferred
 
+    @property
+    def stays_up(self) -> bool:
+        """True if the group counts as starting only because an edit adds or removes resources."""
+        is_edited = 0 < self.lifecycle.up_since_ns <= self.configured_ns
+        return is_edited and self.lifecycle.run_state is GroupRunState.STARTING
+
     # -- Properties ----------------------------------------------------------------------------------------------------
 
     @property

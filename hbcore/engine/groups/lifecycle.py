@@ -115,6 +115,7 @@ class GroupLifecycle:
     resources: list[ResourceState] = field(default_factory=list)  # in start order
     phase: GroupPhase = GroupPhase.PROBING
     since_ns: int = 0  # when the current phase began
+    up_since_ns: int = 0  # when the group started. An edit that restarts nothing keeps it; any interruption clears it
     after_stop: AfterStop = AfterStop.KEEP
     stop_reason: tuple[str, MessageArgs] = ("", ())  # message code and arguments for the current or last stop
     failed: bool = False  # a start or recovery failed on this node, which is not used until a backoff has passed
@@ -209,15 +210,20 @@ class GroupLifecycle:
         reachable = takewhile(lambda entry: not (entry.is_deferred and entry.resource.is_service), self.resources)
         return [entry for entry in reachable if not entry.is_deferred]
 
-    def mark_obsolete(self, resources: Collection[Resource], now_ns: int) -> None:
-        """Have these resources stopped, without stopping the group. Nothing starts until `use_resources`."""
+    def mark_obsolete(self, resources: Collection[Resource], now_ns: int, *, is_restart: bool = True) -> None:
+        """Have these resources stopped, without stopping the group. Nothing starts until `use_resources`.
+
+        Without `is_restart`, they are merely removed, and the group keeps its uptime.
+        """
         for entry in self.resources:
             if entry.resource in resources:
                 entry.is_obsolete = True
                 if entry.state is ResourcePhase.STOPPED and entry.record is not None:  # see `_require_stops`
                     entry.set_state(ResourcePhase.FAILED, now_ns)
+        if resources and is_restart:
+            self.up_since_ns = 0
         if resources and self.phase in (GroupPhase.STARTING, GroupPhase.RUNNING):
-            self.begin_recovery(now_ns)
+            self._enter_recovery(now_ns)
 
     def waive_stop(self, entry: ResourceState, now_ns: int) -> None:
         """Erase the record of a resource that is leaving the group, as if it had stopped."""
@@ -379,6 +385,8 @@ class GroupLifecycle:
             return
         self.phase = phase
         self.since_ns = now_ns
+        if phase not in (GroupPhase.STARTING, GroupPhase.RUNNING, GroupPhase.RECOVERING):
+            self.up_since_ns = 0
 
     def finish_probe(self, now_ns: int) -> None:
         """Leave PROBING, and record whether the whole group was found running."""
@@ -453,6 +461,10 @@ class GroupLifecycle:
 
     def begin_recovery(self, now_ns: int, restart_from: str = "") -> None:
         """Begin restarting the failed resource, or `restart_from`, and all after it. Ownership does not change."""
+        self.up_since_ns = 0
+        self._enter_recovery(now_ns, restart_from)
+
+    def _enter_recovery(self, now_ns: int, restart_from: str = "") -> None:
         self.restart_from = restart_from
         for entry in self.resources:
             entry.stop_failures, entry.retry_ns = 0, 0
@@ -698,7 +710,8 @@ class GroupLifecycle:
         self.enter_phase(GroupPhase.RUNNING, now_ns)
         self.failed = self.failed_earlier = self.failed_before_restart = False
         self.has_started = True
-        if not self.has_deferred:
+        if not self.has_deferred and not self.up_since_ns:
+            self.up_since_ns = now_ns
             self.log.add("group-started", kind="start")
         for entry in self.running:
             if entry.is_settling:
@@ -893,6 +906,8 @@ class GroupLifecycle:
 
     def _fail_resource(self, now_ns: int, entry: ResourceState) -> None:
         entry.record_failure(now_ns)
+        if entry.state is ResourcePhase.FAILED:
+            self.up_since_ns = 0
         name = entry.resource.name
         self.log.add(
             "resource-failed", "error", "failure", resource=name, count=str(entry.failures), detail=entry.detail
@@ -1029,6 +1044,7 @@ class GroupLifecycle:
         for entry in self.resources:
             if entry.resource.address and entry.resource.address.ip == ip and entry.state is ResourcePhase.STARTED:
                 entry.mark_stopped(now_ns)
+                self.up_since_ns = 0
                 if self.phase is GroupPhase.RUNNING:
                     self.enter_phase(GroupPhase.STARTING, now_ns)
                 return True

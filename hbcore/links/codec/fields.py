@@ -66,6 +66,7 @@ _OWNERSHIP, _CONNECTIVITY, _STATE, _FAILED, _READY, _VOTE, _ARMED = (
     0x7E00,
     0x8000,
 )
+_STAYS_UP = 7  # the value of the state field for STARTING with `GroupReport.stays_up`
 # The low bits of the result of `pack_epoch`. They are not the high bits, because a serial link sends it as a varint.
 _LOCATED, _UNHEALTHY, _FROZEN, _UNCHECKED = 0x1, 0x2, 0x4, 0x8
 _REPLICAS_PROTECTED, _REPLICAS_BLOCKED, _REPLICAS_CONNECTED = 0x10, 0x20, 0x40
@@ -138,13 +139,8 @@ def is_valid_release(release: str) -> bool:
 
 def pack_group_bits(report: GroupReport) -> int:
     """Pack a group's ownership, connectivity, run state, flags and vote into 16 bits."""
-    bits = (
-        report.ownership
-        | report.connectivity << 2
-        | report.state << 4
-        | _FAILED * report.failed
-        | _READY * report.ready
-    )
+    state = _STAYS_UP if report.stays_up else report.state
+    bits = report.ownership | report.connectivity << 2 | state << 4 | _FAILED * report.failed | _READY * report.ready
     return bits | report.vote << 9 | _ARMED * report.armed
 
 
@@ -221,18 +217,20 @@ def decode_group(group: int, digest: int, bits: int, packed_epoch: int) -> Group
     """Decode a group report from the results of `pack_group_bits` and `pack_epoch`.
 
     Raises:
-        ValueError: The vote or the run state is out of range.
+        ValueError: The vote is out of range.
     """
     vote = (bits & _VOTE) >> 9
     if vote > MAX_NODES:
         raise ValueError
+    state = (bits & _STATE) >> 4
     return GroupReport(
         group=group,
         ownership=OwnershipState(bits & _OWNERSHIP),
         epoch=(packed_epoch & U48) >> _EPOCH_SHIFT,
         digest=digest,
         failed=bool(bits & _FAILED),
-        state=GroupRunState((bits & _STATE) >> 4),  # raises ValueError for the unassigned value 7
+        state=GroupRunState.STARTING if state == _STAYS_UP else GroupRunState(state),
+        stays_up=state == _STAYS_UP,
         ready=bool(bits & _READY),
         connectivity=Connectivity((bits & _CONNECTIVITY) >> 2),
         vote=vote,

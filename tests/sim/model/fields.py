@@ -279,6 +279,7 @@ FIELDS: dict[type, FieldSpec] = {
             "failure_streak": int,
             "has_started": bool,  # read only under majority voting
             "since_ns": int,
+            "up_since_ns": int,
         },
     ),
     ResourceState: _field_spec(

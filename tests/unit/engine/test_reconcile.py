@@ -6,10 +6,13 @@ The real engine and pulse run in the simulator. The tests judge by the agents' o
 from __future__ import annotations
 
 import re
+from unittest import mock
 
 import pytest
 from msgspec.structs import replace
 
+from hbcore.daemon.api.status import StatusInputs, build_status
+from hbcore.daemon.uptime import LocalUptime
 from hbcore.engine.engine import Engine
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
 from hbcore.engine.operator.planner import CommandRefusedError
@@ -370,3 +373,36 @@ def test_address_that_has_yet_to_leave_its_old_group_is_no_conflict(base: Cluste
     cluster.commit("ip web | ip2 alias")
     assert sorted(cluster.run(5).split()) == ["+alias@2", "+web", "-alias", "-web"]
     assert "vip-conflict" not in cluster.counts
+
+
+class UptimeCluster(Cluster):
+    """A cluster that tracks uptimes as the daemons do."""
+
+    def __init__(self, base: ClusterConfig, layout: str) -> None:
+        self.inputs = {node: StatusInputs() for node in base.nodes}
+        super().__init__(base, layout)
+
+    def on_step(self, machine: SimMachine, engine: Engine, effects: list[Effect]) -> None:
+        uptimes = self.inputs[machine.name].uptimes
+        uptimes.record_peer_reports(engine.state.peers.values())
+        super().on_step(machine, engine, uptimes.filter_effects(effects, engine.state.groups))
+
+    def read_start_time(self, machine: SimMachine) -> float | None:
+        assert machine.engine is not None
+        machine.engine.state.extend_steady_state(machine.now)
+        with mock.patch("time.time", return_value=machine.now / SECOND):
+            return build_status(machine.engine, self.inputs[machine.name], machine.now).groups[0].since
+
+
+@pytest.mark.parametrize("was_reloaded", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_only_a_restart_resets_the_uptime(base: ClusterConfig, was_reloaded: bool) -> None:
+    cluster = UptimeCluster(base, "ip db")
+    if was_reloaded:
+        cluster.inputs["node1"].uptimes.local["ip"] = LocalUptime(1.0, {"ip": 1.0, "db": 1.0})
+    before = [(machine, cluster.read_start_time(machine)) for machine in cluster.world.machines]
+    for layout, starts in (("ip alias db MailTo web", 1), ("ip alias db", 1), ("ip alias db:new", 2)):
+        cluster.commit(layout)
+        assert cluster.run(2)
+        assert cluster.counts["group-started"] == starts
+        for machine, since in before:
+            assert (cluster.read_start_time(machine) == pytest.approx(since, abs=0.01)) == (starts == 1)

@@ -262,7 +262,7 @@ def field_cases(field: int, *values: object) -> list[tuple[int, object]]:
 
 
 BAD_AGES = (b"\x7c\0", b"\x7e\0", b"\xfc\0", b"\xbc\0")  # half precision: infinity, NaN and negative values
-BAD_FLAGS = (b"\xff\xff", b"\x00\x70")
+BAD_FLAGS = (b"\xff\xff", b"\x7e\x00")
 BAD_HEADER = [
     *((field, value) for field in range(5) for value in (-1, None, "1", 1.0, b"1")),
     *((field, 2**64 - 1) for field in range(4)),
@@ -426,7 +426,8 @@ group_reports = st.builds(
     stray=st.booleans(),
     unresolved=st.booleans(),
     holders_silent=st.booleans(),
-)
+    stays_up=st.booleans(),
+).map(lambda report: replace(report, stays_up=report.stays_up and report.state is GroupRunState.STARTING))
 macs = st.binary(min_size=6, max_size=6).filter(lambda mac: not mac[0] & 1)
 ipv4_interfaces = st.builds(
     InterfaceInfo, macs, st.just("") | st.ip_addresses(v=4).map(str).filter(lambda ip: ip != "0.0.0.0")
