@@ -18,7 +18,7 @@ from hbcore.engine.policy.interface import OwnershipPolicy
 from hbcore.engine.state import ACTIVE_STATES, EngineState
 from hbcore.model.config import GroupDef, Resource
 from hbcore.model.effects import RecordStage
-from hbcore.model.group_change import list_resource_keys, list_stops, subtract
+from hbcore.model.group_change import causes_restart, list_resource_keys, list_stops, subtract
 from hbcore.model.heartbeat import NOT_APPLIED, GroupRunState
 
 # In these phases, new resources are probed in the same way as at startup.
@@ -171,8 +171,11 @@ def resume(state: EngineState, group: Group, now_ns: int) -> None:
         return
     if any(_is_restarting(state, state.groups[name], now_ns) for name in group.definition.after):
         return
-    if not clearance.list_obstacles(state, group, now_ns) and not replication.find_local_blocker(state, group, now_ns):
-        group.lifecycle.start_deferred(now_ns)
+    if clearance.list_obstacles(state, group, now_ns) or replication.find_local_blocker(state, group, now_ns):
+        return
+    if group.lifecycle.has_deferred_address:
+        group.address_probe.restart()  # the previous owner may have answered the round in progress
+    group.lifecycle.start_deferred(now_ns)
 
 
 def _is_restarting(state: EngineState, group: Group, now_ns: int) -> bool:
@@ -227,7 +230,8 @@ def _replace_resources(state: EngineState, group: Group, policy: OwnershipPolicy
     is_interrupting = not lifecycle.has_obsolete and list_stops(group.definition, group.configured)
     if is_interrupting and not may_interrupt(state, group, now_ns):
         return
-    lifecycle.mark_obsolete(list_stops(group.definition, group.configured, running), now_ns)
+    stops = list_stops(group.definition, group.configured, running)
+    lifecycle.mark_obsolete(stops, now_ns, is_restart=causes_restart(group.definition, group.configured))
     waive_stops(state, group, now_ns)
     if any(entry.is_obsolete and entry.may_run for entry in lifecycle.resources):
         return

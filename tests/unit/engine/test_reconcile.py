@@ -6,10 +6,13 @@ The real engine and pulse run in the simulator. The tests judge by the agents' o
 from __future__ import annotations
 
 import re
+from unittest import mock
 
 import pytest
 from msgspec.structs import replace
 
+from hbcore.daemon.api.status import StatusInputs, build_status
+from hbcore.daemon.uptime import LocalUptime
 from hbcore.engine.engine import Engine
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
 from hbcore.engine.operator.planner import CommandRefusedError
@@ -29,7 +32,7 @@ POLICY = ResourcePolicy(monitor_ns=2 * SECOND, stop_ns=8 * SECOND)
 
 
 class Cluster(MajorityChecker):
-    """A simulated cluster in which no service may start while it runs anywhere.
+    """A simulated cluster in which no service or address may start while it runs anywhere.
 
     A layout is written as in haresources, with "|" between the groups. The group that begins with "ip2" prefers node2.
     A group is exclusive if it has "db" or "fs", unless it ends with "~".
@@ -96,6 +99,11 @@ class Cluster(MajorityChecker):
                 suffix = "" if machine is self.first else f"@{machine.index + 1}"
                 self.operations.append(sign + ":".join((run.resource.name, *run.resource.args)) + suffix)
                 assert run.operation == "stop" or not self.hosts(run.resource.name)
+                if run.operation == "start" and run.resource.address:
+                    assert not any(self.answers(peer, run.resource.address.ip) for peer in machine.peers)
+
+    def answers(self, machine: SimMachine, ip: str) -> bool:
+        return machine.kernel.is_answering(self.world.group_of[ip], ip, machine.now)
 
 
 def build_resource(word: str, policy: ResourcePolicy) -> Resource:
@@ -131,6 +139,7 @@ def base(request: pytest.FixtureRequest) -> ClusterConfig:
         ("ip web", "ip web db", "+db"),
         ("ip web db", "ip web", "-db -ip +ip"),
         ("ip db", "ip2 db", "-db -ip +ip2@2 +db@2"),
+        ("ip db", "ip2 ip db", "-db -ip +ip2@2 +ip@2 +db@2"),
         ("ip web", "ip2 web", "-web -ip +ip2@2 +web@2"),
         ("ip fs db", "ip fs | ip2 db", "-db +ip2@2 +db@2"),
         ("ip fs | ip2 db", "ip fs db", "-db@2 -ip2@2 +db"),
@@ -339,3 +348,61 @@ def test_owner_gives_up_exclusivity_without_its_standby(base: ClusterConfig) -> 
     cluster.run(10)
     cluster.commit("ip db ~")
     assert (cluster.run(3), cluster.second.powered) == ("-ip +ip", True)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_guard", [True, False])
+def test_moved_address_waits_while_its_silent_owner_may_answer(base: ClusterConfig, has_guard: bool) -> None:
+    cluster = Cluster(base, "ip alias | ip2")
+    if not has_guard:
+        cluster.first.kernel.supports_guard = False
+        cluster.first.kernel.flush_ruleset()
+        cluster.run(2)
+    for peer in cluster.first.peers:
+        cluster.world.network.heartbeats_cut |= {(DEVICE, 0, peer.index), (DEVICE, peer.index, 0)}
+    cluster.commit("ip | ip2 alias", without=cluster.first)
+    assert "-ip2@2" not in cluster.run(3)
+    assert ("+alias@2" in cluster.operations) == (has_guard and base.uses_majority)
+    cluster.first.power_off()
+    assert "+alias@2" in cluster.run(12)
+
+
+def test_address_that_has_yet_to_leave_its_old_group_is_no_conflict(base: ClusterConfig) -> None:
+    cluster = Cluster(base, "ip alias web | ip2")
+    cluster.first.agents["ip", "web"] = AgentBehavior(stop_ns=2 * SECOND)
+    cluster.commit("ip web | ip2 alias")
+    assert sorted(cluster.run(5).split()) == ["+alias@2", "+web", "-alias", "-web"]
+    assert "vip-conflict" not in cluster.counts
+
+
+class UptimeCluster(Cluster):
+    """A cluster that tracks uptimes as the daemons do."""
+
+    def __init__(self, base: ClusterConfig, layout: str) -> None:
+        self.inputs = {node: StatusInputs() for node in base.nodes}
+        super().__init__(base, layout)
+
+    def on_step(self, machine: SimMachine, engine: Engine, effects: list[Effect]) -> None:
+        uptimes = self.inputs[machine.name].uptimes
+        uptimes.record_peer_reports(engine.state.peers.values())
+        super().on_step(machine, engine, uptimes.filter_effects(effects, engine.state.groups))
+
+    def read_start_time(self, machine: SimMachine) -> float | None:
+        assert machine.engine is not None
+        machine.engine.state.extend_steady_state(machine.now)
+        with mock.patch("time.time", return_value=machine.now / SECOND):
+            return build_status(machine.engine, self.inputs[machine.name], machine.now).groups[0].since
+
+
+@pytest.mark.parametrize("was_reloaded", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_only_a_restart_resets_the_uptime(base: ClusterConfig, was_reloaded: bool) -> None:
+    cluster = UptimeCluster(base, "ip db")
+    if was_reloaded:
+        cluster.inputs["node1"].uptimes.local["ip"] = LocalUptime(1.0, {"ip": 1.0, "db": 1.0})
+    before = [(machine, cluster.read_start_time(machine)) for machine in cluster.world.machines]
+    for layout, starts in (("ip alias db MailTo web", 1), ("ip alias db", 1), ("ip alias db:new", 2)):
+        cluster.commit(layout)
+        assert cluster.run(2)
+        assert cluster.counts["group-started"] == starts
+        for machine, since in before:
+            assert (cluster.read_start_time(machine) == pytest.approx(since, abs=0.01)) == (starts == 1)
