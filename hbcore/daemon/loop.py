@@ -85,7 +85,6 @@ TUNNEL_START_DELAY_S = 0.5  # after cluster communication begins, so that more u
 FLUSH_TIMEOUT_S = 0.1  # how long to wait for each writer thread before this process replaces a dead pulse
 WORKER_THREADS = 2  # for work that is slow or may block on a disk
 MIN_PUBLISH_INTERVAL_S = 0.1  # changes closer together than this are published once
-SEND_RETRY_S = 0.1  # while the socket to pulse is full
 
 
 class DaemonLoop:
@@ -333,12 +332,7 @@ class DaemonLoop:
     async def _send_config_to_pulse(self, config: ClusterConfig) -> None:
         """Wait until pulse has `config`, so that no later daemon runs an older one than this one has acted on."""
         self._pulse_has_config.clear()
-        while True:
-            dropped = self._pipe.dropped
-            self._pipe.send(protocol.SetConfig(config))
-            if self._pipe.dropped == dropped:
-                break
-            await asyncio.sleep(SEND_RETRY_S)
+        self._pipe.send(protocol.SetConfig(config))
         await self._pulse_has_config.wait()
 
     def _switch_config(self, config: ClusterConfig) -> None:

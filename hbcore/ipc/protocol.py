@@ -1,7 +1,7 @@
 """Messages between pulse and the daemon, and their transport over a SOCK_SEQPACKET socket pair.
 
 The first message in each direction carries `VERSION`. Each message is one packet. A message that cannot be sent
-immediately is dropped and counted, so neither process ever blocks on the other.
+immediately waits in a backlog, so neither process ever blocks on the other.
 
 A packet is a msgpack map of the message's fields, with its `tag` under the key "type". The files in tests/data/golden
 pin the tags and the encoded field names.
@@ -12,6 +12,7 @@ from __future__ import annotations
 import contextlib
 import os
 import socket
+from collections import deque
 from functools import lru_cache
 from typing import Any, get_args
 
@@ -289,6 +290,8 @@ FromDaemon = (
     | DaemonExiting
 )
 IpcMessage = FromPulse | FromDaemon | SuccessorReady | HandoverState
+# Sent repeatedly, and each replaces the previous one of its type.
+SUPERSEDING_MESSAGES = (PublishReport, AddPingTargets, ClientFlows, LinkStatistics)
 
 
 class _MessageTag(Struct, frozen=True):
@@ -370,15 +373,19 @@ def decode(packet: bytes) -> IpcMessage:
 class IpcChannel:
     """One non-blocking end of the socket pair between pulse and the daemon.
 
+    Most messages are sent only once, so none may be lost while the other process is stalled. Those that do not fit into
+    the socket wait, in order, for a later call of `send` or `drain`. Only the latest of each of the
+    `SUPERSEDING_MESSAGES` waits. Heartbeats cannot accumulate either, because pulse kills a daemon that hangs.
+
     Attributes:
-        dropped: The number of messages dropped because the send buffer was full.
+        backlog: The messages that have not been sent yet, oldest first.
         alive: `ALIVE_PACKET` has been received.
         closed: Either end has been closed, or the socket has failed.
     """
 
     def __init__(self, sock: socket.socket) -> None:
         self.sock = sock
-        self.dropped = 0
+        self.backlog: deque[IpcMessage] = deque()
         self.alive = self.closed = False
         # Allocated once: pulse's memory is locked, so a new buffer would cost more than processing a heartbeat.
         self._receive_buffer = bytearray(MAX_PACKET_BYTES)
@@ -393,13 +400,21 @@ class IpcChannel:
         return self.sock.fileno()
 
     def send(self, message: IpcMessage) -> None:
-        """Send a message without blocking. A failure sets `closed` or increments `dropped` instead of raising."""
-        try:
-            self.sock.send(encode(message))
-        except BlockingIOError:
-            self.dropped += 1
-        except OSError:
-            self.closed = True
+        """Send a message without blocking. A failure sets `closed` instead of raising."""
+        if self.backlog and isinstance(message, SUPERSEDING_MESSAGES):
+            self.backlog = deque(waiting for waiting in self.backlog if type(waiting) is not type(message))
+        self.backlog.append(message)
+        self._flush()
+
+    def _flush(self) -> None:
+        while self.backlog:
+            try:
+                self.sock.send(encode(self.backlog[0]))
+            except BlockingIOError:
+                return
+            except OSError:
+                self.closed = True
+            self.backlog.popleft()
 
     def drain(self) -> list[IpcMessage]:
         """Receive all queued messages without blocking. `ALIVE_PACKET` is not returned; it sets `alive`."""
@@ -417,6 +432,7 @@ class IpcChannel:
                 self.alive = True
             else:
                 messages.append(decode(packet))
+        self._flush()
         return messages
 
     def close(self) -> None:

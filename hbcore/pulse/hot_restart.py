@@ -76,7 +76,7 @@ class HotRestart:
         current main process, because services run in the same unit.
         """
         self.pipe.send(handover)
-        if self.pipe.closed or self.pipe.dropped:
+        if self.pipe.closed or self.pipe.backlog:
             return False
         if not self.managed:
             SystemdNotifier().notify_main_pid(self.pid)
