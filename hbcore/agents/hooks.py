@@ -65,6 +65,10 @@ class HookRunner:
         # Kept for the next attempt of a command that missed its deadline, which a slow lookup would miss again.
         self._unused_accounts: dict[tuple[str, str], UserAccount] = {}  # by group and user
 
+    def get_file_name(self, group: str) -> str:
+        """Return the name of the output file that a group's hooks share, for `output.build_path`."""
+        return f"{group} {self._output_name}"
+
     def cancel(self, op: int) -> None:
         """Kill the command of an unfinished `run`, or keep it from starting."""
         self._canceled.add(op)
@@ -122,7 +126,7 @@ class HookRunner:
                 self._unused_accounts[run.group, hook.user] = account
             return NOT_RUN
         script = self._running[run.op] = ScriptRun.for_command(shlex.split(hook.command), env, account)
-        path = output.build_path(self._output_dir, f"{run.group} {self._output_name}")
+        path = output.build_path(self._output_dir, self.get_file_name(run.group))
         return await script.execute(hook.timeout_ns, path, self._pid_dir)
 
     def _is_obsolete(self, run: RunHook) -> bool:

@@ -12,7 +12,7 @@ import contextlib
 import fcntl
 import os
 import re
-from collections.abc import Container, Iterator
+from collections.abc import Container, Iterable, Iterator
 from pathlib import Path
 from urllib.parse import quote
 
@@ -111,14 +111,30 @@ class OutputCapture:
 def _try_open(path: Path) -> int:
     """Open an output file, or return -1. A missing directory or a full disk must not prevent a service's start."""
     try:
-        return os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
+        fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
     except OSError:
         return -1
+    with contextlib.suppress(OSError):  # tells `remove_unused_files` that a process still has the file open
+        fcntl.flock(fd, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    return fd
 
 
 def build_path(directory: Path, name: str) -> Path:
     """Return the path of a resource's output file. The name is escaped, so the path stays inside `directory`."""
     return directory / (quote(name, safe="")[:_MAX_NAME_CHARS] + ".out")
+
+
+def remove_unused_files(directory: Path, names: Iterable[str]) -> None:
+    """Delete all output files except those with these `names`, as given to `build_path`. Errors are ignored.
+
+    A file stays while a process that inherited it is alive, because the size of a deleted file cannot be limited.
+    """
+    in_use = {build_path(directory, name) for name in names}
+    with contextlib.suppress(OSError):
+        for path in set(directory.iterdir()) - in_use:
+            with contextlib.suppress(OSError), path.open("rb") as file:
+                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                path.unlink()
 
 
 class OutputRecord(Struct, frozen=True):

@@ -20,6 +20,7 @@ from hbcore import __version__
 from hbcore.agents.catalog import AgentCatalog
 from hbcore.agents.hooks import HookRunner
 from hbcore.agents.lookup import AgentPaths
+from hbcore.agents.output import remove_unused_files
 from hbcore.agents.respawn import RespawnSupervisor
 from hbcore.agents.runner import PID_DIR_NAME, ResourceRunner
 from hbcore.agents.script import build_environment
@@ -167,10 +168,12 @@ class DaemonLoop:
         )
         self._drbd: DrbdDriver | None = None
         self._secret_resolver = SecretResolver(Path(hello.config_dir), self._runtime / "secrets")
+        self._output_dir = self._runtime / "output"
+        self._output_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._runner = ResourceRunner(
             node=hello.node,
             paths=search_paths,
-            output_dir=self._make_output_dir(),
+            output_dir=self._output_dir,
             addresses=addresses,
             now_ns=clock.now_ns,
             format_message=coded,
@@ -192,11 +195,11 @@ class DaemonLoop:
             self._on_scsi_key_changed,
             lambda disk: self._log("disk-fenced", {"disk": disk, "node": hello.node}, "error"),
         )
-        hooks = HookRunner(
+        self._hooks = HookRunner(
             node=hello.node,
             display_names=self._event_log.display_names,
             environment=env,
-            output_dir=self._make_output_dir(),
+            output_dir=self._output_dir,
             pid_dir=self._runner.pid_dir,
             outputs=self._runner.outputs,
             output_name=HOOKS_RESOURCE,
@@ -205,7 +208,7 @@ class DaemonLoop:
         )
         self._executor = EffectExecutor(
             runner=self._runner,
-            hooks=hooks,
+            hooks=self._hooks,
             addresses=addresses,
             gates=self._network.gates,
             mounts=self._mounts,
@@ -386,6 +389,8 @@ class DaemonLoop:
         self._secret_resolver.restore(path for definition in definitions for path in definition.secret_files)
         resources = {(group.name, item.name) for group in definitions for item in (*group.resources, *group.disabled)}
         self._runner.outputs.retain(resources | {(name, HOOKS_RESOURCE) for name in state.groups})
+        file_names = [name for _, name in resources] + [self._hooks.get_file_name(name) for name in state.groups]
+        remove_unused_files(self._output_dir, file_names)
         if state.is_witness or not any(definition.all_checks for definition in definitions):
             self._tasks.stop("checks")
             self._checks = None
@@ -786,8 +791,3 @@ class DaemonLoop:
             self._last_published = (self._engine.generation, now)
             if self._server.has_subscribers:
                 self._server.publish_status(self._build_status())
-
-    def _make_output_dir(self) -> Path:
-        path = self._runtime / "output"
-        path.mkdir(mode=0o700, parents=True, exist_ok=True)
-        return path

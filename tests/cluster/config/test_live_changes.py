@@ -114,6 +114,7 @@ def test_each_kind_of_setting_changes_in_the_running_processes(c: Cluster) -> No
         apply_files(c, merged.replace(f" {MOVED_IP}/24", ""), f"groups: {{{VIP}: {{exclusive: true}}}}\n")
         until(lambda: VIP in c.run("node1", "ip", "address", "show", "permanent").out)
         assert "hbcore_guard" not in c.run("node1", "nft", "list", "tables").out
+        assert OTHER_IP not in c.run("node1", "ls", "/run/hbcore/output").out
 
     (daemon,) = c.pids("node1", "daemon")
     c.kill("node1", "daemon")

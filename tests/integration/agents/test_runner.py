@@ -23,6 +23,7 @@ from hbcore.agents.output import (
     OutputStore,
     build_path,
     encode_tail,
+    remove_unused_files,
 )
 from hbcore.host import clock
 from hbcore.host.netlink.client import NetlinkClient
@@ -199,6 +200,18 @@ async def test_trim_truncates_only_oversized_output_files(place: RunnerSandbox) 
     small.write_bytes(b"y")
     place.runner.trim_output_files()
     assert (big.stat().st_size, small.read_bytes()) == (0, b"y")
+
+
+def test_output_file_of_a_removed_resource_is_deleted_once_nothing_can_write_to_it(tmp_path: Path) -> None:
+    configured, removed, inherited = (build_path(tmp_path, name) for name in ("configured", "removed", "inherited"))
+    OutputCapture(configured).close()
+    OutputCapture(removed).close()
+    writer = OutputCapture(inherited)
+    remove_unused_files(tmp_path, ["configured"])
+    assert set(tmp_path.iterdir()) == {configured, inherited}
+    writer.close()
+    remove_unused_files(tmp_path, ["configured"])
+    assert set(tmp_path.iterdir()) == {configured}
 
 
 def test_output_path_is_valid_and_inside_its_directory_for_any_resource_name() -> None:
