@@ -42,7 +42,7 @@ from hbcore.model.pulse_snapshot import PulseSnapshot
 from hbcore.model.tcp_flows import FlowsByAddress
 from hbcore.model.timing import NO_TIMERS, TakeoverTimers
 
-VERSION = 1
+VERSION = 2  # increase it if a running pulse could not hand over to this code, or start its daemon
 MAX_PACKET_BYTES = 1 << 20  # enough to configure 2,000 resources; must fit into half of the socket buffer
 REPORT_CACHE_SIZE = 64  # the latest report of each node, with room to spare
 SOCKET_BUFFER_BYTES = 4 << 20  # holds more than pulse sends while the daemon hangs for 5 s
