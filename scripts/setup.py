@@ -30,6 +30,7 @@ VENV = ROOT / ".venv"
 LEVELS = ("venv", "demo", "test", "pictures", "bench", "test-system", "clean-systems", "test-all")
 LOCK_FILES = dict.fromkeys(LEVELS[:2], "requirements.lock") | dict.fromkeys(LEVELS[2:], "requirements-dev.lock")
 BENCH_LOCK_FILE = "requirements-bench.lock"  # the plotting library, which later levels do not need
+BENCH_PACKAGES = ("pcs",)  # listed under test-all, so that CI, which sets up test-system, does not install them
 SEARCH_PATH = os.pathsep.join([os.environ.get("PATH", os.defpath), "/usr/local/sbin", "/usr/sbin", "/sbin"])
 POLICY_PATH = Path("/usr/sbin/policy-rc.d")
 POLICY_BACKUP_PATH = POLICY_PATH.with_name("policy-rc.d.before-hbtui")
@@ -53,6 +54,7 @@ PACKAGE_SERVICES = {
     "apache2": ("apache2", "apache-htcacheclean"),
     "mariadb-server": ("mariadb",),
     "pacemaker": ("pacemaker", "corosync"),
+    "pcs": ("pcsd", "pcsd-ruby"),
     "postgresql": ("postgresql",),
     "patroni": ("patroni",),
     "etcd-server": ("etcd",),
@@ -92,7 +94,8 @@ def list_packages(level: str) -> list[AptPackage]:
     for line in (ROOT / "packages.apt").read_text().splitlines():
         if line and not line.startswith("#"):
             name, program, min_level, purpose = line.split(maxsplit=3)
-            if min_level == level or LEVELS.index(min_level) <= LEVELS.index(base):
+            is_extra = level == "bench" and name in BENCH_PACKAGES
+            if is_extra or min_level == level or LEVELS.index(min_level) <= LEVELS.index(base):
                 packages.append(AptPackage(name, program, min_level, purpose))
     return packages
 

@@ -19,6 +19,7 @@ from pathlib import Path
 
 import pytest
 
+from scripts import setup
 from tests.support.paths import ROOT
 
 SITE_PACKAGES = Path(sysconfig.get_path("purelib"))
@@ -108,3 +109,8 @@ def test_setup_installs_pinned_versions_despite_newer_releases(tree: Path, pip: 
     program = "import asks, offers, extra; print(asks.version, offers.version, extra.version)"
     versions = subprocess.run([tree / ".venv/bin/python", "-c", program], capture_output=True, text=True, check=True)
     assert versions.stdout == "1.0 1.0 1.0\n"
+
+
+def test_pcs_is_installed_for_benchmarks_but_not_for_ci() -> None:
+    levels = [level for level in setup.LEVELS if any(package.name == "pcs" for package in setup.list_packages(level))]
+    assert levels == ["bench", "test-all"]
