@@ -23,7 +23,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.job_log import JobLogs
 from hbcore.api.methods import MAX_REQUEST_BYTES, METHODS, decode_params, lower_role, require_role
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
-from hbcore.api.requests.registry import decode_request
+from hbcore.api.requests.registry import decode_request, load_request_types
 from hbcore.api.sanitize import MalformedMessageError, decode_envelope, sanitize_text
 from hbcore.api.schema import (
     API_VERSION,
@@ -41,6 +41,8 @@ from hbcore.api.schema import (
     ServerHello,
 )
 from hbcore.paths import get_config_dir, get_runtime_dir
+
+load_request_types()  # once in the fork server, instead of in each helper
 
 
 def handle_request(params: RequestParams, context: AdminContext) -> Any:

@@ -7,6 +7,7 @@ and invalid choices. Each invalid entry is reported once and omitted. Aliases ar
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Any
 
 import yaml
 
@@ -19,6 +20,23 @@ MAX_DEPTH = 20
 YAML_ONLY_LINE_BREAKS = "\r\x85\u2028\u2029"
 # What to suggest when a choice, such as `guard`, is written as a boolean.
 BOOLEAN_SUGGESTIONS = {**dict.fromkeys(TRUE_WORDS, "auto"), **dict.fromkeys(FALSE_WORDS, "off")}
+
+
+class _UnsupportedSyntaxError(yaml.MarkedYAMLError):
+    """The document has an alias, or is nested more than MAX_DEPTH levels deep."""
+
+
+class _RestrictedLoader(yaml.SafeLoader):
+    """A loader that raises `_UnsupportedSyntaxError` before it composes the offending node."""
+
+    _depth = 0
+
+    def get_event(self) -> Any:
+        event = super().get_event()  # type: ignore[no-untyped-call]
+        self._depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
+        if isinstance(event, yaml.AliasEvent) or self._depth > MAX_DEPTH:
+            raise _UnsupportedSyntaxError(problem_mark=event.start_mark)
+        return event
 
 
 def compose_yaml(text: str, report: ProblemReport) -> yaml.Node | None:
@@ -36,13 +54,9 @@ def compose_yaml(text: str, report: ProblemReport) -> yaml.Node | None:
             )
             return None
     try:
-        depth = 0
-        for event in yaml.parse(text, Loader=yaml.SafeLoader):
-            depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
-            if isinstance(event, yaml.AliasEvent) or depth > MAX_DEPTH:
-                report.error(_get_mark_line(event.start_mark), "yaml-unsupported-syntax")
-                return None
-        return yaml.compose(text, Loader=yaml.SafeLoader)
+        return yaml.compose(text, Loader=_RestrictedLoader)
+    except _UnsupportedSyntaxError as error:
+        report.error(_get_mark_line(error.problem_mark), "yaml-unsupported-syntax")
     except yaml.MarkedYAMLError as error:
         report.error(
             _get_mark_line(error.problem_mark or error.context_mark),
