@@ -795,7 +795,9 @@ def _expand_peer_alarms(
 
 
 def _collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> list[Alarm]:
-    """Return this node's alarms, critical and newest first, and update `inputs.alarm_since`."""
+    """Return this node's alarms, critical and newest first, and update the start times in `inputs`."""
+    for name in inputs.pending_since_ns.keys() - state.groups.keys():
+        del inputs.pending_since_ns[name]
     alarms: list[Alarm] = []
 
     def alarm(code: str, about: str, severity: str, since_ns: int = 0, **args: str) -> None:

@@ -216,3 +216,11 @@ def test_group_that_also_runs_on_the_peer_is_critical() -> None:
     node = healthy_owner(state=GroupRunState.STARTED)
     result = evaluate_health(build_status(node.engine, StatusInputs(), node.now))
     assert (result.state, result.problems[0].code) == ("critical", "alarm-duplicate")
+
+
+def test_pending_time_of_a_removed_group_is_forgotten() -> None:
+    """A later group of the same name would otherwise be overdue at once."""
+    node = owner_node()
+    inputs = StatusInputs(pending_since_ns={"removed": node.now})
+    compute_alarm_flags(node.engine.state, inputs, node.now)
+    assert not inputs.pending_since_ns
