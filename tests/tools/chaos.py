@@ -60,7 +60,8 @@ The database appends to a ledger that all nodes share, so two writers are seen f
 The scripts can misbehave, and check that each resource starts after its predecessors.
 In two rounds of three, the group has a health check, with `all_fail: keep` or `stop`.
 Every other round instead makes five edits, by command or by hand, each with a crash, reload, partition or power loss.
-No acknowledged edit may be lost, and exactly the configured resources must run, unless a divergence is reported.
+No acknowledged edit may be lost, and exactly the configured resources must run.
+A divergence must be reported, and is then ended with `config apply --force`.
 `make chaos ARGS="--seed N"` repeats the faults of one round.
 """
 

@@ -27,6 +27,7 @@ from tests.support.cluster.queries import write_file
 STEPS_PER_ROUND = 5
 CONVERGENCE_LIMIT_S = 120
 ADDRESSES = tuple(f"192.168.100.{host}" for host in range(100, 104))
+ALIAS = "192.168.100.104"  # a second address, which a group lists among its services
 VOLUMES = ("vol1", "vol2", "vol3", "vol4", "vol5")
 SERVICES = ("db", *VOLUMES)
 # A volume takes one argument. Only a stop with the same argument ends it, and its ledger records end with it.
@@ -59,6 +60,7 @@ class Method(StrEnum):
     COMMAND = "by_command"
     HAND_ON_ONE_NODE = "by_hand"
     HAND_ON_ALL_NODES = "by_hand_everywhere"
+    LOCAL = "by_hand_with_local"
 
 
 # -- Edits -------------------------------------------------------------------------------------------------------------
@@ -83,7 +85,7 @@ def pick_new_address(layout: Layout, rng: random.Random) -> str:
 
 
 def pick_volume(group: Group, rng: random.Random) -> str:
-    return rng.choice([service for service in group.services if service != "db"])
+    return rng.choice([service for service in group.services if name_of(service) in VOLUMES])
 
 
 def append(layout: Layout, rng: random.Random) -> Words:
@@ -127,6 +129,27 @@ def change_address(layout: Layout, rng: random.Random) -> Words:
     return "group", "edit", old, "--set", old, f"{group.address}/24"
 
 
+def toggle_alias(layout: Layout, rng: random.Random) -> Words:
+    for group in layout.groups:
+        if ALIAS in group.services:
+            group.services.remove(ALIAS)
+            return "group", "edit", group.address, "--drop", ALIAS
+    group = rng.choice(layout.groups)
+    last = group.services[-1]
+    group.services.append(ALIAS)
+    return "resource", "add", group.address, ALIAS, "--after", last
+
+
+def add_group(layout: Layout, rng: random.Random) -> Words:
+    group = Group(pick_new_address(layout, rng), [pick_new_volume(layout, rng)])
+    layout.groups.append(group)
+    return "group", "add", f"{group.address}/24", *group.services, "--exclusive", "--prefer", "node2"
+
+
+def delete_group(layout: Layout, rng: random.Random) -> Words:
+    return "group", "delete", layout.groups.pop(1).address
+
+
 def split(layout: Layout, rng: random.Random) -> Words:
     group = rng.choice(layout.groups)
     service = pick_volume(group, rng)
@@ -158,6 +181,9 @@ EDITS: tuple[Edit, ...] = (
     change,
     reorder,
     change_address,
+    toggle_alias,
+    add_group,
+    delete_group,
     split,
     merge,
     toggle_exclusive,
@@ -194,11 +220,11 @@ class EditRound:
             self._write_files(node, "config", self._layout)
 
     def run(self) -> None:
-        """Start the cluster, and edit it until the last step, the first problem or a divergence."""
+        """Start the cluster, and edit it until the last step or the first problem."""
         self._cluster.start()
         self._await_convergence([self._layout])
         for _ in range(STEPS_PER_ROUND):
-            if self.problems or self._is_divergence_reported():
+            if self.problems:
                 return
             self._run_step()
 
@@ -227,6 +253,8 @@ class EditRound:
             time.sleep(5)
             is_acknowledged = self._load_proposal(edit, method, node)
         self._await_convergence(allowed, may_diverge=has_competitor)
+        if not self.problems and self._is_divergence_reported():
+            self._resolve_divergence()
         groups = (*old.groups, *new.groups)
         may_overlap = {name_of(service) for group in groups if not group.exclusive for service in group.services}
         for name in sorted({*SERVICES} - may_overlap):
@@ -258,7 +286,18 @@ class EditRound:
             reloaded = [self._run_command(target, "system", "reload") for target in self._cluster.nodes]
             if edit in SELF_COMMITTING_EDITS:
                 return all(reloaded)
-        return self._run_command(node, "config", "apply", "/etc/ha.d")
+        options = ["--local"] if method is Method.LOCAL else []
+        return self._run_command(node, "config", "apply", "/etc/ha.d", *options)
+
+    def _resolve_divergence(self) -> None:
+        """Choose the version of a random server, and wait until all nodes run it."""
+        node = self._rng.choice(self._cluster.servers)
+        self.history.append(f"apply_with_force {node}")
+        chosen = self._read_layout(node)
+        deadline = time.monotonic() + CONVERGENCE_LIMIT_S
+        while not self._run_command(node, "config", "apply", "/etc/ha.d", "--force") and time.monotonic() < deadline:
+            time.sleep(5)
+        self._await_convergence([chosen])
 
     def _make_competing_edit(self, allowed: list[Layout]) -> list[Layout]:
         """Change an unrelated setting while the fault lasts, and return the layouts that may then result."""
@@ -266,7 +305,8 @@ class EditRound:
         self.history.append(f"competing_edit {node}")
         timeout_s = self._layout.start_timeout_s + 1
         changed = [Layout(layout.groups, timeout_s, layout.stop_timeout_s) for layout in allowed]
-        if self._run_command(node, "resource", "set", "db", "--start-timeout", str(timeout_s)):
+        options = ["--local"] if self._rng.random() < 0.5 else []
+        if self._run_command(node, "resource", "set", "db", "--start-timeout", str(timeout_s), *options):
             return changed
         return allowed + changed
 
@@ -355,7 +395,7 @@ class EditRound:
         directory = self._cluster.directory(node, "config")
         options = yaml.safe_load((directory / "hbcore.yaml").read_text())["groups"]
         groups = []
-        for line in (directory / "haresources").read_text().splitlines():
+        for line in filter(None, (directory / "haresources").read_text().splitlines()):
             _, first, *services = line.split()
             address = first.partition("/")[0]
             groups.append(Group(address, services, options[address]["exclusive"]))
@@ -373,7 +413,7 @@ class EditRound:
                 running.append(("::".join((name, *arguments)), node))
         for node in self._cluster.nodes:
             configured = re.findall(r"inet ([\d.]+)", self._cluster.run(node, "ip", "-4", "address").out)
-            running += [(address, node) for address in configured if address in ADDRESSES]
+            running += [(address, node) for address in configured if address in (*ADDRESSES, ALIAS)]
         return sorted(running)
 
     def _read_records(self, service: str) -> list[str]:
