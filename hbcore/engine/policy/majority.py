@@ -332,7 +332,11 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
         group.decision = "votes"
         return
     group.decision = "free"
-    if _count_fresh_votes(state, group, NOBODY, now_ns) < state.majority:
+    available = _count_fresh_votes(state, group, NOBODY, now_ns)
+    if group.configured.exclusive and group.phase is GroupPhase.FOUND:
+        # The group is becoming exclusive. Peers on which it already is vote for the node that runs it, unasked.
+        available = _count_attainable_votes(state, group, now_ns)
+    if available < state.majority:
         election.unclaimed_since_ns = 0
         group.decision = "no-majority"
         return
@@ -437,8 +441,12 @@ def _has_claim_timed_out(state: EngineState, group: Group, now_ns: int) -> bool:
         return False
     if not group.exclusive or waited_ns >= DURABLE_CLAIM_TIMEOUT_NS:
         return True
-    attainable = sum(_count_fresh_votes(state, group, node, now_ns) for node in (state.node_name, NOBODY)) - 1
-    return attainable < state.majority
+    return _count_attainable_votes(state, group, now_ns) < state.majority
+
+
+def _count_attainable_votes(state: EngineState, group: Group, now_ns: int) -> int:
+    """Count this node, and the peers that vote for it or have not voted."""
+    return sum(_count_fresh_votes(state, group, node, now_ns) for node in (state.node_name, NOBODY)) - 1
 
 
 # -- Owner -------------------------------------------------------------------------------------------------------------

@@ -339,3 +339,13 @@ def test_owner_gives_up_exclusivity_without_its_standby(base: ClusterConfig) -> 
     cluster.run(10)
     cluster.commit("ip db ~")
     assert (cluster.run(3), cluster.second.powered) == ("-ip +ip", True)
+
+
+def test_group_becomes_exclusive_while_its_node_has_lost_its_vote() -> None:
+    cluster = Cluster(with_fence_devices(replace(build_cluster(3), timing=PROFILES["vm"])), "ip db ~")
+    cluster.first.kill_pulse()
+    cluster.run(1)
+    cluster.commit("ip db")
+    cluster.run(6)
+    assert cluster.hosts("db") == ["node1"]
+    assert cluster.first.kernel.is_answering("ip", IPS["ip"], cluster.first.now)
