@@ -26,10 +26,9 @@ from hbcore.host.storage import loaded_files
 from hbcore.host.storage.config_versions import StoredVersion, VersionStore, compute_wire_digest
 from hbcore.host.timer_alignment import seconds_until_tick
 from hbcore.model.config import ClusterConfig
-from hbcore.model.config_sync import SyncAction, SyncStep, list_steps
+from hbcore.model.config_sync import SyncAction, SyncStep, list_steps, list_superseded_groups
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import EngineStep, GroupsSuperseded, ProposalChanged
-from hbcore.model.group_change import has_same_resources
 from hbcore.model.heartbeat import Proposal
 
 POLL_INTERVAL_S = 1.0
@@ -188,15 +187,9 @@ class ConfigFollower:
         self._status.progress.begin(self._state, config, clock.now_ns())
         is_active = await self._activate(configs, config == self._restart_config)
         self._restart_config = None if is_active else config
-        if not is_active and (changed := self._list_changed_groups(config)):
+        if not is_active and (changed := list_superseded_groups(self._state.config.groups, config.groups)):
             self._step(GroupsSuperseded(config.version.number, changed))
         return is_active
-
-    def _list_changed_groups(self, config: ClusterConfig) -> tuple[str, ...]:
-        """Compare only resources, so that groups still fail over while all nodes wait to load a new node list."""
-        new = {group.name: group for group in config.groups}
-        running = self._state.config.groups
-        return tuple(old.name for old in running if old.name not in new or not has_same_resources(old, new[old.name]))
 
     async def _set_edited(self, edited: EditedFiles | None) -> None:
         """Record the state of the files. The committed version must be running, as this may release groups."""

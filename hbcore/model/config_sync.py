@@ -91,6 +91,15 @@ def _supports(node: NodeVersion, digest: int) -> bool:
     return node.files_digest == digest and (node.proposal.is_ready or not node.proposal.digest)
 
 
+def list_superseded_groups(running: Iterable[GroupDef], committed: Iterable[GroupDef]) -> tuple[str, ...]:
+    """Return the groups that must not start while the `committed` ones await a hot restart.
+
+    Only resources are compared, so that groups still fail over while all nodes wait to load a new node list.
+    """
+    new = {group.name: group for group in committed}
+    return tuple(old.name for old in running if old.name not in new or not has_same_resources(old, new[old.name]))
+
+
 def list_edited_groups(committed: Iterable[GroupDef], edited: Iterable[GroupDef]) -> list[str]:
     """Return the groups whose resources an edit changes, if they are exclusive before or after it."""
     by_name = {group.name: group for group in edited}

@@ -7,7 +7,7 @@ For two nodes, `scenario` draws a `RunPlan` from a seed, and `run` executes it: 
 (`fault_spec`, `faults`, `network_faults`), repairs everything and waits for the cluster to recover. `shrink` minimizes
 a failing plan, and `scenario_file` parses and runs a handwritten one.
 
-Four other kinds of random runs have their own drivers: `majority_scenario` for three or more nodes,
-`membership_scenario` for changes of the node list, `lifecycle_scenario` for edits and moves of an exclusive group, and
-`replication_scenario` for DRBD.
+Five other kinds of random runs have their own drivers: `majority_scenario` for three or more nodes,
+`membership_scenario` for changes of the node list, `lifecycle_scenario` for edits and moves of an exclusive group,
+`edit_scenario` for the ways to change the configuration, and `replication_scenario` for DRBD.
 """

@@ -15,6 +15,7 @@ from msgspec import Struct
 
 from hbcore.engine.effect_dispatch import dispatch_effects
 from hbcore.engine.engine import Engine
+from hbcore.engine.groups.blockers import EDITED_HERE
 from hbcore.model.commands import Command
 from hbcore.model.config import MS, NEVER, SECOND, GroupDef
 from hbcore.model.effects import (
@@ -227,6 +228,7 @@ class SimDaemon:
                 device,
                 machine.base_ip,
                 pings[0] if pings else "",
+                problem=EDITED_HERE if group.name in machine.held_groups else "",
                 no_carrier=self._interfaces_without_carrier(group),
                 has_address=any(address.ip in machine.kernel.addresses for address in group.addresses),
             )

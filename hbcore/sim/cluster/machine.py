@@ -66,6 +66,8 @@ class SimMachine:
         failing_checks: The names of the health checks that fail on this machine. They survive a reboot.
         checker_down: The checker process produces no results.
         crash_point: A crash to inject when the daemon is about to execute a matching effect.
+        held_groups: The groups that wait for the commit of a manual edit.
+        before_start: Called when hbcored reads its configuration at boot or at a start by hand.
         thawed_ns: When hbcored last resumed from a freeze of at least one deadtime, in world time.
     """
 
@@ -88,6 +90,8 @@ class SimMachine:
         self.pulse: SimPulse | None = None
         self.daemon: SimDaemon | None = None
         self.crash_point: CrashPoint | None = None
+        self.held_groups: tuple[str, ...] = ()
+        self.before_start: Callable[[], None] | None = None
         self.leaving = False
         self.hook_duration_ns = 20 * MS
         self.finished_hooks: list[str] = []  # the commands that ran to their end, in order
@@ -173,6 +177,8 @@ class SimMachine:
         if resumed:
             self._generation += 1
         else:
+            if self.before_start is not None:
+                self.before_start()
             self._generation = 0
             self.kernel.incarnation = max(self.kernel.incarnation + 1, (UNIX_OFFSET_NS + self.now) // SECOND)
         nonce = (self.kernel.incarnation * 1000 + self._nonce_count) * 10 + self.index + 1

@@ -50,8 +50,13 @@ class StartOrderChecker:
         for earlier in services[:position]:
             if (machine.name, group.name, earlier) in self._stopped and not _is_running(machine, group.name, earlier):
                 self._record_violation("O", group.name, f"{machine.name} started {name} before {earlier}")
+        # A service that an edit moves here still belongs to its previous group, until that has stopped it.
+        holders = {
+            entry.name: holder for holder, record in machine.kernel.records.items() for entry in record.resources
+        }
         for later in services[position + 1 :]:
-            if _is_running(machine, group.name, later):
+            is_arriving = later in machine.world.shared_services and holders.get(later, group.name) != group.name
+            if _is_running(machine, group.name, later) and not is_arriving:
                 self._record_violation("O", group.name, f"{machine.name} started {name} while {later} was running")
 
 

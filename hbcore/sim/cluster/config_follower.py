@@ -1,0 +1,195 @@
+"""One machine's shared files and version store, and the part of its daemon that follows them (docs/decisions/0047).
+
+This replaces the I/O of `hbcore.daemon.config_follower`. The rules are those of `hbcore.model.config_sync`.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from hbcore.engine.engine import Engine
+from hbcore.engine.policy.reconfiguration import list_node_versions, needs_operator
+from hbcore.model import config_sync
+from hbcore.model.config import ClusterConfig, ConfigVersion
+from hbcore.model.config_sync import SyncAction, SyncStep
+from hbcore.model.events import GroupsSuperseded, ProposalChanged
+from hbcore.model.heartbeat import Proposal
+from hbcore.sim.cluster.machine import SimMachine
+from hbcore.sim.rng import RandomStream
+
+if TYPE_CHECKING:
+    from hbcore.sim.invariants.edits import EditChecker
+
+
+class SimFiles(Struct, frozen=True):
+    """The contents of the shared files. `changes` numbers the edits that have produced them, and so identifies them."""
+
+    config: ClusterConfig
+    changes: frozenset[int] = frozenset()
+
+    @property
+    def digest(self) -> int:
+        return zlib.crc32(repr(sorted(self.changes)).encode())
+
+
+class SimVersion(Struct, frozen=True):
+    """A committed version. `ancestors` are newest first."""
+
+    files: SimFiles
+    number: int = 1
+    ancestors: tuple[ConfigVersion, ...] = ()
+
+    @property
+    def ref(self) -> ConfigVersion:
+        return ConfigVersion(self.number, self.files.digest)
+
+    @property
+    def lineage(self) -> tuple[ConfigVersion, ...]:
+        return self.ref, *self.ancestors
+
+    @property
+    def config(self) -> ClusterConfig:
+        return replace(self.files.config, version=self.ref)
+
+    def derive(self, files: SimFiles, number: int = 0, merged: Iterable[ConfigVersion] = ()) -> SimVersion:
+        """Return a child, numbered at least `number`, that also replaces the `merged` versions."""
+        ancestors = config_sync.merge_lineages(self.lineage, merged)
+        return SimVersion(files, max(number, ancestors[0].number + 1), ancestors)
+
+
+class SimConfigFollower:
+    """The configuration of one machine. Committing and loading are separate steps, so a fault can come between them.
+
+    Attributes:
+        history: The stored versions, oldest first.
+        files: What the configuration directory contains.
+        peers: The other nodes' followers, by name.
+        has_tunnel: False if this node exchanges only heartbeats with its peers.
+        reports_divergence: Whether the last poll has found a peer with another history.
+    """
+
+    def __init__(self, machine: SimMachine, files: SimFiles, checker: EditChecker, rng: RandomStream) -> None:
+        self.machine = machine
+        self.history = [SimVersion(files)]
+        self.files = files
+        self.peers: dict[str, SimConfigFollower] = {}
+        self.has_tunnel = True
+        self.reports_divergence = False
+        self._loaded_files = files
+        self._checker = checker
+        self._rng = rng
+        self._restart_due_ns = 0
+        machine.before_start = self._read_at_start
+        self._poll()
+
+    @property
+    def head(self) -> SimVersion:
+        return self.history[-1]
+
+    @property
+    def has_edits(self) -> bool:
+        return self.files != self.head.files
+
+    def can_reach(self, other: SimConfigFollower) -> bool:
+        """True if a request from this machine gets a reply from the daemon of `other`."""
+        if self.machine.engine is None or other.machine.engine is None:
+            return False
+        has_path = self.machine.world.network.has_heartbeat_path
+        ends = (self.machine.index, other.machine.index)
+        return other is self or (self.has_tunnel and other.has_tunnel and has_path(*ends) and has_path(*ends[::-1]))
+
+    def commit(self, version: SimVersion, missed: Iterable[SimVersion] = ()) -> bool:
+        """Store a version after the `missed` ones, and keep edited files. Return False unless it is a descendant."""
+        head = self.head
+        if version.number <= head.number or not config_sync.is_ancestor(head.ref, version.ancestors):
+            return False
+        self._checker.on_commit(self.machine, head, version)
+        if not self.has_edits:
+            self.files = version.files
+        self.history += [entry for entry in missed if entry.number > head.number]
+        self.history.append(head.derive(version.files, version.number, version.ancestors))
+        return True
+
+    def reload(self) -> None:
+        """Request a hot restart, which loads the committed version, and edited files as a proposal."""
+        if not self.machine.hot_restart(self.head.config):
+            self._loaded_files = self.files
+
+    def _read_at_start(self) -> None:
+        self.machine.config = self.head.config
+        self.machine.held_groups = tuple(self._list_edited_groups())
+        self._loaded_files = self.files
+        self._checker.on_files_read(self)
+
+    def _list_edited_groups(self) -> list[str]:
+        return config_sync.list_edited_groups(self.head.config.groups, self.files.config.groups)
+
+    def _poll(self) -> None:
+        machine = self.machine
+        machine.world.schedule(self._rng.duration_ns(5, 700), self._poll)
+        self.reports_divergence = False
+        for step in (self._load_head, self._inspect_files, self._follow_peers):
+            if machine.engine is not None and not machine.leaving:  # each step may reach a crash point
+                step(machine.engine)
+
+    def _load_head(self, engine: Engine) -> None:
+        machine = self.machine
+        running = machine.config
+        config = self.head.config
+        if running.version == config.version:
+            self._restart_due_ns = 0
+        elif running.needs_restart(config):
+            if changed := config_sync.list_superseded_groups(running.groups, config.groups):
+                machine.send_event(GroupsSuperseded(config.version.number, changed))
+            self._checker.on_restart_requested(engine, config)
+            self._restart_due_ns = self._restart_due_ns or machine.now + self._rng.duration_ns(0, 8_000)
+            if machine.now >= self._restart_due_ns:
+                self.reload()
+        else:
+            for skipped in self.history[:-1]:
+                if skipped.number > running.version.number and not running.needs_restart(skipped.config):
+                    engine.load_config(skipped.config, machine.now)
+            machine.load_config(config)
+
+    def _inspect_files(self, engine: Engine) -> None:
+        machine = self.machine
+        if machine.config.version != self.head.ref:
+            return
+        held = tuple(name for name in machine.held_groups if name in self._list_edited_groups())
+        if held != machine.held_groups and machine.daemon is not None:
+            machine.held_groups = held
+            machine.daemon.inspect_host()
+        proposal = Proposal()
+        if self.has_edits:
+            is_harmless = not needs_operator(engine.state, self.files.config, machine.now)
+            proposal = Proposal(self.files.digest, is_harmless and self.files == self._loaded_files)
+        if proposal != engine.state.config_sync.proposal:
+            machine.send_event(ProposalChanged(proposal))
+
+    def _follow_peers(self, engine: Engine) -> None:
+        engine.state.extend_steady_state(self.machine.now)
+        local, *peers = list_node_versions(engine.state, self.machine.now)
+        self.reports_divergence = any(config_sync.are_siblings(local.version, peer.version) for peer in peers)
+        for step in config_sync.list_steps(local, peers, len(self.machine.config.nodes)):
+            if step.version.number > self.head.number and self._take_step(step):
+                self._checker.count(f"version by {step.action}")
+                return
+
+    def _take_step(self, step: SyncStep) -> bool:
+        if step.action is SyncAction.FETCH:
+            peer = self.peers[step.node]
+            if not self.can_reach(peer):
+                return False
+            is_committed = self.commit(peer.head, peer.history[:-1])
+            self.reports_divergence |= not is_committed
+            return is_committed
+        for files in (self.head.files, self.files):
+            if files.digest == step.version.digest:
+                self._checker.give_up(self.head.files, files)  # an operator has put these files here
+                return self.commit(self.head.derive(files, step.version.number, step.parents))
+        return False

@@ -1,0 +1,309 @@
+"""Short random runs in which the configuration is changed by command and by hand, with a fault around each change.
+
+The clusters have two nodes, two and a witness, or three, and every node has a fence device. After the repair, the nodes
+must agree on a version or report a divergence, which the operator ends with `config apply --force`. Exactly the
+configured resources must then run (L1). The other invariants are in `hbcore.sim.invariants.edits`.
+
+`python -m hbcore.sim.edit_scenario SEED` prints one run.
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Callable
+from functools import partial
+
+from msgspec.structs import replace
+
+from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
+from hbcore.engine.operator.planner import CommandRefusedError
+from hbcore.engine.policy.clearance import runs_nothing
+from hbcore.engine.policy.reconfiguration import list_node_versions
+from hbcore.model.config import MS, SECOND
+from hbcore.model.config_sync import is_ancestor
+from hbcore.model.timing import PROFILES
+from hbcore.sim.cluster.config_follower import SimConfigFollower, SimFiles, SimVersion
+from hbcore.sim.cluster.daemon import AgentBehavior, CrashPoint
+from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.edits import ADDRESSES, SERVICES, build_group, draw_edit
+from hbcore.sim.invariants.edits import EditChecker
+from hbcore.sim.majority_scenario import (
+    DEVICE,
+    MajorityRunResult,
+    build_cluster,
+    print_run,
+    repair_all,
+    with_fence_devices,
+    with_ping_node,
+)
+from hbcore.sim.rng import RandomStream
+
+TOPOLOGIES = ((2, 0), (3, 1), (3, 0))  # (nodes, witnesses)
+TIMING = replace(PROFILES["vm"], keepalive_ns=500 * MS)  # heartbeats are most of a run's cost
+CRASH_EFFECTS = frozenset({"persist-state", "write-record", "run-operation", "publish-report"})
+FAULTS = ("kill-daemon", "kill-pulse", "crash-point", "reload", "partition", "unplug", "power", "blackout", "shutdown")
+SETTLE_TIMEOUT_S = 40
+
+
+class EditScenario:
+    """One cluster and its operator."""
+
+    def __init__(self, seed: int) -> None:
+        self.rng = rng = RandomStream(seed, "edits")
+        size, witnesses = TOPOLOGIES[seed % len(TOPOLOGIES)]
+        base = with_fence_devices(with_ping_node(build_cluster(size, witnesses=witnesses)))
+        servers = base.resource_nodes
+        groups = [build_group(servers, ADDRESSES[0], SERVICES["fs"][0], SERVICES["db"][0])]
+        if rng.chance(0.4):
+            groups.append(build_group(servers[::-1], ADDRESSES[1], SERVICES["web"][0], exclusive=rng.chance(0.5)))
+        files = SimFiles(replace(base, groups=tuple(groups), timing=TIMING, auto_failback=rng.chance(0.3)))
+        self.checker = EditChecker()
+        self.checker.allow_overlaps(files.config)
+        all_groups = tuple(build_group(servers, address) for address in ADDRESSES)
+        self.world = world = SimWorld(replace(files.config, groups=all_groups), self.checker, seed=seed)
+        world.shared_services = {
+            one.name: (kind, one.name) for kind in SERVICES for one in SERVICES[kind] if one.is_service
+        }
+        self.nodes = [
+            SimConfigFollower(one, files, self.checker, RandomStream(seed, one.name)) for one in world.machines
+        ]
+        self.servers = self.nodes[: len(servers)]
+        self._change_ids = itertools.count(1)
+        for node in self.nodes:
+            node.peers = {other.machine.name: other for other in self.nodes if other is not node}
+            node.has_tunnel = rng.chance(0.95)
+            behavior = AgentBehavior(start_ns=rng.duration_ns(20, 400), stop_ns=rng.duration_ns(20, 800))
+            node.machine.agents = dict.fromkeys(itertools.product(world.ips, world.shared_services), behavior)
+
+    # -- Edits ---------------------------------------------------------------------------------------------------------
+
+    def edit(self) -> None:
+        """Make an edit by command or by hand on one server, by hand on all nodes, or another one on each server."""
+        rng = self.rng
+        if rng.chance(0.15):
+            for server in self.servers:
+                server.files = self._draw_files(server)
+                self.apply_locally(server)
+            return
+        node = rng.choice([server for server in self.servers if server.machine.powered] or self.servers)
+        files = self._draw_files(node)
+        if not node.has_edits and rng.chance(0.5) and self.apply(node, files):
+            return
+        node.files = files
+        if rng.chance(0.35):
+            for target in self.nodes:
+                self.world.schedule(rng.duration_ns(0, 500), partial(self._copy_files, target, files))
+        elif rng.chance(0.55):
+            self.apply_locally(node)
+        elif rng.chance(0.6):
+            self.world.schedule(rng.duration_ns(0, 500), partial(self._apply_edited_files, node))
+
+    def _draw_files(self, node: SimConfigFollower) -> SimFiles:
+        if len(node.history) > 1 and self.rng.chance(0.15):
+            self.checker.count("edit undo")
+            return node.history[-2].files
+        kind, config = draw_edit(node.files.config, self.rng)
+        self.checker.count(f"edit {kind}")
+        return SimFiles(config, node.files.changes | {next(self._change_ids)})
+
+    def _copy_files(self, node: SimConfigFollower, files: SimFiles) -> None:
+        if node.machine.powered:
+            node.files = files
+            node.reload()
+
+    def _apply_edited_files(self, node: SimConfigFollower) -> None:
+        if node.has_edits:
+            self.apply(node, node.files)
+
+    def apply_locally(self, node: SimConfigFollower) -> None:
+        """Run `config apply --local`."""
+        if node.has_edits:
+            self.checker.count("version by --local")
+            self.checker.give_up(node.head.files, node.files)
+            node.commit(node.head.derive(node.files, _find_newest_number(node) + 1))
+
+    def apply(self, node: SimConfigFollower, files: SimFiles, *, force: bool = False) -> bool:
+        """Begin a cluster-wide change, as `hbcore.admin.change.changeset` does. Return False if it is refused."""
+        reached = [other for other in self.nodes if node.can_reach(other)]
+        newest = _find_newest_number(node)
+        has_common_base = newest == node.head.number and all(
+            is_ancestor(other.head.ref, node.head.lineage) and other.files in (other.head.files, files)
+            for other in reached
+        )
+        if not (force or has_common_base) or not self._passes_preview(node, files, len(reached)):
+            return False
+        self.checker.count("version by --force" if force else "version by command")
+        replaced = [other.head for other in reached] if force else [node.head]
+        for head in replaced:
+            self.checker.give_up(head.files, files)
+        version = node.head.derive(files, newest + 1, (head.ref for head in replaced))
+        first, *others = (other for other in reached if other.head.ref in {head.ref for head in replaced})
+        first.commit(version)
+        for other in others:
+            self.world.schedule(self.rng.duration_ns(0, 300), partial(_deliver, node, other, version))
+        return True
+
+    def _passes_preview(self, node: SimConfigFollower, files: SimFiles, reached_count: int) -> bool:
+        if node.machine.engine is None:
+            return False
+        state = node.machine.engine.state
+        now_ns = node.machine.now
+        state.extend_steady_state(now_ns)
+        try:
+            forecast_change(state, ProposedGroups(files.config.groups, files.config.auto_failback), {}, now_ns)
+        except CommandRefusedError:
+            return False
+        is_survivor = not state.uses_majority and runs_nothing(state, state.peer, now_ns)
+        return is_survivor or 2 * reached_count > len(self.nodes)
+
+    # -- Faults --------------------------------------------------------------------------------------------------------
+
+    def inject_fault(self) -> None:
+        """Inject a fault. Unless hbcored recovers from it by itself, it lasts until `repair`."""
+        rng = self.rng
+        node = rng.choice(self.nodes)
+        machine = node.machine
+        fault = rng.choice(FAULTS)
+        if machine.pulse is None:
+            return
+        self.checker.count(f"fault {fault}")
+        match fault:
+            case "kill-daemon":
+                self.world.crash(machine, "daemon")
+            case "kill-pulse":
+                self.world.crash(machine, "pulse")
+            case "crash-point":
+                action = rng.choice(("power", "daemon", "pulse"))
+                machine.crash_point = CrashPoint(action, CRASH_EFFECTS, int(rng.uniform(0, 15)))
+            case "reload":
+                node.reload()
+            case "partition":
+                for peer in machine.peers:
+                    paths = {(DEVICE, machine.index, peer.index), (DEVICE, peer.index, machine.index)}
+                    self.world.network.heartbeats_cut |= paths
+            case "unplug":
+                self.world.network.interface_faults[machine.index, DEVICE] = "silent"
+            case "power":
+                self.world.crash(machine, "power")
+            case "blackout":
+                for other in self.world.machines:
+                    self.world.crash(other, "power")
+                    if rng.chance(0.8):
+                        other.boot()
+            case "shutdown":
+                machine.request_shutdown()
+
+    def repair(self) -> None:
+        """End all faults. The agents stay as slow as they are."""
+        for machine in self.world.machines:
+            agents = dict(machine.agents)
+            machine.crash_point = None
+            repair_all(self.world, [machine.name])
+            machine.agents = agents
+
+    # -- Convergence ---------------------------------------------------------------------------------------------------
+
+    def settle(self) -> bool:
+        """Repair everything, answer the alarms about edits and divergence, and return whether the cluster converges.
+
+        The time limit is suspended while a target waits out a fence whose result is unknown (safety.md 12, rule 6).
+        """
+        world = self.world
+        waited_s = 0
+        was_converged = False
+        for node in self.nodes:
+            node.has_tunnel = True
+        for _ in range(SETTLE_TIMEOUT_S + world.config.fencing[0].timeout_ns // SECOND):
+            self.repair()
+            world.run(1)
+            if was_converged and self._has_converged():
+                return True
+            was_converged = self._has_converged()
+            waited_s += not any(one.engine and one.engine.state.is_being_fenced(one.name) for one in world.machines)
+            if waited_s >= SETTLE_TIMEOUT_S:
+                break
+            if self.rng.chance(0.5):
+                self._answer_alarms()
+        return False
+
+    def _answer_alarms(self) -> None:
+        for node in self.nodes:
+            if node.has_edits and node in self.servers and self.rng.chance(0.7) and self.apply(node, node.files):
+                return
+            node.files = node.head.files
+        is_diverged = len({node.head.ref for node in self.nodes}) > 1
+        if is_diverged and any(node.reports_divergence for node in self.nodes):
+            chosen = self.rng.choice(self.servers)
+            self.apply(chosen, chosen.files, force=True)
+
+    def _has_converged(self) -> bool:
+        """True if all nodes have applied the same version, and exactly its resources run, each group on one node."""
+        config = self.nodes[0].head.config
+        running: list[str] = []
+        for node in self.nodes:
+            engine = node.machine.engine
+            if engine is None or node.has_edits or not node.head.ref == engine.state.config.version == config.version:
+                return False
+            kernel = node.machine.kernel
+            present = {name for _, name in kernel.services} | {self.world.group_of[ip] for ip in kernel.addresses}
+            groups = [group for group in config.groups if group.name in present]
+            if present != {resource.name for group in groups for resource in group.resources}:
+                return False
+            if any(group.is_reconciling for group in engine.state.groups.values()):
+                return False
+            running += [group.name for group in groups if self.world.is_active(node.machine, group.name)]
+        return sorted(running) == [group.name for group in config.groups]
+
+
+def _deliver(client: SimConfigFollower, target: SimConfigFollower, version: SimVersion) -> None:
+    if client.can_reach(target):
+        target.commit(version)
+
+
+def _find_newest_number(node: SimConfigFollower) -> int:
+    """Return the highest version number that the node has, hears or remembers."""
+    machine = node.machine
+    numbers = [node.head.number, *(group.superseded_by for group in machine.kernel.stored.groups)]
+    if machine.engine is not None:
+        numbers += [entry.version.number for entry in list_node_versions(machine.engine.state, machine.now)]
+    return max(numbers)
+
+
+def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> MajorityRunResult:
+    """Boot a cluster, make up to three edits with a fault shortly before or after each, and wait for convergence."""
+    scenario = EditScenario(seed)
+    world = scenario.world
+    checker = scenario.checker
+    rng = RandomStream(seed, "course")
+    if on_start is not None:
+        on_start(world)
+    scenario.repair()
+    world.run(4 if world.config.uses_majority else 2)
+    for _ in range(rng.choice((1, 2, 2, 3))):
+        first, second = scenario.edit, scenario.inject_fault
+        if rng.chance(0.35):
+            first, second = second, first
+        first()
+        world.run(rng.uniform(0, rng.choice((0.3, 2.5))))
+        second()
+        world.run(rng.uniform(0, rng.choice((0.5, 3, 14))))
+        if rng.chance(0.4):
+            scenario.repair()
+    repair_ns = world.now - world.started_ns
+    if not scenario.settle():
+        checker.fail_convergence()
+    return MajorityRunResult(
+        seed,
+        len(world.machines),
+        checker.violations,
+        checker.counts,
+        [],
+        world.log if checker.violations else [],
+        world.now - world.started_ns,
+        repair_ns,
+        SETTLE_TIMEOUT_S * SECOND,
+    )
+
+
+if __name__ == "__main__":
+    print_run(run_seed)

@@ -1,0 +1,123 @@
+"""Random edits of a configuration, for `hbcore.sim.edit_scenario`.
+
+A group is named after its first address, and the one that has the database is always exclusive. A service with other
+arguments is another instance, which only an operation with those arguments can see or stop.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum, auto
+
+from msgspec.structs import replace
+
+from hbcore.model.config import (
+    MS,
+    SECOND,
+    Address,
+    CheckDef,
+    CheckKind,
+    ClusterConfig,
+    GroupDef,
+    Hook,
+    HookEvent,
+    Resource,
+)
+from hbcore.sim.majority_scenario import DEVICE
+from hbcore.sim.rng import RandomStream
+
+ADDRESSES = tuple(
+    Resource(f"ip{index}", "address", "IPaddr", address=Address(f"192.168.100.{100 + index}", 24, DEVICE))
+    for index in range(4)
+)
+SERVICES = {
+    kind: tuple(Resource(f"{kind}::{argument}", "script", kind, (argument,)) for argument in "ab")
+    for kind in ("fs", "db", "web", "MailTo")
+}
+CHECKS = (CheckDef("backend", CheckKind.TCP, "backend:80", SECOND, SECOND),)
+HOOKS = tuple(Hook(event, event.value) for event in HookEvent)
+
+
+class EditKind(StrEnum):
+    ADD_SERVICE = auto()  # appended or inserted; also a notifier
+    ADD_ADDRESS = auto()
+    REMOVE_RESOURCE = auto()
+    CHANGE_ARGUMENT = auto()
+    CHANGE_ADDRESS = auto()
+    CHANGE_NETMASK = auto()
+    REORDER = auto()
+    ADD_GROUP = auto()
+    REMOVE_GROUP = auto()
+    SPLIT = auto()
+    MERGE = auto()
+    TRANSFER = auto()  # of a resource to another group
+    TOGGLE_EXCLUSIVE = auto()
+    CHANGE_POLICY = auto()
+    ADD_CHECK_AND_HOOKS = auto()  # the next edit of the group removes them, as it does a constraint
+    ADD_CONSTRAINT = auto()
+
+
+def build_group(prefer: tuple[str, ...], *resources: Resource, exclusive: bool = False) -> GroupDef:
+    has_database = any(resource.kind == "db" for resource in resources)
+    return GroupDef(resources[0].name, prefer, resources, exclusive or has_database)
+
+
+def draw_edit(config: ClusterConfig, rng: RandomStream) -> tuple[EditKind, ClusterConfig]:
+    """Return an edit that changes the groups, and its result. Some also change a timer, which needs a hot restart."""
+    if rng.chance(0.2):
+        config = replace(config, timing=replace(config.timing, warntime_ns=config.timing.warntime_ns + MS))
+    while True:
+        kind = rng.choice(list(EditKind))
+        try:
+            groups = tuple(sorted(_edit_groups(kind, config.groups, rng), key=lambda group: group.name))
+        except IndexError:
+            continue
+        prerequisites = {name for group in groups for name in (*group.after, *group.together)}
+        if groups and groups != config.groups and prerequisites <= {group.name for group in groups}:
+            return kind, replace(config, groups=groups)
+
+
+def _edit_groups(kind: EditKind, groups: tuple[GroupDef, ...], rng: RandomStream) -> list[GroupDef]:
+    """Edit a random group, and return all groups. Raises IndexError if the edit is not applicable."""
+    used = {entry.name if entry.address else entry.kind for group in groups for entry in group.resources}
+    free_addresses = [address for address in ADDRESSES if address.name not in used]
+    free_services = [instances[0] for name, instances in SERVICES.items() if name not in used]
+    group = rng.choice(groups)
+    others = [other for other in groups if other is not group]
+    first, *rest = group.resources
+    position = int(rng.uniform(0, len(rest) + 1))
+    match kind:
+        case EditKind.ADD_SERVICE | EditKind.ADD_ADDRESS:
+            rest.insert(position, rng.choice(free_services if kind is EditKind.ADD_SERVICE else free_addresses))
+        case EditKind.REMOVE_RESOURCE:
+            del rest[position]
+        case EditKind.CHANGE_ARGUMENT:
+            instances = SERVICES.get(rest[position].kind, ())
+            rest[position] = rng.choice([entry for entry in instances if entry.args != rest[position].args])
+        case EditKind.CHANGE_ADDRESS:
+            first = rng.choice(free_addresses)
+        case EditKind.CHANGE_NETMASK:
+            first = replace(first, address=Address(group.addresses[0].ip, rng.choice((23, 24, 25)), DEVICE))
+        case EditKind.REORDER:
+            rest.reverse()
+        case EditKind.ADD_GROUP | EditKind.SPLIT:
+            resource = rest.pop(position) if kind is EditKind.SPLIT else rng.choice(free_services)
+            address = rng.choice(free_addresses)
+            others.append(build_group(group.prefer[::-1], address, resource, exclusive=group.exclusive))
+        case EditKind.REMOVE_GROUP:
+            return others
+        case EditKind.MERGE:
+            rest += others.pop().resources[rng.choice((0, 1)) :]
+        case EditKind.TRANSFER:
+            target = others.pop()
+            others.append(build_group(target.prefer, *target.resources, rest.pop(position), exclusive=target.exclusive))
+        case EditKind.TOGGLE_EXCLUSIVE:
+            group = replace(group, exclusive=not group.exclusive)
+        case EditKind.CHANGE_POLICY:
+            rest = [replace(entry, policy=replace(entry.policy, stop_ns=entry.policy.stop_ns + MS)) for entry in rest]
+            group = replace(group, prefer=group.prefer[::-1])
+        case EditKind.ADD_CHECK_AND_HOOKS:
+            return [*others, replace(group, checks=CHECKS, hooks=HOOKS)]
+        case EditKind.ADD_CONSTRAINT:
+            prerequisite = rng.choice([other.name for other in others if not (other.after or other.together)])
+            return [*others, replace(group, **{rng.choice(("after", "together")): (prerequisite,)})]
+    return [*others, build_group(group.prefer, first, *rest, exclusive=group.exclusive)]

@@ -1,0 +1,129 @@
+"""Edits by command and by hand, under faults, on the three topologies (docs/decisions/0047)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.engine import reconcile
+from hbcore.model import config_sync
+from hbcore.sim.cluster.config_follower import SimConfigFollower, SimFiles
+from hbcore.sim.edit_scenario import EditScenario, run_seed
+from hbcore.sim.edits import ADDRESSES, SERVICES, build_group
+
+
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("runs", [pytest.param(3, marks=pytest.mark.system), pytest.param(300, marks=pytest.mark.slow)])
+def test_edits_are_safe_and_the_cluster_converges(runs: int) -> None:
+    assert {seed: result.violations[0] for seed in range(runs) if (result := run_seed(seed)).violations} == {}
+
+
+def start_cluster(seed: int = 0) -> EditScenario:
+    scenario = EditScenario(seed)
+    scenario.repair()
+    scenario.world.run(5)
+    return scenario
+
+
+def edit_files(node: SimConfigFollower, change: int, *, address: int = 0, instance: int = 0) -> None:
+    """Leave only the database's group in the node's files, with this address and instance of the database."""
+    config = node.files.config
+    group = build_group(config.resource_nodes, ADDRESSES[address], SERVICES["fs"][0], SERVICES["db"][instance])
+    node.files = SimFiles(replace(config, groups=(group,)), node.files.changes | {change})
+
+
+def diverge(scenario: EditScenario) -> None:
+    first, second = scenario.nodes
+    for change, node in enumerate((first, second, second)):
+        edit_files(node, change)
+        scenario.apply_locally(node)
+
+
+def create_siblings(scenario: EditScenario) -> None:
+    for change, node in enumerate(scenario.nodes):
+        edit_files(node, change)
+        scenario.apply_locally(node)
+
+
+def boot_with_edited_files(scenario: EditScenario) -> None:
+    for node in scenario.nodes:
+        node.machine.power_off()
+    edit_files(scenario.nodes[0], 1, instance=1)
+    scenario.repair()
+
+
+def fail_over_before_hot_restart(scenario: EditScenario) -> None:
+    first, second = scenario.nodes
+    edit_files(second, 1, instance=1)
+    second.files = replace(second.files, config=replace(second.files.config, logfile="/var/log/other"))
+    scenario.apply_locally(second)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(second, "reload", lambda: None)
+        scenario.world.run(1)
+        first.machine.request_shutdown()
+        scenario.world.run(4)
+
+
+def change_argument(scenario: EditScenario) -> None:
+    edit_files(scenario.nodes[0], 1, instance=1)
+    scenario.apply_locally(scenario.nodes[0])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("story", "module", "rule", "result", "invariant"),
+    [
+        (diverge, config_sync, "is_ancestor", True, "C1"),
+        (boot_with_edited_files, config_sync, "list_edited_groups", [], "C2"),
+        (fail_over_before_hot_restart, config_sync, "list_superseded_groups", (), "C3"),
+        (create_siblings, config_sync, "are_siblings", False, "L1"),
+        (change_argument, reconcile, "list_stops", [], "S1"),
+    ],
+)
+def test_invariant_fails_without_its_rule(
+    monkeypatch: pytest.MonkeyPatch,
+    story: Callable[[EditScenario], None],
+    module: object,
+    rule: str,
+    result: object,
+    invariant: str,
+) -> None:
+    def find_violations() -> set[str]:
+        scenario = start_cluster()
+        story(scenario)
+        scenario.world.run(5)
+        if not scenario.settle():
+            scenario.checker.fail_convergence()
+        return {violation.invariant for violation in scenario.checker.violations}
+
+    assert find_violations() == set()
+    monkeypatch.setattr(module, rule, lambda *_: result)
+    assert invariant in find_violations()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("topology", range(3))
+def test_node_with_a_longer_history_starts_no_second_database(topology: int) -> None:
+    scenario = start_cluster(topology)
+    first, second, *others = scenario.nodes
+    first.machine.request_shutdown()
+    scenario.world.run(4)
+    edit_files(second, 1, address=2)
+    scenario.apply_locally(second)
+    scenario.world.run(6)
+    for change in (2, 3):
+        edit_files(first, change)
+        scenario.apply_locally(first)
+    scenario.repair()
+    scenario.world.run(8)
+    assert second.reports_divergence
+    assert len(second.machine.kernel.services) == 2
+    scenario.world.network.interface_faults[second.machine.index, "eth0"] = "silent"
+    scenario.world.run(4)
+    if others:
+        scenario.apply(first, first.files, force=True)
+    scenario.world.run(15)
+    assert scenario.settle()
+    assert scenario.checker.violations == []
