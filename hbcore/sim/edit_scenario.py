@@ -108,6 +108,7 @@ class EditScenario:
 
     def _copy_files(self, node: SimConfigFollower, files: SimFiles) -> None:
         if node.machine.powered:
+            self.checker.give_up(node.head.files, files)
             node.files = files
             node.reload()
 
@@ -119,7 +120,6 @@ class EditScenario:
         """Run `config apply --local`."""
         if node.has_edits:
             self.checker.count("version by --local")
-            self.checker.give_up(node.head.files, node.files)
             node.commit(node.head.derive(node.files, _find_newest_number(node) + 1))
 
     def apply(self, node: SimConfigFollower, files: SimFiles, *, force: bool = False) -> bool:

@@ -108,6 +108,8 @@ class SimConfigFollower:
         head = self.head
         if version.number <= head.number or not config_sync.is_ancestor(head.ref, version.ancestors):
             return False
+        if version.files == self.files:  # an operator has put them here
+            self._checker.give_up(head.files, self.files)
         self._checker.on_commit(self.machine, head, version)
         if not self.has_edits:
             self.files = version.files
@@ -190,6 +192,5 @@ class SimConfigFollower:
             return is_committed
         for files in (self.head.files, self.files):
             if files.digest == step.version.digest:
-                self._checker.give_up(self.head.files, files)  # an operator has put these files here
                 return self.commit(self.head.derive(files, step.version.number, step.parents))
         return False
