@@ -89,6 +89,8 @@ def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
         _shut_down(state, group, now_ns)
         return
     if group.is_removed and group.phase in STOPPABLE_PHASES and reconcile.may_interrupt(state, group, now_ns):
+        if not group.is_owner:  # a claim that ends later would cancel the stop
+            policy.withdraw_claim(state, group, now_ns)
         reconcile.waive_stops(state, group, now_ns)
         group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, "group-removed")
     match verdict := policy.decide(state, group, now_ns):

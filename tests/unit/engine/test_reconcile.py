@@ -349,3 +349,15 @@ def test_group_becomes_exclusive_while_its_node_has_lost_its_vote() -> None:
     cluster.run(6)
     assert cluster.hosts("db") == ["node1"]
     assert cluster.first.kernel.is_answering("ip", IPS["ip"], cluster.first.now)
+
+
+def test_new_daemon_finishes_stopping_a_removed_group_without_a_majority() -> None:
+    cluster = Cluster(replace(build_cluster(3), timing=PROFILES["vm"]), "ip fs db | ip2")
+    cluster.first.agents["ip", "fs"] = AgentBehavior(stop_ns=SECOND)
+    cluster.commit("ip2")
+    assert cluster.run(0.3) == "-db -fs"
+    cluster.isolate(cluster.first)
+    cluster.first.kill_daemon()
+    cluster.run(2)
+    assert cluster.hosts("fs") == []
+    assert cluster.first.kernel.addresses == set()
