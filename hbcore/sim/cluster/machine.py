@@ -142,7 +142,8 @@ class SimMachine:
 
     def gated_groups(self) -> list[str]:
         frozen = self.pulse.core.leases.frozen if self.pulse is not None else ()
-        return [g.name for g in self.config.groups if self.world.is_gated[g.name] and g.name not in frozen]
+        gated = (group.name for group in self.config.groups if group.is_gated)  # an edit may have changed that
+        return [name for name in gated if self.world.is_gated[name] and name not in frozen]
 
     # -- Starting and killing processes --------------------------------------------------------------------------------
 
