@@ -406,3 +406,25 @@ def test_only_a_restart_resets_the_uptime(base: ClusterConfig, was_reloaded: boo
         assert cluster.counts["group-started"] == starts
         for machine, since in before:
             assert (cluster.read_start_time(machine) == pytest.approx(since, abs=0.01)) == (starts == 1)
+
+
+def test_group_becomes_exclusive_while_its_node_has_lost_its_vote() -> None:
+    cluster = Cluster(with_fence_devices(replace(build_cluster(3), timing=PROFILES["vm"])), "ip db ~")
+    cluster.first.kill_pulse()
+    cluster.run(1)
+    cluster.commit("ip db")
+    cluster.run(6)
+    assert cluster.hosts("db") == ["node1"]
+    assert cluster.first.kernel.is_answering("ip", IPS["ip"], cluster.first.now)
+
+
+def test_new_daemon_finishes_stopping_a_removed_group_without_a_majority() -> None:
+    cluster = Cluster(replace(build_cluster(3), timing=PROFILES["vm"]), "ip fs db | ip2")
+    cluster.first.agents["ip", "fs"] = AgentBehavior(stop_ns=SECOND)
+    cluster.commit("ip2")
+    assert cluster.run(0.3) == "-db -fs"
+    cluster.isolate(cluster.first)
+    cluster.first.kill_daemon()
+    cluster.run(2)
+    assert cluster.hosts("fs") == []
+    assert cluster.first.kernel.addresses == set()
