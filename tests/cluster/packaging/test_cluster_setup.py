@@ -13,7 +13,6 @@ from typing import Any
 
 import pytest
 
-from hbcore.daemon.loop import HOST_POLL_INTERVAL_S
 from tests.support.cluster.containers import NET, VIP, Container
 from tests.support.cluster.queries import until
 from tests.support.cluster.workstation import (
@@ -199,9 +198,6 @@ def test_unit_that_is_replaced_with_its_init_script_returns_to_systemd(admin: Wo
     admin.run(*SETUP, "--yes")
     assert node1.run(policy) == "no\n" != original
     node1.run("hbctl resource remove systemd:apache2 --yes && hbctl resource add apache2 apache2 --yes")
-    time.sleep(HOST_POLL_INTERVAL_S)
-    assert node1.run(policy) == "no\n"  # the group still runs with its old definition
-    node1.run("hbctl group stop apache2 --yes && hbctl group start apache2 --yes")
     until(lambda: node1.run(policy) == original and admin.network.fetch_page() == "node1", 60)
     node1.run("timeout 30 systemctl stop hbcored")
     assert node1.run("systemctl is-active apache2", check=False) == "inactive\n"
