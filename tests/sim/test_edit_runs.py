@@ -20,6 +20,10 @@ def test_edits_are_safe_and_the_cluster_converges(runs: int) -> None:
     assert {seed: result.violations[0] for seed in range(runs) if (result := run_seed(seed)).violations} == {}
 
 
+def test_diverged_peer_does_not_release_a_group_that_awaits_a_reload() -> None:
+    assert not run_seed(598).violations
+
+
 def start_cluster(seed: int = 0) -> EditScenario:
     scenario = EditScenario(seed)
     scenario.repair()

@@ -95,6 +95,7 @@ class Group:
     needs_all_servers: bool = False  # the others are or were exclusive, so a silent server keeps them from starting
     definition_seq: int = 0  # the pending state write that stores the vote of a group that has become exclusive
     superseded_by: int = 0  # the number of the newest known version, if that changes the group
+    unloaded_version: int = 0  # that of a version which changes the group, and which this node has yet to load
 
     @classmethod
     def from_definition(cls, definition: GroupDef, deadtime_ns: int) -> Group:

@@ -26,13 +26,16 @@ def note_newer_version(state: EngineState, peer: PeerView) -> None:
     has_other_config = peer.report.config_digest != state.config_sync.digest
     for group in state.groups.values():
         if number >= group.superseded_by:
-            group.superseded_by = number if has_other_config and definition_differs(peer, group) else 0
+            # The peer may have diverged, so its version does not replace one that this node has committed.
+            differs = has_other_config and definition_differs(peer, group)
+            group.superseded_by = number if differs else group.unloaded_version
 
 
 def note_unloaded_version(state: EngineState, number: int, changed: Sequence[str]) -> None:
     """Record which groups are changed by a version that this node has committed but not loaded."""
     for name, group in state.groups.items():
         if name in changed:
+            group.unloaded_version = number
             group.superseded_by = max(group.superseded_by, number)
 
 

@@ -215,7 +215,8 @@ FIELDS: dict[type, FieldSpec] = {
     ),
     Group: _field_spec(
         constant="definition deadtime_ns environment configured wire_id digest election carrier_lost_ns checks"
-        " sharing_groups is_removed donors resource_ids cleared_ids needs_all_servers definition_seq superseded_by",
+        " sharing_groups is_removed donors resource_ids cleared_ids needs_all_servers definition_seq superseded_by"
+        " unloaded_version",
         verbatim="settled",
         custom="ownership failback claim lifecycle address_probe log isolated_since_ns",
         reset={
