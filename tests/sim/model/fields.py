@@ -165,7 +165,9 @@ FIELDS: dict[type, FieldSpec] = {
         custom="peers groups connectivity config_sync pulse membership",
         reset={"pending_announcements": set, "log": list, "persist_seq": int, "durable_seq": int, "failed_seq": int},
     ),
-    ConfigSync: _field_spec(constant="digest pending_digest node_list_mismatch_ns proposal", reset={"mismatch": bool}),
+    ConfigSync: _field_spec(
+        constant="digest pending_digest node_list_mismatch_ns proposal damaged_version", reset={"mismatch": bool}
+    ),
     PulseStatus: _field_spec(
         constant="watchdog_error steady_state initial_ping_sent_ns",
         verbatim="guard_error",
