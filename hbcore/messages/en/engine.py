@@ -531,6 +531,7 @@ MESSAGES: dict[str, str] = {
     "nothing-to-clear": "{group} has no override, failure or suspended failback to clear",
     "fence-self": "{node} is the local node and cannot fence itself",
     "fence-node-alive": "{node} is not off: it is sending heartbeats ({contact})",
+    "fence-node-awaited": "{node} may still be starting. Try again when it is declared unreachable, after initdead",
     "fence-probing": "{node} has just become unreachable and is still being probed. Try again in a second",
     "fence-witness-unprobed": "a witness cannot check whether {node} still responds, and no server reports that it "
     "does not. Run this command on a server",

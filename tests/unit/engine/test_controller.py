@@ -405,7 +405,7 @@ def test_confirmation_is_refused_from_the_moment_that_initdead_expires(nodes: in
     for _ in range(PAST_INITDEAD_S * 100):
         run_exclusively(sim, 0.01)
         refusals.add(sim.node(2).run_command("fence", "node1"))
-    assert refusals - {"no-daemon"} == {"fence-node-alive", "fence-probing", "fence-vip-responds"}
+    assert refusals - {"no-daemon"} == {"fence-node-awaited", "fence-probing", "fence-vip-responds"}
     assert nodes_running(sim) == ["node1"]
 
 
