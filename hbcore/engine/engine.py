@@ -540,6 +540,7 @@ class Engine:
             neighbours=not self._is_network_verified(group, now_ns),
             single_attempt=routine and group.is_owner and group.is_cleared,
             ping_ips=self._overdue_ping_ips(group, now_ns) if active_owner else (),
+            arriving_ips=group.arriving_ips,
         )
         if probe is not None:
             self._probe_seq += 1
@@ -550,12 +551,14 @@ class Engine:
         """Like `_schedule_probe`, for majority mode.
 
         The owner probes to detect address conflicts, and to verify a ping failure. The other nodes probe lost nodes, so
-        that an operator cannot force quorum, or confirm that a node is off, while that node still answers.
+        that an operator cannot force quorum, or confirm that a node is off, while that node still answers. Every
+        server probes new addresses that a silent peer may have.
         """
         state, address_probe = self.state, group.address_probe
         holders = state.silent_holders(group, now_ns) if state.is_enabled(group.name) else []
         lost_peers = holders or forced_quorum.nodes_to_probe(state, group, now_ns)
-        if not lost_peers and not (group.is_owner and group.phase is GroupPhase.RUNNING):
+        is_awaited = clearance.needs_probe(state, group, now_ns)
+        if not lost_peers and not is_awaited and not (group.is_owner and group.phase is GroupPhase.RUNNING):
             address_probe.clear_veto()
             return 0
         ping_ips = () if lost_peers else self._overdue_ping_ips(group, now_ns)
@@ -573,8 +576,9 @@ class Engine:
             tuple(ip for peer in lost_peers for ip in peer.base_ips),
             state.cluster_macs,
             neighbours=False,
-            single_attempt=routine and not lost_peers,
+            single_attempt=routine and not lost_peers and group.is_cleared,
             ping_ips=ping_ips,
+            arriving_ips=group.arriving_ips,
         ):
             self._probe_seq += 1
             out.append(probe)

@@ -244,8 +244,6 @@ def _find_other_users(state: EngineState, group: Group, event: ProbeFinished) ->
     have removed its addresses. This exposes a leftover address on a witness, which never checks for one itself.
     """
     probe = group.address_probe
-    if group.lifecycle.has_deferred_address:
-        return probe.foreign_macs
     settled = event.started_ns - group.lifecycle.since_ns >= state.lease.deadtime_ns
     return probe.foreign_macs or (probe.peer_macs if settled and probe.peer_answered_ns == event.ended_ns else ())
 

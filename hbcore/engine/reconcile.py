@@ -173,8 +173,8 @@ def resume(state: EngineState, group: Group, now_ns: int) -> None:
         return
     if clearance.list_obstacles(state, group, now_ns) or replication.find_local_blocker(state, group, now_ns):
         return
-    if group.lifecycle.has_deferred_address:
-        group.address_probe.restart()  # the previous owner may have answered the round in progress
+    if group.address_probe.arriving_ips and group.lifecycle.has_deferred:
+        group.address_probe.restart()  # from now on, a reply for the new addresses is a conflict
     group.lifecycle.start_deferred(now_ns)
 
 

@@ -646,7 +646,7 @@ class EngineState:
     def is_outdated(self, group: Group) -> bool:
         """True if the group is known to differ in a newer version, or in another one with the same number."""
         number = self.config.version.number
-        if group.superseded_by > number:
+        if max(group.superseded_by, self.config_sync.damaged_version) > number:
             return True
         return any(
             peer.report.config_digest != self.config_sync.digest

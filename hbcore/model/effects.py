@@ -114,6 +114,7 @@ class StoredGroup(Struct, frozen=True):
     peer_protected: bool = False  # see Replica.peer_protected; survives a restart of hbcored only with the next field
     replicas_disconnected: bool = False  # every replica was UpToDate, and had no connection
     failed_before_restart: bool = False  # see GroupLifecycle; ignored after another restart of hbcored
+    added_keys: tuple[int, ...] = ()  # see Group.added_keys
 
 
 class StoredConfirmation(Struct, frozen=True):

@@ -6,6 +6,8 @@ for an address, it vetoes a takeover until the address has been silent for a ful
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from msgspec import Struct, field
 
 from hbcore.engine.policy.two_node_table import VipStatus
@@ -54,6 +56,8 @@ class AddressProbe(Struct):
     neighbour_seen_ns: int = 0  # start of the last round in which any neighbor answered
     peer_base_ips: tuple[str, ...] = field(default=())  # the base addresses probed in the latest round
     ping_ips: tuple[str, ...] = field(default=())  # the ping target's addresses probed in the latest round
+    arriving_ips: tuple[str, ...] = ()  # `Group.arriving_ips` in the latest round
+    peer_ips: tuple[str, ...] = ()  # the addresses for which the peer answered in the last round, arriving or not
 
     @property
     def due_ns(self) -> int:
@@ -72,6 +76,7 @@ class AddressProbe(Struct):
         neighbours: bool,
         single_attempt: bool,
         ping_ips: tuple[str, ...] = (),
+        arriving_ips: tuple[str, ...] = (),
     ) -> SendProbe | None:
         """Start a probe round and return its effect; None if no round is due or there is no interface.
 
@@ -86,11 +91,13 @@ class AddressProbe(Struct):
             single_attempt: Send one request instead of three. For routine rounds, where no reply is expected and the
                 next round would catch a missed one.
             ping_ips: Also probed, to tell a ping target that drops ICMP from one that is unreachable.
+            arriving_ips: The addresses for which a peer's reply says nothing about the ownership of the group.
         """
         if not device or now_ns < self.due_ns:
             return None
         self.pending_id, self.requested_ns, self.peer_base_ips = probe_id, now_ns, peer_base_ips
         self.ping_ips = ping_ips
+        self.arriving_ips = arriving_ips
         targets = (*self.ips, *peer_base_ips, *ping_ips)
         return SendProbe(probe_id, device, source, targets, macs, neighbours, 1 if single_attempt else 3)
 
@@ -119,6 +126,8 @@ class AddressProbe(Struct):
         peer_replies = [
             reply for reply in replies if not cluster_macs or (reply.mac in cluster_macs and reply.confirmed)
         ]
+        self.peer_ips = tuple(reply.ip for reply in peer_replies)
+        peer_replies = [reply for reply in peer_replies if reply.ip not in self.arriving_ips]
         foreign_replies = [reply for reply in replies if cluster_macs and reply.mac not in cluster_macs]
         self.peer_host_answered = any(
             reply.ip in self.peer_base_ips and (not cluster_macs or reply.mac in cluster_macs)
@@ -131,7 +140,7 @@ class AddressProbe(Struct):
             self.neighbour_seen_ns = event.started_ns
         if any(reply.ip in self.ping_ips for reply in event.replies):
             self.ping_target_seen_ns = event.started_ns
-        peer_silent = not peer_replies and not self.peer_host_answered
+        peer_silent = not self.peer_ips and not self.peer_host_answered
         self.peer_silent_since_ns = (self.peer_silent_since_ns or event.started_ns) if peer_silent else 0
         self.expected_rounds += expected
         self._record_peer_answers(event, peer_replies, veto)
@@ -208,13 +217,17 @@ class AddressProbe(Struct):
         """True if the last completed round is recent enough to base a decision on."""
         return self.round_end_ns > 0 and now_ns - self.round_end_ns <= FRESH_ROUNDS * ROUND_NS
 
+    def are_unanswered(self, ips: Iterable[str], now_ns: int) -> bool:
+        """True if a recent round has probed all these addresses, and no peer has answered for any of them."""
+        return self.is_fresh(now_ns) and all(ip in self.ips and ip not in self.peer_ips for ip in ips)
+
     def address_status(self, now_ns: int) -> VipStatus:
         """Return whether the group's addresses are free, or in use by the peer or by a host outside the cluster.
 
         This is an input of the two-node decision table. A confirmed conflict with an outside host yields FREE: the
         takeover then proceeds with an alarm (row S9).
         """
-        if not self.ips:
+        if len(self.ips) == len(self.arriving_ips):  # the group has no address of its own
             return VipStatus.NONE
         if self.vetoed:
             return VipStatus.PEER

@@ -93,9 +93,10 @@ class Group:
     resource_ids: tuple[int, ...] = ()  # `list_resource_ids` of `configured`
     cleared_ids: tuple[int, ...] = ()  # those of them that no node can be running under an older configuration
     needs_all_servers: bool = False  # the others are or were exclusive, so a silent server keeps them from starting
+    added_keys: tuple[int, ...] = ()  # keys of the uncleared addresses that were not exclusive before they were added
     definition_seq: int = 0  # the pending state write that stores the vote of a group that has become exclusive
     superseded_by: int = 0  # the number of the newest known version, if that changes the group
-    unloaded_version: int = 0  # that of a version which changes the group, and which this node has yet to load
+    unloaded_version: int = 0  # the number of a version that changes the group, and that this node has yet to load
 
     @classmethod
     def from_definition(cls, definition: GroupDef, deadtime_ns: int) -> Group:
@@ -141,7 +142,7 @@ class Group:
         self._use_definition(self.configured, now_ns)
         self.is_removed = True
         self.sharing_groups = self.donors = ()
-        self.resource_ids = self.cleared_ids = ()
+        self.resource_ids = self.cleared_ids = self.added_keys = ()
 
     def switch_definition(self, now_ns: int, *, keeps_lease: bool) -> None:
         """Use the configured resources. With `keeps_lease`, the group stays non-exclusive for now."""
@@ -173,10 +174,26 @@ class Group:
 
     def grant_clearance(self) -> None:
         self.cleared_ids = self.resource_ids
+        self.added_keys = ()
 
     @property
     def is_cleared(self) -> bool:
         return self.cleared_ids == self.resource_ids
+
+    @property
+    def uncleared_ips(self) -> tuple[str, ...]:
+        if self.is_cleared:
+            return ()
+        return tuple(resource.address.ip for resource in self.uncleared_resources if resource.address)
+
+    @property
+    def arriving_ips(self) -> tuple[str, ...]:
+        """The addresses that wait to join the group while it runs here. A peer may have them in their old group."""
+        if self.is_cleared or not self.lifecycle.is_managed:
+            return ()
+        uncleared = self.uncleared_ips
+        deferred = (entry.resource.address for entry in self.lifecycle.resources if entry.is_deferred)
+        return tuple(address.ip for address in deferred if address and address.ip in uncleared)
 
     @property
     def awaits_all_servers(self) -> bool:
@@ -211,7 +228,7 @@ class Group:
     @property
     def stays_up(self) -> bool:
         """True if the group counts as starting only because an edit adds or removes resources."""
-        is_edited = 0 < self.lifecycle.up_since_ns <= self.configured_ns
+        is_edited = 0 < self.lifecycle.up_since_ns <= self.configured_ns  # it was up when the edit arrived
         return is_edited and self.lifecycle.run_state is GroupRunState.STARTING
 
     # -- Properties ----------------------------------------------------------------------------------------------------
@@ -291,6 +308,7 @@ class Group:
             self.election.incarnation if self.exclusive else 0,
             self.lifecycle.failed_earlier,
             self.is_located,
+            added_keys=self.added_keys,
             hook_state=self.hooks.stored_state,
             failed_hooks=self.hooks.failed,
             frozen=self.frozen,
@@ -323,6 +341,7 @@ class Group:
         self.ownership = Ownership(stored.epoch, stored.assigned)
         self.failback = FailbackLimiter(stored.failbacks, stored.manual_failback)
         self.superseded_by = stored.superseded_by
+        self.added_keys = stored.added_keys
         if stored.cleared_ids is not None:
             self.cleared_ids = stored.cleared_ids
         if self.exclusive:

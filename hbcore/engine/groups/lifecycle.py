@@ -189,11 +189,6 @@ class GroupLifecycle:
         return any(entry.is_deferred for entry in self.resources)
 
     @property
-    def has_deferred_address(self) -> bool:
-        """True while a new address waits. A peer may rightly answer for it, as part of its previous group."""
-        return any(entry.is_deferred and entry.resource.address for entry in self.resources)
-
-    @property
     def has_unprobed(self) -> bool:
         return any(entry.is_unprobed for entry in self.resources)
 

@@ -11,7 +11,6 @@ from collections.abc import Iterable, Sequence
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy.two_node_table import VipStatus
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState, definition_differs
 from hbcore.model.config import GroupDef, Resource
 from hbcore.model.group_change import list_resource_keys, subtract
@@ -69,9 +68,11 @@ def note_exclusive_resources(state: EngineState) -> None:
     state.exclusive_keys = tuple(sorted(current_keys))
     state.former_exclusive_keys = tuple(sorted(earlier_keys - current_keys))
     for group in state.groups.values():
-        group.needs_all_servers = needs_all_servers(
-            group.configured, group.uncleared_resources, earlier_keys, current_keys
-        )
+        # Being in this group's own definition since the last load does not make a waiting address a moved one.
+        other_keys = earlier_keys.difference(group.added_keys)
+        new = group.uncleared_resources
+        group.added_keys = tuple(sorted(list_resource_keys(item for item in new if item.address) - other_keys))
+        group.needs_all_servers = needs_all_servers(group.configured, new, other_keys, current_keys)
         group.is_located = group.is_located and not group.needs_all_servers
 
 
@@ -146,8 +147,7 @@ def _may_overlap(state: EngineState, peer: PeerView, group: Group, now_ns: int) 
     has_new_service = any(resource.is_service for resource in group.uncleared_resources)
     if is_live and has_new_service and now_ns - group.configured_ns < state.lease.grace_ns:
         return not _is_accounted_for(state, peer, group, now_ns)
-    has_new_address = any(resource.address for resource in group.uncleared_resources)
-    if not has_new_address or _find_applied_report(state, peer, group) is not None:
+    if not group.uncleared_ips or _find_applied_report(state, peer, group) is not None:
         return False
     if is_live:
         return bool(_list_unknown_groups(state, peer, group))
@@ -162,17 +162,23 @@ def _list_unknown_groups(state: EngineState, peer: PeerView, group: Group) -> li
 
 
 def _may_still_answer(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
-    """True if a silent peer may answer for the group's new addresses. The evidence is the same as for a failover."""
+    """True if a silent peer may answer for the group's new addresses."""
     if runs_nothing(state, peer, now_ns):
         return False
-    if not state.uses_majority:
-        if not group.is_owner and not group.lifecycle.is_managed:
-            return False  # a takeover probes the addresses itself
-        return not group.is_current or group.address_probe.address_status(now_ns) is not VipStatus.FREE
-    reports = _list_unknown_groups(state, peer, group)
-    if not state.is_lost_to_majority(peer, now_ns):  # other voters may still renew its leases
-        return bool(reports)
-    return not all(report.armed for report in reports) and not state.have_addresses_expired(peer, now_ns)
+    if state.uses_majority and state.is_lost_to_majority(peer, now_ns):
+        is_guarded = all(report.armed for report in _list_unknown_groups(state, peer, group))
+        return not (is_guarded or state.have_addresses_expired(peer, now_ns))
+    if not state.uses_majority and not group.is_owner and not group.lifecycle.is_managed:
+        return False  # a takeover probes the addresses itself
+    # The peer's leases may still be renewed, and its last report does not tell what it runs by now.
+    return not group.address_probe.are_unanswered(group.uncleared_ips, now_ns)
+
+
+def needs_probe(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if this server has new addresses to clear, and does not hear all of its peers."""
+    if state.is_witness or not group.uncleared_ips:
+        return False
+    return len(state.live_peers(now_ns)) < len(state.peers)
 
 
 def _is_accounted_for(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:

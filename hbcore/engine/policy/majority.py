@@ -444,7 +444,8 @@ def _has_claim_timed_out(state: EngineState, group: Group, now_ns: int) -> bool:
 
 def _count_attainable_votes(state: EngineState, group: Group, now_ns: int) -> int:
     """Count this node, and the peers that vote for it or have not voted."""
-    return sum(_count_fresh_votes(state, group, node, now_ns) for node in (state.node_name, NOBODY)) - 1
+    votes = sum(_count_fresh_votes(state, group, node, now_ns) for node in (state.node_name, NOBODY))
+    return votes - 1  # both counts include this node
 
 
 # -- Owner -------------------------------------------------------------------------------------------------------------

@@ -79,8 +79,6 @@ def is_address_used_by_peer(state: EngineState, group: Group, now_ns: int) -> bo
     That report counts only if it predates the probe and the peer has not been lost since.
     """
     probe = group.address_probe
-    if group.lifecycle.has_deferred_address:
-        return False
     if probe.round_start_ns < group.ownership.persist_requested_ns:
         return False  # the probe predates this node's ownership, so the previous owner was entitled to answer
     return (

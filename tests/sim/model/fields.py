@@ -218,7 +218,7 @@ FIELDS: dict[type, FieldSpec] = {
     Group: _field_spec(
         constant="definition deadtime_ns environment configured wire_id digest election carrier_lost_ns checks"
         " sharing_groups is_removed donors resource_ids cleared_ids needs_all_servers definition_seq superseded_by"
-        " unloaded_version",
+        " unloaded_version added_keys",
         verbatim="settled",
         custom="ownership failback claim lifecycle address_probe log isolated_since_ns",
         reset={
@@ -317,7 +317,7 @@ FIELDS: dict[type, FieldSpec] = {
         },
     ),
     AddressProbe: _field_spec(
-        constant="ips deadtime_ns",
+        constant="ips deadtime_ns arriving_ips",
         verbatim="vetoed",
         ages={"peer_host_seen_ns": DEAD_TICKS + 1, "neighbour_seen_ns": LEASE_TICKS + 1},
         custom="pending_id requested_ns next_round_ns round_end_ns round_start_ns silent_since_ns"
@@ -328,6 +328,7 @@ FIELDS: dict[type, FieldSpec] = {
             "foreign_since_ns": int,
             "foreign_rounds": int,
             "foreign_macs": tuple,
+            "peer_ips": tuple,
             "peer_macs": tuple,
             "peer_silent_since_ns": int,
             "ping_target_seen_ns": int,

@@ -16,7 +16,7 @@ from hbcore.daemon.uptime import LocalUptime
 from hbcore.engine.engine import Engine
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
 from hbcore.engine.operator.planner import CommandRefusedError
-from hbcore.model.commands import PlanStep
+from hbcore.model.commands import CommandVerb, PlanStep
 from hbcore.model.config import SECOND, Address, ClusterConfig, ConfigVersion, GroupDef, Resource, ResourcePolicy
 from hbcore.model.effects import Effect, RunOperation
 from hbcore.model.timing import PROFILES
@@ -373,6 +373,55 @@ def test_address_that_has_yet_to_leave_its_old_group_is_no_conflict(base: Cluste
     cluster.commit("ip web | ip2 alias")
     assert sorted(cluster.run(5).split()) == ["+alias@2", "+web", "-alias", "-web"]
     assert "vip-conflict" not in cluster.counts
+
+
+def build_vm_cluster(nodes: int, witnesses: int = 0) -> ClusterConfig:
+    config = build_cluster(nodes, witnesses=witnesses)
+    return with_ping_node(replace(config, timing=PROFILES["vm"], auto_failback=False))
+
+
+def cut_heartbeats(cluster: Cluster, first: SimMachine, second: SimMachine) -> None:
+    cluster.world.network.heartbeats_cut |= {(DEVICE, first.index, second.index), (DEVICE, second.index, first.index)}
+    cluster.run(3)
+
+
+def test_free_address_starts_although_only_the_witness_hears_the_other_server() -> None:
+    cluster = Cluster(build_vm_cluster(3, witnesses=1), "ip web | ip2")
+    cut_heartbeats(cluster, cluster.first, cluster.second)
+    cluster.commit("ip alias web:new | ip2 MailTo")
+    cluster.run(3)
+    assert {"+alias", "+web:new"} <= set(cluster.operations)
+
+
+def test_address_waits_for_a_server_that_has_taken_it_over_unheard() -> None:
+    cluster = Cluster(build_vm_cluster(3), "ip | ip2 alias")
+    third = cluster.world.machines[2]
+    cut_heartbeats(cluster, cluster.first, third)
+    cluster.second.run_command(CommandVerb.MOVE, group="ip2", node=third.name)
+    cluster.run(4)
+    cluster.commit("ip alias | ip2", without=third)
+    assert cluster.run(3) == ""
+    third.load_config(cluster.config)
+    assert cluster.run(8) == "-alias@3 +alias"
+
+
+def test_waiting_address_of_an_exclusive_group_needs_no_fencing_after_a_daemon_crash() -> None:
+    cluster = Cluster(build_vm_cluster(2), "ip db")
+    cluster.second.power_off()
+    cluster.run(5)
+    cluster.commit("ip alias db", without=cluster.second)
+    cluster.first.kill_daemon()
+    assert cluster.run(8) == "+alias"
+
+
+def test_group_is_recovered_while_a_silent_peer_has_its_new_address() -> None:
+    cluster = Cluster(build_vm_cluster(2), "ip alias | ip2 web")
+    cut_heartbeats(cluster, cluster.first, cluster.second)
+    cluster.commit("ip | ip2 web alias", without=cluster.first)
+    cluster.run(1)
+    cluster.second.kernel.services.discard(("ip", "web"))
+    assert "+alias@2" not in cluster.run(15)
+    assert cluster.hosts("web") == ["node2"]
 
 
 class UptimeCluster(Cluster):
