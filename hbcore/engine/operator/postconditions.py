@@ -172,9 +172,15 @@ def _check_planned_locations(state: EngineState, pending: PendingCommand, now_ns
             elif _is_passed_over(state, group, node, now_ns):
                 yield _unmet("check-failed-on-node", final=True, group=name, node=node)
             elif states.get(node) is GroupRunState.STOPPED and _is_move_canceled(state, pending, name):
-                yield _unmet("command-superseded", final=True, subject=name)
+                yield _explain_canceled_move(state, group, node)
             else:
                 yield _unmet("not-started-on-node", group=name, node=node, state=group.lifecycle.run_state.name.lower())
+
+
+def _explain_canceled_move(state: EngineState, group: Group, target: str) -> Unmet:
+    if health.node_health(state, group, target).has_failed:
+        return _unmet("check-failed-on-node", final=True, group=group.name, node=target)
+    return _unmet("command-superseded", final=True, subject=group.name)
 
 
 def _explain_replica_blocker(group: Group, blocker: str, node: str) -> Unmet:
