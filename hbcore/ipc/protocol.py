@@ -375,7 +375,7 @@ class IpcChannel:
 
     Most messages are sent only once, so none may be lost while the other process is stalled. Those that do not fit into
     the socket wait, in order, for a later call of `send` or `drain`. Only the latest of each of the
-    `SUPERSEDING_MESSAGES` waits. Heartbeats cannot accumulate either, because pulse kills a daemon that hangs.
+    `SUPERSEDING_MESSAGES` waits. Pulse discards the backlog whenever it kills a daemon that hangs.
 
     Attributes:
         backlog: The messages that have not been sent yet, oldest first.
@@ -417,7 +417,7 @@ class IpcChannel:
             self.backlog.popleft()
 
     def drain(self) -> list[IpcMessage]:
-        """Receive all queued messages without blocking. `ALIVE_PACKET` is not returned; it sets `alive`."""
+        """Receive all queued messages and retry the backlog, without blocking. `ALIVE_PACKET` only sets `alive`."""
         messages: list[IpcMessage] = []
         while not self.closed:
             try:

@@ -79,6 +79,8 @@ class DaemonSupervisor:
         self.reap()
 
     def kill(self) -> None:
+        if self.pipe is not None:  # a daemon that is blocked on a disk keeps its socket open, but never reads again
+            self.pipe.backlog.clear()
         if self.pid:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(self.pid, signal.SIGKILL)
