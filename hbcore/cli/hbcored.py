@@ -116,7 +116,7 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
     node = (options.node or os.uname().nodename).lower()
     store = VersionStore(options.config)
     version = _read_committed(store)
-    if not joining and version is not None and version.is_stored and (damaged := store.find_damaged_head()):
+    if not joining and version is not None and version.is_stored and (damaged := store.find_damaged_number()):
         # The running groups would be restarted with the previous version.
         print(format_message("hbcored-version-damaged", path=store.get_path(damaged)), file=sys.stderr)
         return None

@@ -114,7 +114,7 @@ class ConfigFollower:
     async def check_history(self) -> list[VersionDamaged]:
         """Log it if a newer version than the loaded one is damaged. Return the events for the engine's first step."""
         try:
-            number = await asyncio.to_thread(self._store.find_damaged_head)
+            number = await asyncio.to_thread(self._store.find_damaged_number)
         except OSError:  # the first poll reports it
             return []
         if number <= self._state.config.version.number:

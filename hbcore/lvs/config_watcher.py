@@ -91,7 +91,7 @@ class LvsConfigWatcher:
     def _read_committed(self) -> bytes | None:
         """Return the committed contents, or None if they are unknown. The file is then the best source."""
         with contextlib.suppress(OSError):
-            if self._store is not None and not self._store.find_damaged_head() and (head := self._store.read_head()):
+            if self._store is not None and not self._store.find_damaged_number() and (head := self._store.read_head()):
                 return head.files[LDIRECTORD_CF]
         return None
 

@@ -377,7 +377,7 @@ class PulseLoop:
         config = self._settings.config
         state = renumber_state(handover.state, self._settings.node, handover.voters, config.voters)
         self._core.restore_state(state, now)
-        self._core.handover.resume(now)
+        self._core.handover.record_takeover(now)
         self._settings = replace(self._settings, incarnation=state.incarnation, generation=state.generation)
         self._started_ns = handover.started_ns
         self._resumed = True

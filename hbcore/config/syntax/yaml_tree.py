@@ -33,7 +33,10 @@ class _RestrictedLoader(yaml.SafeLoader):
 
     def get_event(self) -> Any:
         event = super().get_event()  # type: ignore[no-untyped-call]
-        self._depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
+        if isinstance(event, yaml.CollectionStartEvent):
+            self._depth += 1
+        elif isinstance(event, yaml.CollectionEndEvent):
+            self._depth -= 1
         if isinstance(event, yaml.AliasEvent) or self._depth > MAX_DEPTH:
             raise _UnsupportedSyntaxError(problem_mark=event.start_mark)
         return event

@@ -53,6 +53,6 @@ class HandoverSchedule(Struct):
     def cancel(self) -> None:
         self.due_ns = NEVER
 
-    def resume(self, now_ns: int) -> None:
+    def record_takeover(self, now_ns: int) -> None:
         """Record that this pulse has taken over from its predecessor."""
         self.recovered_ns = now_ns + RECOVERY_INTERVALS * self.timing.keepalive_ns

@@ -221,7 +221,7 @@ class VersionStore:
         """Return the newest stored version, or None if there is none."""
         return next(self._iter_versions(), None)
 
-    def find_damaged_head(self) -> int:
+    def find_damaged_number(self) -> int:
         """Return the newest record's number if it is unreadable and `read_head` returns an older one; otherwise 0."""
         newest = max(self._list_numbers(), default=0)
         head = self.read_head()
