@@ -260,10 +260,11 @@ def test_manual_edit_during_an_interrupted_commit_is_preserved(place: Path) -> N
 
 
 @pytest.mark.needs("apache2", "mariadbd")
-def test_added_address_is_placed_before_services(place: Path) -> None:
+def test_added_address_follows_the_resource_that_identifies_the_group(place: Path) -> None:
+    """In front of it, the address would rename the group and thereby restart it."""
     hbctl_ok(place, "group", "add", "systemd:apache2", "--prefer", "node1")
     hbctl_ok(place, "group", "edit", "apache2", "--add", "10.0.0.5", "--add", "systemd:mariadb")
-    assert read_files(place)["haresources"].endswith("node1 10.0.0.5 systemd:apache2 systemd:mariadb\n")
+    assert read_files(place)["haresources"].endswith("node1 systemd:apache2 10.0.0.5 systemd:mariadb\n")
 
 
 @pytest.mark.parametrize("word", ["a b", "#x", "x\\", "", "10.0.0.1012e", 'a"b'])
