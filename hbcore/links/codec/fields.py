@@ -76,8 +76,8 @@ _EPOCH_SHIFT = 10
 
 # The low bits of the number from `pack_config_version`.
 _HAS_PROPOSAL, _PROPOSAL_READY = 0x1, 0x2
-_HANDING_OVER = 0x4
-_VERSION_SHIFT = 3
+_VERSION_SHIFT = 2
+_HANDING_OVER = 1 << 31  # rarely set, so as the highest bit it does not lengthen a serial link's usual varint
 
 _INTERFACE = struct.Struct(">6s4s")  # MAC, IPv4 address; 0.0.0.0 = none
 INTERFACE_BYTES = _INTERFACE.size
@@ -181,7 +181,7 @@ def decode_config_version(bits: int, digests: bytes) -> tuple[ConfigVersion, Pro
     """Decode the result of `pack_config_version`. Raise ValueError if the digests have the wrong length."""
     if len(digests) != count_digest_bytes(bits):
         raise ValueError
-    version = ConfigVersion(bits >> _VERSION_SHIFT, int.from_bytes(digests[:4], "big"))
+    version = ConfigVersion((bits >> _VERSION_SHIFT) & MAX_CONFIG_VERSION, int.from_bytes(digests[:4], "big"))
     proposed = int.from_bytes(digests[4:], "big")
     return version, Proposal(proposed, bool(proposed and bits & _PROPOSAL_READY))
 
