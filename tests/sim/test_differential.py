@@ -74,6 +74,7 @@ REGRESSIONS = {
 EDITS = {
     "parameter-resets-failures": Case(events=(CRASH, NEW_PARAMETER, CRASH)),
     "parameter-lifts-ban": Case(node_count=3, faults=(fail_start(Result.ERR_ARGS),), events=(NEW_PARAMETER, STANDBY)),
+    "parameter-keeps-other-ban": Case(node_count=3, events=(change("fs", Result.ERR_ARGS), NEW_PARAMETER, STANDBY)),
     "timeout-keeps-failures": Case(events=(CRASH, Event(EventKind.SET_TIMEOUT, resource="db"), CRASH)),
     "removed-service-fails-to-stop": Case(faults=(fail_stop(),), events=(Event(EventKind.REMOVE, resource="db"),)),
     "reorder": Case(("fs", "db", "ip"), events=(Event(EventKind.REORDER, resource="fs"),)),

@@ -156,9 +156,19 @@ class GroupLifecycle:
                     self._count_check_failure(now_ns, entry)
             entry.is_obsolete = False
             self.resources.append(entry)
-        if previous or follows_new:  # as in Pacemaker, new parameters get a new chance
-            self.failed = self.failed_earlier = False
-            self.failure_streak = 0
+        if previous or follows_new:
+            self._end_backoff(previous)
+
+    def _end_backoff(self, dropped: Sequence[ResourceState]) -> None:
+        """Let this node try the edited group at once.
+
+        As in Pacemaker, only the failures of changed or removed resources are forgotten. After another resource's
+        failure, this node remains the last choice.
+        """
+        is_forgotten = any(entry.failures for entry in dropped)
+        self.failed_earlier = (self.failed or self.failed_earlier) and not is_forgotten
+        self.failed = False
+        self.failure_streak = 0
 
     def restore_records(self, records: Iterable[ResourceRecord]) -> None:
         """Take over the records of an earlier daemon. Each must name one of the resources."""
