@@ -58,7 +58,15 @@ from hbcore.config.syntax.values import (
     parse_node_name,
     parse_time_ns,
 )
-from hbcore.config.syntax.yaml_tree import compose_yaml, get_line, is_null, parse_choice, parse_mapping, parse_section
+from hbcore.config.syntax.yaml_tree import (
+    compose_yaml,
+    get_key_line,
+    get_line,
+    is_null,
+    parse_choice,
+    parse_mapping,
+    parse_section,
+)
 from hbcore.model.config import (
     DEFAULT_RESOURCE_POLICY,
     MANUAL_TAKEOVER,
@@ -207,7 +215,10 @@ def _parse_root(root: yaml.Node, report: ProblemReport) -> HbcoreYaml:
     quorum, quorum_line = parse_choice(entries, "quorum", QUORUM_CHOICES, report)
     definitions = CheckDefinitions(entries, report)
     group_nodes = parse_section(entries, "groups", None, report)
-    groups = [_parse_group(name, node, definitions, report) for name, node in group_nodes.items()]
+    groups = [
+        _parse_group(name, get_key_line(entries["groups"], name), node, definitions, report)
+        for name, node in group_nodes.items()
+    ]
     definitions.report_unused()
     return HbcoreYaml(
         profile or "",
@@ -242,13 +253,16 @@ def _parse_times(entries: dict[str, yaml.Node], report: ProblemReport) -> dict[s
 
 
 def _parse_group(
-    name: str, node: yaml.Node, definitions: CheckDefinitions, report: ProblemReport
+    name: str, line: int, node: yaml.Node, definitions: CheckDefinitions, report: ProblemReport
 ) -> GroupOptions | None:
     entries = parse_mapping(node, report, f"group {name}", GROUP_KEYS, ())
     exclusive, exclusive_line = _parse_boolean(entries, "exclusive", report)
     guard, guard_line = parse_choice(entries, "guard", GUARD_CHOICES, report)
     resources = parse_section(entries, "resources", None, report)
-    policies = tuple(_parse_policy(r, n, definitions, report) for r, n in resources.items())
+    policies = tuple(
+        _parse_policy(resource, get_key_line(entries["resources"], resource), policy, definitions, report)
+        for resource, policy in resources.items()
+    )
     title, title_line = _parse_title(entries, report)
     prefer = _parse_node_list(entries, "prefer", report)
     takeover, takeover_delay_ns, takeover_line = _parse_choice_or_delay(entries, "takeover", TAKEOVER_CHOICES, report)
@@ -281,7 +295,7 @@ def _parse_group(
         return None
     return GroupOptions(
         name,
-        next(filter(None, lines)),
+        line,
         exclusive,
         exclusive_line,
         GuardMode(guard) if guard else None,
@@ -365,7 +379,9 @@ def _parse_node_list(entries: dict[str, yaml.Node], key: str, report: ProblemRep
     return tuple(names.values())
 
 
-def _parse_policy(resource: str, node: yaml.Node, definitions: CheckDefinitions, report: ProblemReport) -> PolicyEntry:
+def _parse_policy(
+    resource: str, key_line: int, node: yaml.Node, definitions: CheckDefinitions, report: ProblemReport
+) -> PolicyEntry:
     entries = parse_mapping(node, report, f"resource {resource}", POLICY_KEYS, ())
     overrides: dict[str, Any] = {}
     monitor = entries.get("monitor")
@@ -394,4 +410,4 @@ def _parse_policy(resource: str, node: yaml.Node, definitions: CheckDefinitions,
     check = definitions.parse_resource_check(entries.get("check"))
     policy = replace(DEFAULT_RESOURCE_POLICY, **overrides)
     disabled = bool(_parse_boolean(entries, "disabled", report)[0])
-    return PolicyEntry(resource, get_line(node), policy, check, params.parse(entries, report), disabled)
+    return PolicyEntry(resource, key_line, policy, check, params.parse(entries, report), disabled)

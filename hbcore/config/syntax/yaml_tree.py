@@ -20,6 +20,13 @@ MAX_DEPTH = 20
 YAML_ONLY_LINE_BREAKS = "\r\x85\u2028\u2029"
 # What to suggest when a choice, such as `guard`, is written as a boolean.
 BOOLEAN_SUGGESTIONS = {**dict.fromkeys(TRUE_WORDS, "auto"), **dict.fromkeys(FALSE_WORDS, "off")}
+# PyYAML notices a missing colon, quote or bracket only on a later line.
+UNTERMINATED_CONTEXTS = (
+    "while scanning a simple key",
+    "while scanning a quoted scalar",
+    "while parsing a flow mapping",
+    "while parsing a flow sequence",
+)
 
 
 class _UnsupportedSyntaxError(yaml.MarkedYAMLError):
@@ -61,11 +68,7 @@ def compose_yaml(text: str, report: ProblemReport) -> yaml.Node | None:
     except _UnsupportedSyntaxError as error:
         report.error(_get_mark_line(error.problem_mark), "yaml-unsupported-syntax")
     except yaml.MarkedYAMLError as error:
-        report.error(
-            _get_mark_line(error.problem_mark or error.context_mark),
-            "yaml-syntax",
-            reason=error.problem or error.context or "syntax error",
-        )
+        _report_syntax_error(error, report)
     except yaml.reader.ReaderError as error:
         report.error(
             text.count("\n", 0, error.position) + 1, "yaml-character", number=f"U+{_to_code_point(error.character):04X}"
@@ -73,6 +76,16 @@ def compose_yaml(text: str, report: ProblemReport) -> yaml.Node | None:
     except (yaml.YAMLError, RecursionError, ValueError) as error:
         report.error(0, "yaml-syntax", reason=type(error).__name__)
     return None
+
+
+def _report_syntax_error(error: yaml.MarkedYAMLError, report: ProblemReport) -> None:
+    line = _get_mark_line(error.problem_mark or error.context_mark)
+    start_line = _get_mark_line(error.context_mark)
+    reason = error.problem or error.context or "syntax error"
+    if error.context in UNTERMINATED_CONTEXTS and start_line != line:
+        report.error(start_line, "yaml-syntax", reason=f"{error.context} up to line {line}: {reason}")
+    else:
+        report.error(line, "yaml-syntax", reason=reason)
 
 
 def _to_code_point(character: object) -> int:
@@ -150,6 +163,11 @@ def is_null(node: yaml.Node) -> bool:
 def get_text(node: yaml.Node | None) -> str:
     """Return a scalar's text without surrounding whitespace, or "" for anything else."""
     return str(node.value).strip() if isinstance(node, yaml.ScalarNode) else ""
+
+
+def get_key_line(mapping: yaml.Node, key: str) -> int:
+    """Return the line of a key that `parse_mapping` has returned. Its value may start on a later line."""
+    return next(get_line(key_node) for key_node, _ in mapping.value if key_node.value == key)
 
 
 def get_line(node: yaml.Node) -> int:
