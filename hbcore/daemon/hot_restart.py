@@ -15,6 +15,7 @@ from hbcore.engine.policy.reconfiguration import (
     check_membership_change,
     find_frozen_change,
     find_impatient_peers,
+    find_severed_peers,
 )
 from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.ipc.protocol import HandoverRequest
@@ -66,8 +67,24 @@ class HandoverCoordinator:
                 if now_ns <= self._deadline_ns:
                     return None
                 refusal = _make_refusal("reload-timeout", ", ".join(unready))
+        elif request.links:
+            refusal = self._check_links(request, now_ns)
         self.request = None
         return request, refusal
+
+    def _check_links(self, request: HandoverRequest, now_ns: int) -> LogEvent | None:
+        """Return the refusal if the new links could cut this node off from a peer, or else None.
+
+        This does not suit a change of the node list: the unicast link of a removed node may be the one to which
+        heartbeats from unlisted addresses are attributed.
+        """
+        state = self._engine.state
+        peers = find_severed_peers(state, request.links, now_ns)
+        if not peers:
+            return None
+        old = {link.channel for link in state.config.links}
+        edited = (f"ha.cf:{link.location.line}" for link in request.links if link.channel not in old)
+        return _make_refusal("reload-last-link", ", ".join(peers), location=next(edited, "ha.cf"))
 
     def _find_unusable_secret(self, request: HandoverRequest) -> str:
         """Return the path of a secret file that the new daemon needs for a running group but could not read, or "".
@@ -136,5 +153,5 @@ class HandoverCoordinator:
         return True
 
 
-def _make_refusal(code: str, subject: str) -> LogEvent:
-    return LogEvent(code, (("name", subject),), "error", "failure")
+def _make_refusal(code: str, subject: str, **args: str) -> LogEvent:
+    return LogEvent(code, (("name", subject), *args.items()), "error", "failure")

@@ -20,7 +20,7 @@ import msgspec
 from msgspec import Struct, field
 
 from hbcore.engine.pulse.core import PulseState
-from hbcore.model.config import ClusterConfig, GroupDef, Voters
+from hbcore.model.config import ClusterConfig, GroupDef, LinkConfig, Voters
 from hbcore.model.effects import PublishReport, ReportEvidence, SetLeases
 from hbcore.model.events import (
     DuplicateNodeName,
@@ -157,6 +157,7 @@ class HandoverRequest(Struct, frozen=True, tag="handover-request"):
         voters: The voting nodes in the successor's configuration.
         digest: `ClusterConfig.digest()` of the successor's configuration.
         unaware_peers: The indexes of the peers that have not confirmed its longer deadtime or grace period.
+        links: As in `SuccessorReady`.
     """
 
     groups: tuple[GroupDef, ...]
@@ -164,6 +165,7 @@ class HandoverRequest(Struct, frozen=True, tag="handover-request"):
     voters: Voters
     digest: int
     unaware_peers: tuple[int, ...] = ()
+    links: tuple[LinkConfig, ...] = ()
 
 
 class HandoverReply(Struct, frozen=True, tag="handover-reply"):
@@ -181,8 +183,8 @@ class HandoverReply(Struct, frozen=True, tag="handover-reply"):
 class SuccessorReady(Struct, frozen=True, tag="successor-ready"):
     """The new hbcored's message to the old pulse in a hot restart: it has loaded its configuration and is ready.
 
-    `cluster` (the cluster name), `groups`, `voters`, `digest` (`ClusterConfig.digest()`) and `timers` describe
-    that configuration.
+    `cluster` (the cluster name), `groups`, `voters`, `digest` (`ClusterConfig.digest()`), `timers` and `links` describe
+    that configuration. `links` is empty if the successor is of a release that does not report them.
     """
 
     version: int
@@ -192,6 +194,7 @@ class SuccessorReady(Struct, frozen=True, tag="successor-ready"):
     voters: Voters
     digest: int
     timers: TakeoverTimers = NO_TIMERS
+    links: tuple[LinkConfig, ...] = ()
 
 
 class HandoverState(Struct, frozen=True, tag="handover-state"):

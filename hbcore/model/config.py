@@ -129,6 +129,11 @@ class LinkConfig(Struct, frozen=True):
         return self.media in (Media.MCAST, Media.MCAST6)
 
     @property
+    def channel(self) -> tuple[Media, str, str, int, int]:
+        """What decides where the heartbeats travel. Unlike `name`, it does not depend on the other links."""
+        return self.media, self.device, self.target, self.port, self.baud
+
+    @property
     def directive(self) -> str:
         """The line that defines this link in ha.cf, apart from `udpport` and `baud`."""
         options = f"{self.port} {self.ttl} {self.loop:d}" if self.is_multicast else ""

@@ -110,6 +110,7 @@ def receive_handover(fd: int, config: ClusterConfig, node: str, runtime: Path) -
                 config.voters,
                 config.digest(),
                 compute_lease_timing(config.timing).takeover_timers,
+                config.links,
             )
         )
         sock.setblocking(True)

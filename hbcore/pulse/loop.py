@@ -335,7 +335,9 @@ class PulseLoop:
         self._core.announce_timers(ready.timers, now)
         if (unaware := self._core.find_unaware_peers(now)) is not None:
             restart.requested = True
-            pipe.send(protocol.HandoverRequest(ready.groups, restart.pid, ready.voters, ready.digest, unaware))
+            pipe.send(
+                protocol.HandoverRequest(ready.groups, restart.pid, ready.voters, ready.digest, unaware, ready.links)
+            )
 
     def _abort_hot_restart(self, restart: HotRestart) -> None:
         self._poll.unregister(restart.pipe.fileno())

@@ -13,7 +13,7 @@ from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.maintenance import find_instances
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
-from hbcore.model.config import ClusterConfig, GroupDef, Voters
+from hbcore.model.config import ClusterConfig, GroupDef, LinkConfig, Voters
 from hbcore.model.config_sync import NodeVersion
 from hbcore.model.group_change import has_same_resources, list_stops
 
@@ -71,6 +71,22 @@ def find_impatient_peers(state: EngineState, unaware: Iterable[int], now_ns: int
     if state.uses_majority and len(state.config.nodes) - len(peers) >= state.majority:
         peers = [peer for peer in peers if peer.state(now_ns) not in (PeerState.LOST, PeerState.NEVER_SEEN)]
     return [peer.name for peer in peers]
+
+
+def find_severed_peers(state: EngineState, links: Iterable[LinkConfig], now_ns: int) -> list[str]:
+    """Return the peers that have a working link to this node, but none among `links` (docs/decisions/0040).
+
+    A one-way link does not count as working, so that a reload can repair it.
+    """
+    new = {link.channel for link in links}
+    kept = {link.name for link in state.config.links if link.channel in new}
+    severed = []
+    for peer in state.peers.values():
+        oldest_ns = max(0, now_ns - peer.timing.deadtime_ns)
+        working = {name for name, link in peer.links.items() if link.two_way_ns > oldest_ns}
+        if working and working.isdisjoint(kept):
+            severed.append(peer.name)
+    return severed
 
 
 def check_membership_change(state: EngineState, new: Voters, digest: int, now_ns: int) -> tuple[str, str]:

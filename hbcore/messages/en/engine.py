@@ -659,6 +659,8 @@ MESSAGES: dict[str, str] = {
     "reload-timing-unconfirmed": "reload refused: {name} did not confirm the longer deadtime or grace period, and "
     "could take over too early. Restore the heartbeats or, if that node is off, run `hbctl fence NODE --confirm-off`; "
     "then reload again",
+    "reload-last-link": "reload refused: the edit of {location} leaves no heartbeat link to {name} that is known to "
+    "work. Restore the old link, and remove it only once the new one works; see `hbctl link list`",
     "reload-config-mismatch": "reload refused: the node list cannot change while {name} has a different configuration",
     "reload-owner-disputed": "reload refused: the node list cannot change while the nodes disagree on the owner of "
     "{name}. Try again in a few seconds",

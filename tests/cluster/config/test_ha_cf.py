@@ -160,3 +160,13 @@ def test_ping_node_and_failback_change_without_moving_the_group() -> None:
             assert status["local_settings"]["pings"] == ["192.168.100.253"]
             assert [item["value"] for item in status["settings"] if item["option"] == "auto_failback"] == ["off"]
         assert_nothing_lost(c.watch(4))
+
+
+@pytest.mark.slow
+def test_reload_with_a_mistyped_interface_is_refused() -> None:
+    with run_cluster(2) as c:
+        file = c.directory("node1", "config") / "ha.cf"
+        write_file(file, file.read_text().replace("eth0", "eth7"))
+        error = hbctl(c, "node1", "system reload")["error"]
+        assert error["code"] == "restart-refused" and "ha.cf:3" in str(error)
+        assert list_links(c, "node1") == {"mcast eth0 225.100.0.1 694 1 0"}

@@ -71,3 +71,21 @@ def test_request_with_new_voters_waits_for_the_peer_until_the_timeout(old: OldDa
     assert old.hand_over.take_due(late) is None
     state.peer.report = NodeReport(config_digest=new_config.digest())
     assert old.hand_over.take_due(late) == (request, None)
+
+
+@pytest.mark.parametrize(
+    ("devices", "is_working", "is_refused"),
+    [(["eth7"], True, True), (["eth7", "eth0"], True, False), (["eth7"], False, False)],
+)
+def test_reload_must_keep_a_working_link(
+    old: OldDaemon, devices: list[str], is_working: bool, is_refused: bool
+) -> None:
+    state = old.engine.state
+    now = 9 * SECOND
+    state.peer.links["eth0"].heard_ns = now
+    state.peer.links["eth0"].two_way_ns = now if is_working else SECOND
+    links = tuple(replace(state.config.links[0], name=device, device=device) for device in devices)
+    old.hand_over.request = replace(ALL_GROUPS, links=links)
+    due = old.hand_over.take_due(now)
+    assert due is not None
+    assert (due[1] and due[1].code) == ("reload-last-link" if is_refused else None)
