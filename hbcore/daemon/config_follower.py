@@ -169,7 +169,10 @@ class ConfigFollower:
         self._head = snapshot.committed if snapshot.committed.is_stored else None
         if self._head is None:  # the directory is read-only, so only a reload loads the files
             return
-        if snapshot.is_interrupted or snapshot.has_edits or self._head.ref != self._state.config.version:
+        if not snapshot.has_ha_cf_edits:
+            self._status.ha_cf_error = None
+        is_edited = snapshot.has_edits or snapshot.has_ha_cf_edits
+        if snapshot.is_interrupted or is_edited or self._head.ref != self._state.config.version:
             self._inspection = _Attempt(0.0)
             for attempt in self._attempts.values():
                 if attempt.failure is not None:
@@ -186,6 +189,7 @@ class ConfigFollower:
         attempt.record(result.failure)
         if result.failure is not None:
             return
+        self._status.ha_cf_error = result.ha_cf_error
         self._wakeup.set()
         if result.configs and not await self._load(result.configs):
             self._inspection = _Attempt(time.monotonic() + RESTART_RETRY_S)

@@ -179,6 +179,7 @@ class ConfigState(Struct):
         diverged: The peers whose version has another number, and is neither an ancestor nor a descendant.
         failure: Why this node cannot commit or load a version.
         edit_error: The first error in this node's edited files.
+        ha_cf_error: See `SyncResult.ha_cf_error`.
     """
 
     progress: ProgressTracker = field(default_factory=ProgressTracker)
@@ -186,6 +187,7 @@ class ConfigState(Struct):
     diverged: list[str] = field(default_factory=list)
     failure: Message | None = None
     edit_error: Message | None = None
+    ha_cf_error: Message | None = None
 
 
 def add_version_alarms(state: EngineState, config: ConfigState, now_ns: int, alarm: Callable[..., None]) -> None:
@@ -200,6 +202,8 @@ def add_version_alarms(state: EngineState, config: ConfigState, now_ns: int, ala
         alarm("config-sync-failed", local.node, "warning", node=local.node, error=config.failure.coded)
     elif config.committed > local.version.number and not is_applying:
         alarm("alarm-config-unloaded", local.node, "warning", node=local.node, version=str(config.committed))
+    if config.ha_cf_error is not None:
+        alarm("alarm-ha-cf-invalid", local.node, "warning", node=local.node, error=config.ha_cf_error.coded)
     newest = max((node.version for node in nodes), key=lambda version: version.number)
     supplied = max((node.version.number for node in nodes if not node.is_witness), default=newest.number)
     missing = (group.superseded_by for group in state.groups.values() if group.superseded_by > config.committed)

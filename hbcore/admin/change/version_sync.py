@@ -135,7 +135,11 @@ def synchronize(config_dir: Path, runtime_dir: Path, request: SyncRequest) -> Sy
             return SyncResult()
         must_load = request.load or head != previous or head.ref != request.running
         configs = _load_versions(store, head, request.running.number) if must_load else []
-        return SyncResult(configs=configs, edited=_inspect_edits(store, head, snapshot.files, runtime_dir))
+        return SyncResult(
+            configs=configs,
+            edited=_inspect_edits(store, head, snapshot.files, runtime_dir),
+            ha_cf_error=_find_ha_cf_error(store, head) if snapshot.has_ha_cf_edits else None,
+        )
     except ConcurrentChangeError as name:
         return SyncResult(failure=make_message("review-changed", name=name))
     except ControlError as error:
@@ -254,6 +258,12 @@ def _load_versions(store: VersionStore, head: StoredVersion, running: int) -> li
         elif version is head:
             _require_valid(map(problem_to_api, loaded.problems))
     return configs
+
+
+def _find_ha_cf_error(store: VersionStore, head: StoredVersion) -> Message | None:
+    """Load ha.cf with the committed files, as a start does. A conflict may be reported in either file."""
+    problems = load_config(store.config_dir, get_local_node_name(), select_shared(head.files)).problems
+    return _find_error(problem_to_api(problem) for problem in problems if problem.location.file in head.files)
 
 
 def _inspect_edits(

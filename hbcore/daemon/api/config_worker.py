@@ -71,11 +71,15 @@ class EditedFiles(msgspec.Struct, frozen=True):
 
 
 class SyncResult(msgspec.Struct, frozen=True):
-    """The reply to a `SyncRequest`. `configs` end with the committed version, after any that the daemon has skipped."""
+    """The reply to a `SyncRequest`. `configs` end with the committed version, after any that the daemon has skipped.
+
+    `ha_cf_error` is the first error with which an edited ha.cf would keep hbcored from starting.
+    """
 
     configs: list[ClusterConfig] = []
     edited: EditedFiles | None = None
     failure: Message | None = None
+    ha_cf_error: Message | None = None
 
 
 class ConfigWorkerClient:

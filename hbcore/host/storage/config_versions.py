@@ -144,6 +144,11 @@ class StoreSnapshot(msgspec.Struct, frozen=True):
         """True if the shared files differ from the committed version."""
         return compute_wire_digest(self.files) != self.committed.ref.digest
 
+    @property
+    def has_ha_cf_edits(self) -> bool:
+        """True if ha.cf has changed since the last commit."""
+        return self.files["ha.cf"] != self.committed.files.get("ha.cf")
+
 
 class _PendingCommit(msgspec.Struct, frozen=True):
     versions: list[StoredVersion]  # oldest first
@@ -192,9 +197,9 @@ class VersionStore:
         return {name: _read_file(self.config_dir / name) for name in VERSIONED_FILES}
 
     def read_signature(self) -> list[object]:
-        """Return a value that changes when a version is committed or a shared file is edited."""
+        """Return a value that changes when a version is committed or ha.cf or a shared file is edited."""
         signature: list[object] = []
-        for name in (_VERSIONS_DIR, *SHARED_FILES):
+        for name in (_VERSIONS_DIR, "ha.cf", *SHARED_FILES):
             try:
                 status = (self.config_dir / name).stat()
             except OSError as error:

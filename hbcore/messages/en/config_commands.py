@@ -174,6 +174,7 @@ MESSAGES: dict[str, str] = {
     "`hbctl config apply` or `hbctl config discard` there",
     "alarm-config-invalid": "the edited configuration on {node} is invalid and is not used. Correct it, or run `hbctl "
     "config discard`: {error}",
+    "alarm-ha-cf-invalid": "hbcored on {node} could not start again with the edited ha.cf: {error}",
     "why-edited-here": "{group} does not start on {node}, where its resources were edited by hand. Run `hbctl config "
     "apply` there (with --local if the node is alone), or `hbctl config discard`",
     "show-applying": "applying version {version} ({done} of {total} nodes)",

@@ -160,3 +160,17 @@ def test_owner_with_a_damaged_newest_version_does_not_return_to_the_previous_one
         run(c, "node1", "config apply --local --force")
         until(lambda: list_versions(c) == [3, 3] and not list_alarms(c, "node1"), 30)
         assert list_running(c) == ["node1 new"]
+
+
+@pytest.mark.slow
+def test_invalid_ha_cf_raises_an_alarm_until_it_is_corrected() -> None:
+    with start_pair(AUTHKEYS) as c:
+        file = c.directory("node2", "config") / "ha.cf"
+        original = file.read_text()
+        for corrected in (original, f"# edited\n{original}"):
+            write_file(file, f"deadtme 3\n{original}")
+            until(lambda: "alarm-ha-cf-invalid" in list_alarms(c, "node2"), 30)
+            until(lambda: c.status("node1")["nodes"][1]["alarms"], 30)
+            assert any("ha.cf:1" in alarm["text"] for alarm in c.status("node2")["alarms"])
+            write_file(file, corrected)
+            until(lambda: not any(list_alarms(c, node) for node in NODES), 30)
