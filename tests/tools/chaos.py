@@ -29,7 +29,7 @@ from tests.support.cluster.faulty_agent import SERVICES, UNWRAPPED_DIR, AgentFau
 from tests.support.cluster.harness import VIP, LabError
 from tests.support.cluster.ledger import find_overlaps
 from tests.support.paths import ROOT
-from tests.tools.chaos_edits import EditRound
+from tests.tools.chaos_edits import EditRound, plan_edits
 from tests.tools.digest import RAW_RESULTS, current_commit
 
 RESULTS = RAW_RESULTS / "chaos.jsonl"
@@ -296,7 +296,7 @@ def run_edit_round(seed: int) -> Result:
     started = time.monotonic()
     with DatabaseCluster(TOPOLOGIES[seed % len(TOPOLOGIES)]) as cluster:
         current = EditRound(cluster, random.Random(seed))
-        current.run()
+        current.run(plan_edits(seed // 2))
         return conclude_round(seed, cluster, started, current.history, current.refused, current.problems)
 
 
@@ -365,10 +365,11 @@ def conclude_round(
     }
 
 
-def run_rounds(results: list[Result], minutes: float, clusters: int) -> Iterator[Result]:
+def run_rounds(results: list[Result], minutes: float, clusters: int, *, only_edits: bool = False) -> Iterator[Result]:
     """Run new seeds on `clusters` clusters at a time, and add them to `results` until those amount to `minutes`."""
     used_seeds = {result["seed"] for result in results}
-    seeds = (seed for seed in itertools.count() if seed not in used_seeds)
+    candidates = itertools.count(1, 2) if only_edits else itertools.count()
+    seeds = (seed for seed in candidates if seed not in used_seeds)
     running = set[Future[Result]]()
     with ThreadPoolExecutor(clusters) as pool:
         while True:
@@ -412,6 +413,7 @@ def main() -> int:
         "--clusters", type=int, default=2, help="clusters that run side by side; each one's time counts"
     )
     parser.add_argument("--seed", type=int, help="play only this round, and do not record it")
+    parser.add_argument("--only-edits", action="store_true", help="play only the rounds that edit the configuration")
     parser.add_argument("--fresh", action="store_true", help="discard the recorded rounds")
     parser.add_argument("--json", action="store_true", help="print one JSON object per round")
     options = parser.parse_args()
@@ -430,7 +432,7 @@ def main() -> int:
     if options.fresh:
         RESULTS.unlink(missing_ok=True)
     results = [json.loads(line) for line in RESULTS.read_text().splitlines()] if RESULTS.exists() else []
-    for result in run_rounds(results, options.minutes, options.clusters):
+    for result in run_rounds(results, options.minutes, options.clusters, only_edits=options.only_edits):
         with RESULTS.open("a") as file:
             file.write(json.dumps(report(result)) + "\n")
     if sum_field(results, "seconds") >= 60 * FULL_RUN_MINUTES:

@@ -15,9 +15,11 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from copy import deepcopy
 from enum import StrEnum
+from typing import Any
 
 import yaml
 from msgspec import Struct
+from msgspec.structs import replace
 
 from tests.support.cluster.database import DatabaseCluster
 from tests.support.cluster.harness import VIP, LabError
@@ -29,7 +31,15 @@ CONVERGENCE_LIMIT_S = 120
 ADDRESSES = tuple(f"192.168.100.{host}" for host in range(100, 104))
 ALIAS = "192.168.100.104"  # a second address, which a group lists among its services
 VOLUMES = ("vol1", "vol2", "vol3", "vol4", "vol5")
-SERVICES = ("db", *VOLUMES)
+NOTIFIER = "MailTo"  # runs the volumes' script, so that an orphan is seen
+SERVICES = ("db", *VOLUMES, NOTIFIER)
+# This group is never edited. Constraints refer to it, and it has `RISK` on every topology because it is not exclusive.
+FIXED_GROUP = "192.168.100.105"
+RISK = "paused-vm"
+CONSTRAINTS = {"after": "starts-after", "together": "runs-with", "apart": "never-with"}  # hbcore.yaml: hbctl
+CHECK = "backend"
+ALERT_URL = "http://127.0.0.1:9/ops"
+ALERT_SECRET = "secrets/alert-ops.00"
 # A volume takes one argument. Only a stop with the same argument ends it, and its ledger records end with it.
 VOLUME_SCRIPT = (
     SERVICE_SCRIPT.replace(".pid\n", "-$1.pid argument=$1\nshift\n", 1)
@@ -39,11 +49,14 @@ VOLUME_SCRIPT = (
 
 
 class Group(Struct):
-    """A group as the files define it. `services` are written as in haresources."""
+    """A group as the files define it. `services` are written as in haresources; `constraint` is a key or ""."""
 
     address: str
     services: list[str]
     exclusive: bool = True
+    has_check: bool = False
+    has_hook: bool = False
+    constraint: str = ""
 
 
 class Layout(Struct):
@@ -52,6 +65,10 @@ class Layout(Struct):
     groups: list[Group]
     start_timeout_s: int = 30
     stop_timeout_s: int = 30
+    fence_timeout_s: int = 20  # of node1's device
+    initdead_s: int = 12
+    has_alert: bool = False
+    accepts_risk: bool = False
 
 
 class Method(StrEnum):
@@ -129,15 +146,23 @@ def change_address(layout: Layout, rng: random.Random) -> Words:
     return "group", "edit", old, "--set", old, f"{group.address}/24"
 
 
-def toggle_alias(layout: Layout, rng: random.Random) -> Words:
+def toggle_resource(layout: Layout, rng: random.Random, resource: str) -> Words:
     for group in layout.groups:
-        if ALIAS in group.services:
-            group.services.remove(ALIAS)
-            return "group", "edit", group.address, "--drop", ALIAS
+        if resource in group.services:
+            group.services.remove(resource)
+            return "group", "edit", group.address, "--drop", resource
     group = rng.choice(layout.groups)
-    last = group.services[-1]
-    group.services.append(ALIAS)
-    return "resource", "add", group.address, ALIAS, "--after", last
+    predecessor = rng.choice(group.services)
+    group.services.insert(group.services.index(predecessor) + 1, resource)
+    return "resource", "add", group.address, resource, "--after", predecessor
+
+
+def toggle_alias(layout: Layout, rng: random.Random) -> Words:
+    return toggle_resource(layout, rng, ALIAS)
+
+
+def toggle_notifier(layout: Layout, rng: random.Random) -> Words:
+    return toggle_resource(layout, rng, f"{NOTIFIER}::0")
 
 
 def add_group(layout: Layout, rng: random.Random) -> Words:
@@ -163,6 +188,15 @@ def merge(layout: Layout, rng: random.Random) -> Words:
     return ()
 
 
+def transfer(layout: Layout, rng: random.Random) -> Words:
+    source = rng.choice(layout.groups)
+    target = rng.choice([group for group in layout.groups if group is not source])
+    service = rng.choice([service for service in source.services if service != "db"])
+    source.services.remove(service)
+    target.services.append(service)
+    return ()
+
+
 def toggle_exclusive(layout: Layout, rng: random.Random) -> Words:
     group = rng.choice([group for group in layout.groups if not group.exclusive] or layout.groups)
     group.exclusive = not group.exclusive
@@ -174,22 +208,77 @@ def change_policy(layout: Layout, rng: random.Random) -> Words:
     return "resource", "set", "db", "--stop-timeout", str(layout.stop_timeout_s)
 
 
+def toggle_check(layout: Layout, rng: random.Random) -> Words:
+    group = rng.choice(layout.groups)
+    group.has_check = not group.has_check
+    return "group", "check", group.address, "--name", CHECK, "--exec=/bin/true" if group.has_check else "--remove"
+
+
+def toggle_hook(layout: Layout, rng: random.Random) -> Words:
+    group = rng.choice(layout.groups)
+    group.has_hook = not group.has_hook
+    return ()
+
+
+def toggle_constraint(layout: Layout, rng: random.Random) -> Words:
+    group = rng.choice(layout.groups)
+    old = group.constraint
+    group.constraint = "" if old else rng.choice(list(CONSTRAINTS))
+    return "constraint", "remove" if old else "add", group.address, CONSTRAINTS[old or group.constraint], FIXED_GROUP
+
+
+def toggle_alert(layout: Layout, rng: random.Random) -> Words:
+    layout.has_alert = not layout.has_alert
+    return ("alert", "add", "ops", "--url-file=/var/log/alert-url") if layout.has_alert else ("alert", "remove", "ops")
+
+
+def toggle_risk(layout: Layout, rng: random.Random) -> Words:
+    layout.accepts_risk = not layout.accepts_risk
+    return "risk", "accept" if layout.accepts_risk else "revoke", RISK, "--reason=test"
+
+
+def change_fence_device(layout: Layout, rng: random.Random) -> Words:
+    layout.fence_timeout_s += 1
+    return "fence", "add", "node1", "fence_lab", "port=node1", f"timeout={layout.fence_timeout_s}", "--replace"
+
+
+def change_timing(layout: Layout, rng: random.Random) -> Words:
+    layout.initdead_s += 1  # needs a hot restart
+    return ()
+
+
+TOGGLES = (toggle_alias, toggle_notifier, toggle_check, toggle_hook, toggle_constraint, toggle_alert, toggle_risk)
 EDITS: tuple[Edit, ...] = (
+    *TOGGLES,
     append,
     insert,
     remove,
     change,
     reorder,
     change_address,
-    toggle_alias,
     add_group,
     delete_group,
     split,
     merge,
+    transfer,
     toggle_exclusive,
     change_policy,
+    change_fence_device,
+    change_timing,
 )
-SELF_COMMITTING_EDITS = (append, change_policy)  # they stop nothing, so identical files need no `config apply`
+# These stop nothing, so identical files need no `config apply`.
+SELF_COMMITTING_EDITS = (append, change_policy, change_fence_device, toggle_hook, toggle_alert, toggle_risk)
+
+
+def plan_edits(round_number: int) -> list[Edit]:
+    """Return a round's edits. Consecutive rounds go through permutations of `EDITS`, so a short run has every kind."""
+    steps = range(round_number * STEPS_PER_ROUND, (round_number + 1) * STEPS_PER_ROUND)
+    count = len(EDITS)
+    return [random.Random(step // count).sample(EDITS, count)[step % count] for step in steps]
+
+
+def parse_seconds(value: object) -> int:
+    return int(str(value).removesuffix("s"))
 
 
 class EditRound:
@@ -209,7 +298,10 @@ class EditRound:
         self._rng = rng
         self._base_yaml = (cluster.directory("node1", "config") / "hbcore.yaml").read_text()
         self._layout = Layout([Group(VIP, ["db", "vol1::0"]), Group(ADDRESSES[1], ["vol2::0"])])
-        for name in VOLUMES:
+        for toggle in TOGGLES:
+            if rng.random() < 0.4:  # so that the edits also remove settings
+                toggle(self._layout, rng)
+        for name in (*VOLUMES, NOTIFIER):
             ledger, *links = (cluster.directory(node, "log") / f"{name}.ledger" for node in cluster.servers)
             ledger.touch()
             for link in links:
@@ -218,20 +310,21 @@ class EditRound:
                 write_file(cluster.directory(node, "config") / "resource.d" / name, VOLUME_SCRIPT, 0o755)
         for node in cluster.nodes:
             self._write_files(node, "config", self._layout)
+            cluster.configure(node, "alert-url", ALERT_URL)
 
-    def run(self) -> None:
+    def run(self, edits: list[Edit]) -> None:
         """Start the cluster, and edit it until the last step or the first problem."""
         self._cluster.start()
         self._await_convergence([self._layout])
-        for _ in range(STEPS_PER_ROUND):
+        for edit in edits:
             if self.problems:
                 return
-            self._run_step()
+            self._run_step(edit)
 
-    def _run_step(self) -> None:
+    def _run_step(self, planned: Edit) -> None:
         rng = self._rng
         old = self._layout
-        edit, new, words = self._draw_edit()
+        edit, new, words = self._draw_edit(planned)
         method = rng.choice((Method.COMMAND, *Method))
         node = rng.choice(self._cluster.servers)
         self.history.append(f"{edit.__name__}_{method} {node}")
@@ -257,18 +350,19 @@ class EditRound:
             self._resolve_divergence()
         groups = (*old.groups, *new.groups)
         may_overlap = {name_of(service) for group in groups if not group.exclusive for service in group.services}
-        for name in sorted({*SERVICES} - may_overlap):
+        for name in sorted({*SERVICES} - may_overlap - {NOTIFIER}):
             for older, newer in sorted(find_overlaps(self._read_records(name)[offsets[name] :])):
                 self.problems.append(f"{name}: {older} wrote after {newer} had started")
 
     # -- Actions -------------------------------------------------------------------------------------------------------
 
-    def _draw_edit(self) -> tuple[Edit, Layout, Words]:
+    def _draw_edit(self, edit: Edit) -> tuple[Edit, Layout, Words]:
+        """Return `edit`, or a random one if it is not applicable, with its result and its command."""
         while True:
-            edit = self._rng.choice(EDITS)
             layout = deepcopy(self._layout)
             with suppress(IndexError):
                 return edit, layout, edit(layout, self._rng)
+            edit = self._rng.choice(EDITS)
 
     def _make_edit(self, edit: Edit, new: Layout, words: Words, method: Method, node: str) -> bool:
         """Make the edit, and return whether every command reported success."""
@@ -304,7 +398,7 @@ class EditRound:
         node = self._rng.choice(self._cluster.servers)
         self.history.append(f"competing_edit {node}")
         timeout_s = self._layout.start_timeout_s + 1
-        changed = [Layout(layout.groups, timeout_s, layout.stop_timeout_s) for layout in allowed]
+        changed = [replace(layout, start_timeout_s=timeout_s) for layout in allowed]
         options = ["--local"] if self._rng.random() < 0.5 else []
         if self._run_command(node, "resource", "set", "db", "--start-timeout", str(timeout_s), *options):
             return changed
@@ -339,18 +433,32 @@ class EditRound:
         return result.code == 0
 
     def _write_files(self, node: str, directory: str, layout: Layout) -> None:
-        resources = ""
-        options = "groups:\n"
+        path = self._cluster.directory(node, directory)
+        resources = f"node1 {FIXED_GROUP}/24\n"
+        settings = yaml.safe_load(self._base_yaml) | {"timing": {"initdead": layout.initdead_s}, "groups": {}}
+        settings["fencing"]["node1"] |= {"port": "node1", "timeout": layout.fence_timeout_s}
         for group in layout.groups:
             has_database = "db" in group.services
             resources += f"{'node1' if has_database else 'node2'} {group.address}/24 {' '.join(group.services)}\n"
-            options += f"  {group.address}:\n    exclusive: {str(group.exclusive).lower()}\n"
+            options: dict[str, Any] = {"exclusive": group.exclusive}
             if has_database:
-                options += (
-                    f"    resources: {{db: {{start: {layout.start_timeout_s}, stop: {layout.stop_timeout_s}}}}}\n"
-                )
-        write_file(self._cluster.directory(node, directory) / "haresources", resources)
-        write_file(self._cluster.directory(node, directory) / "hbcore.yaml", self._base_yaml + options)
+                options["resources"] = {"db": {"start": layout.start_timeout_s, "stop": layout.stop_timeout_s}}
+            if group.has_check:
+                options["checks"] = [CHECK]
+                settings["checks"] = {CHECK: {"run": "/bin/true"}}
+            if group.has_hook:
+                options["hooks"] = {"active": "/bin/true"}
+            if group.constraint:
+                options[group.constraint] = FIXED_GROUP
+            settings["groups"][group.address] = options
+        if layout.has_alert:
+            settings["alerts"] = {"to": [ALERT_SECRET]}
+            (path / ALERT_SECRET).parent.mkdir(0o700, exist_ok=True)
+            write_file(path / ALERT_SECRET, f"{ALERT_URL}\n", 0o600)
+        if layout.accepts_risk:
+            settings["accepted_risks"] = {RISK: {"reason": "test"}}
+        write_file(path / "haresources", resources)
+        write_file(path / "hbcore.yaml", yaml.safe_dump(settings, sort_keys=False))
 
     # -- Observations --------------------------------------------------------------------------------------------------
 
@@ -382,25 +490,45 @@ class EditRound:
                 return f"the files of {node} differ"
             if alarms := [code for code in self._list_alarms(node) if "config" in code]:
                 return f"{node} reports {alarms}"
+            if not self._has_loaded_settings(node):
+                return f"the daemon of {node} runs other checks or accepts other risks than its files"
         running = self._list_running()
         nodes = dict(running)
         expected = [
             (resource, nodes.get(group.address, "nowhere"))
-            for group in self._layout.groups
+            for group in (*self._layout.groups, Group(FIXED_GROUP, []))
             for resource in (group.address, *group.services)
         ]
         return "" if running == sorted(expected) else f"{running} run instead of {sorted(expected)}"
 
+    def _has_loaded_settings(self, node: str) -> bool:
+        status = self._cluster.status(node)
+        has_check = node in self._cluster.servers and any(group.has_check for group in self._layout.groups)
+        return bool(status["checks"]) == has_check and bool(status["accepted_risks"]) == self._layout.accepts_risk
+
     def _read_layout(self, node: str) -> Layout:
         directory = self._cluster.directory(node, "config")
-        options = yaml.safe_load((directory / "hbcore.yaml").read_text())["groups"]
+        settings = yaml.safe_load((directory / "hbcore.yaml").read_text())
         groups = []
         for line in filter(None, (directory / "haresources").read_text().splitlines()):
             _, first, *services = line.split()
             address = first.partition("/")[0]
-            groups.append(Group(address, services, options[address]["exclusive"]))
-        policy = options[groups[0].address]["resources"]["db"]
-        return Layout(groups, *(int(str(policy[key]).removesuffix("s")) for key in ("start", "stop")))
+            if address == FIXED_GROUP:
+                continue
+            options = settings["groups"][address]
+            group = Group(address, services, options["exclusive"], "checks" in options, "hooks" in options)
+            group.constraint = next((key for key in CONSTRAINTS if key in options), "")
+            groups.append(group)
+        policy = settings["groups"][groups[0].address]["resources"]["db"]
+        return Layout(
+            groups,
+            start_timeout_s=parse_seconds(policy["start"]),
+            stop_timeout_s=parse_seconds(policy["stop"]),
+            fence_timeout_s=parse_seconds(settings["fencing"]["node1"]["timeout"]),
+            initdead_s=parse_seconds(settings["timing"]["initdead"]),
+            has_alert="alerts" in settings,
+            accepts_risk="accepted_risks" in settings,
+        )
 
     def _list_running(self) -> list[tuple[str, str]]:
         """Return (resource, node) for each configured address, and each instance that writes within two seconds."""
@@ -413,7 +541,7 @@ class EditRound:
                 running.append(("::".join((name, *arguments)), node))
         for node in self._cluster.nodes:
             configured = re.findall(r"inet ([\d.]+)", self._cluster.run(node, "ip", "-4", "address").out)
-            running += [(address, node) for address in configured if address in (*ADDRESSES, ALIAS)]
+            running += [(address, node) for address in configured if address in (*ADDRESSES, ALIAS, FIXED_GROUP)]
         return sorted(running)
 
     def _read_records(self, service: str) -> list[str]:
