@@ -277,6 +277,13 @@ def plan_edits(round_number: int) -> list[Edit]:
     return [random.Random(step // count).sample(EDITS, count)[step % count] for step in steps]
 
 
+def retry(attempt: Callable[[], bool]) -> None:
+    """Repeat `attempt` until it succeeds, for at most `CONVERGENCE_LIMIT_S`."""
+    deadline = time.monotonic() + CONVERGENCE_LIMIT_S
+    while not attempt() and time.monotonic() < deadline:
+        time.sleep(5)
+
+
 def parse_seconds(value: object) -> int:
     return int(str(value).removesuffix("s"))
 
@@ -340,14 +347,17 @@ class EditRound:
         if has_competitor:
             allowed = self._make_competing_edit(allowed)
         self._cluster.repair()
-        # A proposal waits for its author, who repeats the interrupted commands.
-        deadline = time.monotonic() + CONVERGENCE_LIMIT_S
-        while method is not Method.COMMAND and not is_acknowledged and time.monotonic() < deadline:
-            time.sleep(5)
-            is_acknowledged = self._load_proposal(edit, method, node)
+        if method is not Method.COMMAND and not is_acknowledged:
+            # A proposal waits for its author, who repeats the interrupted commands.
+            retry(lambda: self._load_proposal(edit, method, node))
         self._await_convergence(allowed, may_diverge=has_competitor)
         if not self.problems and self._is_divergence_reported():
             self._resolve_divergence()
+        new.start_timeout_s = self._layout.start_timeout_s  # which the competing edit may have changed
+        if not self.problems and self._layout != new:
+            # Without this repetition, a command that is always refused would pass.
+            retry(lambda: self._make_edit(edit, new, words, method, node))
+            self._await_convergence([new])
         groups = (*old.groups, *new.groups)
         may_overlap = {name_of(service) for group in groups if not group.exclusive for service in group.services}
         for name in sorted({*SERVICES} - may_overlap - {NOTIFIER}):
@@ -388,9 +398,7 @@ class EditRound:
         node = self._rng.choice(self._cluster.servers)
         self.history.append(f"apply_with_force {node}")
         chosen = self._read_layout(node)
-        deadline = time.monotonic() + CONVERGENCE_LIMIT_S
-        while not self._run_command(node, "config", "apply", "/etc/ha.d", "--force") and time.monotonic() < deadline:
-            time.sleep(5)
+        retry(lambda: self._run_command(node, "config", "apply", "/etc/ha.d", "--force"))
         self._await_convergence([chosen])
 
     def _make_competing_edit(self, allowed: list[Layout]) -> list[Layout]:
