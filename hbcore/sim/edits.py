@@ -62,9 +62,16 @@ def build_group(prefer: tuple[str, ...], *resources: Resource, exclusive: bool =
 
 
 def draw_edit(config: ClusterConfig, rng: RandomStream) -> tuple[EditKind, ClusterConfig]:
-    """Return an edit that changes the groups, and its result. Some also change a timer, which needs a hot restart."""
-    if rng.chance(0.2):
+    """Return an edit that changes the groups, and its result.
+
+    Some also change a timer, which needs a hot restart, or replace the fence devices.
+    """
+    draw = rng.random()
+    if draw < 0.2:
         config = replace(config, timing=replace(config.timing, warntime_ns=config.timing.warntime_ns + MS))
+    elif draw < 0.4:
+        options = (("plug", str(draw)),)
+        config = replace(config, fencing=tuple(replace(device, options=options) for device in config.fencing))
     while True:
         kind = rng.choice(list(EditKind))
         try:
