@@ -19,6 +19,7 @@ from msgspec import Struct
 from hbcore.agents import ocf
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.search_path import check_executable, check_interpreter, iter_executables
+from hbcore.host.storage.config_versions import LDIRECTORD_CF, VersionStore
 from hbcore.model.config import DRBD_AGENT, GroupDef, Resource
 
 INIT_DIR = Path("/etc/init.d")
@@ -154,9 +155,16 @@ def _find_script_agent(resource: Resource, paths: AgentPaths) -> ResolvedAgent |
 
 
 def _find_ldirectord_file(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:
-    """Find the file as ldirectord(8) does: in the configuration directory, in its `conf`, or by absolute path."""
-    name = resource.args[0] if resource.args else f"{LDIRECTORD}.cf"
-    return _find_first_file(LDIRECTORD, [paths.config_dir / name, paths.config_dir / "conf" / name])
+    """Find the file as ldirectord(8) does: in the configuration directory, in its `conf`, or by absolute path.
+
+    A committed ldirectord.cf need not exist, because deleting it is only a proposal (docs/decisions/0047).
+    """
+    name = resource.args[0] if resource.args else LDIRECTORD_CF
+    file = paths.config_dir / name
+    is_deleted = file == paths.config_dir / LDIRECTORD_CF and not file.is_file()
+    if is_deleted and VersionStore(paths.config_dir).read_committed_file(LDIRECTORD_CF) is not None:
+        return ResolvedAgent(AgentClass.DIRECTOR, file)
+    return _find_first_file(LDIRECTORD, [file, paths.config_dir / "conf" / name])
 
 
 def _find_ipvsadm_file(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:

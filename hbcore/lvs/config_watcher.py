@@ -9,7 +9,6 @@ In a cluster, the committed ldirectord.cf is used instead of the file, unless it
 
 from __future__ import annotations
 
-import contextlib
 import os
 from pathlib import Path
 
@@ -51,7 +50,9 @@ class LvsConfigWatcher:
         if not settled or (signature == self._loaded_signature and not force):
             return False
         self._loaded_signature = signature
-        return self._load()
+        previous = self.config
+        self._load()
+        return self.config is not previous
 
     def is_current(self) -> bool:
         """True if `config` reflects the current file or committed version."""
@@ -75,25 +76,16 @@ class LvsConfigWatcher:
             return error.errno
         return stat.st_mtime_ns, stat.st_size, stat.st_ino
 
-    def _load(self) -> bool:
-        previous = self.config
-        committed = self._read_committed()
-        if committed is None:
-            self._accept(*load.load(self.file.parent, self.file.name))
-        else:
+    def _load(self) -> None:
+        committed = self._store.read_committed_file(LDIRECTORD_CF) if self._store else None
+        if committed is not None:
             config, problems = load.parse_committed(committed)
-            if previous is None or not config.autoreload:  # a new process must balance even if an edit is invalid
+            if not config.autoreload:
                 self._accept(config, problems)
-            if config.autoreload:
-                self._accept(*load.load(self.file.parent, self.file.name))
-        return self.config is not previous
-
-    def _read_committed(self) -> bytes | None:
-        """Return the committed contents, or None if they are unknown. The file is then the best source."""
-        with contextlib.suppress(OSError):
-            if self._store is not None and not self._store.find_damaged_number() and (head := self._store.read_head()):
-                return head.files[LDIRECTORD_CF]
-        return None
+                return
+            if self.config is None:  # a new process must balance even if the file is invalid or missing
+                self._accept(config, problems)
+        self._accept(*load.load(self.file.parent, self.file.name))
 
     def _accept(self, config: DirectorConfig, problems: tuple[Problem, ...]) -> None:
         self.errors = [self._to_message(problem) for problem in problems if problem.severity is Severity.ERROR]

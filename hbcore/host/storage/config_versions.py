@@ -227,6 +227,13 @@ class VersionStore:
         head = self.read_head()
         return newest if head is not None and head.number < newest else 0
 
+    def read_committed_file(self, name: str) -> bytes | None:
+        """Return a file of the newest version, or None if it has no such file, or is not stored or not readable."""
+        with contextlib.suppress(OSError):
+            if newest := self.read_version(max(self._list_numbers(), default=0)):
+                return newest.files[name]
+        return None
+
     def read_committed(self) -> StoredVersion:
         """Return the newest version. If none is stored, the files are version 1. Raises OSError."""
         with contextlib.suppress(PermissionError):  # the history is private, but anyone may preview a change

@@ -11,6 +11,7 @@ import pytest
 from hbcore.admin import local_daemon
 from hbcore.admin.change import changeset, file_change, staging, version_sync
 from hbcore.admin.change.rollout import NodeWentDownError, Rollout
+from hbcore.admin.check.preflight import run_preflight
 from hbcore.admin.dispatch import AdminContext
 from hbcore.admin.export.source import load_source
 from hbcore.admin.handlers.config import plan_apply
@@ -21,7 +22,7 @@ from hbcore.api.schema import HaCfChange, ValidateConfigResult, VersionRef
 from hbcore.cli import hbcored
 from hbcore.daemon.api.config_worker import SyncRequest
 from hbcore.host.storage import node_state
-from hbcore.host.storage.config_versions import ConcurrentChangeError, VersionStore
+from hbcore.host.storage.config_versions import ConcurrentChangeError, VersionStore, select_shared
 from hbcore.lvs.config_watcher import LvsConfigWatcher
 from hbcore.model.config import ConfigVersion
 from hbcore.model.config_sync import SyncAction, SyncStep
@@ -266,3 +267,23 @@ def test_load_balancer_follows_manual_edits_only_with_autoreload(
     assert poll_weight(watcher) == 20
     file.write_text("invalid\n")
     assert poll_weight(LvsConfigWatcher(file, store)) == 20
+    file.unlink()
+    assert poll_weight(LvsConfigWatcher(file, store)) == 20
+
+
+def test_deleting_the_load_balancer_file_is_an_invalid_proposal(
+    store: VersionStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("HBCORE_NODE", "n1")
+    file = store.config_dir / "ldirectord.cf"
+    file.write_text("virtual=10.0.0.1:80\n    real=10.0.0.2:80 gate\n")
+    (store.config_dir / "haresources").write_text("n1 10.0.0.1/24/lo ldirectord\n")
+    files = store.read_files()
+    store.commit([store.read_committed().derive(files, 2.0)], files)
+    file.unlink()
+
+    checked = run_preflight(store.config_dir, "n1", committed=select_shared(files))
+    assert checked.config is not None, checked.problems
+    assert checked.scripts == {"ldirectord": file}
+    findings = staging.validate_files(store.config_dir, store.read_files()).findings
+    assert "director-file-missing" in {finding.code for finding in findings}
