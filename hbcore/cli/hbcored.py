@@ -42,7 +42,7 @@ from hbcore.model.config import ClusterConfig, Severity
 from hbcore.model.config_sync import list_edited_groups
 from hbcore.model.keys import Keyring
 from hbcore.pulse.hot_restart import SUCCESSOR_FD_ENV, receive_handover
-from hbcore.pulse.loop import HOT_RESTART_SIGNALS, KeyLoader, PulseLoop, PulseSettings, build_daemon_args
+from hbcore.pulse.loop import RELOAD_SIGNALS, KeyLoader, PulseLoop, PulseSettings, build_daemon_args
 from hbcore.pulse.supervisor import DaemonSupervisor
 
 MAX_SOCKET_PATH_BYTES = 107
@@ -61,7 +61,7 @@ def main(argv: list[str] | None = None) -> NoReturn:
     set_process_name("hbcored")
     options = build_parser().parse_args(argv)
     # These signals would terminate the process until `PulseLoop.run` has installed its handlers.
-    signal.pthread_sigmask(signal.SIG_BLOCK, HOT_RESTART_SIGNALS)
+    signal.pthread_sigmask(signal.SIG_BLOCK, RELOAD_SIGNALS)
     async_writer.install_async_stderr(lambda count: format_message("log-lines-dropped", count=count))
     async_writer.exit_now(_run(options))
 

@@ -33,6 +33,7 @@ class HotRestart:
         requested: The old daemon has been asked to agree to the handover.
         accepted: The old daemon has agreed to the handover and is exiting.
         managed: The hot restart is part of a restart of the systemd unit.
+        has_stale_keys: SIGHUP has arrived, possibly after the successor read authkeys.
     """
 
     def __init__(self, arguments: list[str], *, managed: bool) -> None:
@@ -50,6 +51,7 @@ class HotRestart:
         self.requested = False
         self.accepted = False
         self.managed = managed
+        self.has_stale_keys = False
 
     def read_messages(self, config: ClusterConfig, node: str) -> str:
         """Read the successor's messages. Return the code of the reason why it cannot take over, or ""."""

@@ -60,6 +60,7 @@ from hbcore.pulse.hot_restart import HotRestart
 from hbcore.pulse.supervisor import DaemonSupervisor
 
 HOT_RESTART_SIGNALS = frozenset({signal.SIGUSR1, signal.SIGUSR2})
+RELOAD_SIGNALS = HOT_RESTART_SIGNALS | {signal.SIGHUP}
 GOODBYE_COUNT = 3
 MAX_DATAGRAMS_PER_READ = 200  # a few milliseconds of work
 STALL_THRESHOLD_NS = 10_000_000
@@ -173,8 +174,14 @@ class PulseLoop:
         self._deferred: list[ForwardEvent] = []  # forwarded with this node's next heartbeat
         self._daemon_ready = False  # the current daemon has sent DaemonReady
         self._hot_restart: HotRestart | None = None
+        self._unsent_logs: list[protocol.PulseLogEvent] = []  # for the next daemon
         if handover is not None:
             self._resume_from(handover, now)
+
+    @property
+    def _is_between_daemons(self) -> bool:
+        """True while no daemon runs, or the daemon is exiting for a handover."""
+        return self._daemon.pipe is None or (self._hot_restart is not None and self._hot_restart.accepted)
 
     # -- Main loop -----------------------------------------------------------------------------------------------------
 
@@ -188,11 +195,11 @@ class PulseLoop:
         self._pinger.open()
         sys.setswitchinterval(SWITCH_INTERVAL_S)
         self._realtime_error = realtime.minimize_latency()
-        for signum in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, *HOT_RESTART_SIGNALS):
+        for signum in (signal.SIGTERM, signal.SIGINT, signal.SIGCHLD, *RELOAD_SIGNALS):
             signal.signal(signum, lambda n, _: self._pending_signals.add(n))
         signal.set_wakeup_fd(self._wakeup_write_fd, warn_on_full_buffer=False)
         # hbcored blocks these signals until their handlers are installed, because they would terminate it.
-        signal.pthread_sigmask(signal.SIG_UNBLOCK, HOT_RESTART_SIGNALS)
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, RELOAD_SIGNALS)
         for fd in (self._links.fileno(), self._pinger.fileno(), self._wakeup_read_fd):
             self._poll.register(fd, select.POLLIN)
         self._start_daemon(clock.now_ns())
@@ -282,6 +289,8 @@ class PulseLoop:
         if self._core.duplicate_detector.refused:
             pipe.send(DuplicateNodeName(now, refused=True))
         self._flow_relay.send_to_daemon(pipe)
+        while self._unsent_logs:
+            pipe.send(self._unsent_logs.pop(0))
         if self._shutdown_ns:
             pipe.send(protocol.SignalReceived("leave"))
         # The previous daemon died before it agreed to the handover, perhaps because the successor used up the memory.
@@ -324,8 +333,11 @@ class PulseLoop:
 
     def _read_successor(self, restart: HotRestart) -> None:
         if code := restart.read_messages(self._settings.config, self._settings.node):
-            self._log("reload-failed-systemd" if restart.managed else code, "error")
-            self._abort_hot_restart(restart)
+            self._fail_hot_restart(restart, code)
+
+    def _fail_hot_restart(self, restart: HotRestart, code: str) -> None:
+        self._log("reload-failed-systemd" if restart.managed else code, "error")
+        self._abort_hot_restart(restart)
 
     def _request_handover(self, now: int) -> None:
         """Ask the daemon to exit for a successor that is ready, once the peers have had time to confirm its timers."""
@@ -367,10 +379,19 @@ class PulseLoop:
             state, placements, installed, removed, self._started_ns, restart.managed, self._settings.config.voters
         )
         if restart.hand_over(handover):
+            self._forward_signals(restart)
             self._finish(0)
             return
-        self._abort_hot_restart(restart)
+        self._fail_hot_restart(restart, "reload-failed")
         self._links.open()
+
+    def _forward_signals(self, restart: HotRestart) -> None:
+        """Pass on the requests that are newer than the files that the successor has read. It blocks them until it runs."""
+        with contextlib.suppress(ProcessLookupError):
+            if restart.has_stale_keys or signal.SIGHUP in self._pending_signals:
+                os.kill(restart.pid, signal.SIGHUP)
+            if signal.SIGUSR2 in self._pending_signals:
+                os.kill(restart.pid, signal.SIGUSR2)
 
     def _resume_from(self, handover: protocol.HandoverState, now: int) -> None:
         self._gates.restore_state(handover.bindings, handover.installed_gates, handover.removed_gates)
@@ -383,8 +404,14 @@ class PulseLoop:
         self._resumed = True
 
     def _log(self, code: str, severity: str, **args: str) -> None:
-        if self._daemon.pipe is not None:
-            self._daemon.pipe.send(protocol.PulseLogEvent(code, tuple(args.items()), severity, "node"))
+        self._send_log(protocol.PulseLogEvent(code, tuple(args.items()), severity, "node"))
+
+    def _send_log(self, entry: protocol.PulseLogEvent) -> None:
+        if self._is_between_daemons:
+            self._unsent_logs.append(entry)
+        else:
+            assert self._daemon.pipe is not None
+            self._daemon.pipe.send(entry)
 
     # -- Input ---------------------------------------------------------------------------------------------------------
 
@@ -574,7 +601,9 @@ class PulseLoop:
             self._finish_reload(*self._reload_result)
         if signal.SIGHUP in pending:
             self._reload()
-        if restart_signals := pending & HOT_RESTART_SIGNALS:
+        if self._is_between_daemons:  # the request waits for the next daemon, or is passed to the successor
+            self._pending_signals |= pending & {signal.SIGUSR2}
+        elif restart_signals := pending & HOT_RESTART_SIGNALS:
             self._begin_hot_restart(managed=signal.SIGUSR1 in restart_signals)
         if pending & {signal.SIGTERM, signal.SIGINT}:
             self._service_manager.notify_stopping()
@@ -586,6 +615,8 @@ class PulseLoop:
 
     def _reload(self) -> None:
         """Reload the keys in a thread, because the disk may hang. A request during a reload runs after it."""
+        if self._hot_restart is not None:
+            self._hot_restart.has_stale_keys = True
         if self._reloading:
             self._pending_signals.add(signal.SIGHUP)
             return
@@ -613,8 +644,8 @@ class PulseLoop:
             self._keys = keys
         if self._daemon.pipe is not None:
             self._daemon.pipe.send(protocol.KeysReloaded(self._keys))
-            for entry in entries:
-                self._daemon.pipe.send(entry)
+        for entry in entries:
+            self._send_log(entry)
         self._service_manager.notify_ready()
 
 
