@@ -116,7 +116,8 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
     node = (options.node or os.uname().nodename).lower()
     store = VersionStore(options.config)
     version = _read_committed(store)
-    if not joining and version is not None and version.is_stored and (damaged := store.find_damaged_number()):
+    damaged = store.find_damaged_number() if version is not None and version.is_stored else 0
+    if damaged and not joining:
         # The running groups would be restarted with the previous version.
         print(format_message("hbcored-version-damaged", path=store.get_path(damaged)), file=sys.stderr)
         return None
@@ -151,6 +152,7 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
         0,
         0,
         node_is_explicit=bool(options.node),
+        damaged_version=damaged,
     )
 
 
@@ -302,6 +304,7 @@ def _prepare_resume(options: argparse.Namespace) -> PulseSettings:
         options.runtime,
         hello.incarnation,
         hello.generation + 1,
+        damaged_version=hello.damaged_version,
     )
 
 

@@ -111,12 +111,11 @@ class ConfigFollower:
         self._restart_config: ClusterConfig | None = None  # what the last requested hot restart is to load
         self._heard: object = None
 
-    async def check_history(self) -> list[VersionDamaged]:
-        """Log it if a newer version than the loaded one is damaged. Return the events for the engine's first step."""
-        try:
-            number = await asyncio.to_thread(self._store.find_damaged_number)
-        except OSError:  # the first poll reports it
-            return []
+    def report_damage(self, number: int) -> list[VersionDamaged]:
+        """Log it if the damaged version is newer than the loaded one. Return the events for the engine's first step.
+
+        Pulse supplies `number`, so that a new daemon need not wait for a stalled disk before it adopts the groups.
+        """
         if number <= self._state.config.version.number:
             return []
         args = (("node", self._state.node_name), ("path", str(self._store.get_path(number))))

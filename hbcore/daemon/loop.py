@@ -437,7 +437,7 @@ class DaemonLoop:
         await self._network.remove_stale_gates()
         await self._scsi_key.start()
         released = [GroupsAbandoned(tuple(self._hello.released_epochs.items()))] if self._hello.released_epochs else []
-        history_events = await self._follower.check_history()
+        history_events = self._follower.report_damage(self._hello.damaged_version)
         await self._interfaces.refresh(*history_events, *released, events.AlarmsChanged(int(AlarmFlag.UNVERIFIED)))
         await self._server.start()
         self._loop.add_reader(self._pipe.fileno(), self._on_pulse_readable)

@@ -59,6 +59,7 @@ class PulseHello(Struct, frozen=True, tag="hello"):
         resumed: True if this daemon replaces an earlier one, after a crash or a hot restart.
         keys: The keys in use. The daemon needs them if it has to replace a dead pulse.
         released_epochs: The new epoch of each group that pulse released itself, by group name.
+        damaged_version: The number of the newest stored version if it was unreadable when hbcored started, or 0.
     """
 
     version: int
@@ -72,6 +73,7 @@ class PulseHello(Struct, frozen=True, tag="hello"):
     generation: int
     keys: Keyring
     released_epochs: dict[str, int]
+    damaged_version: int = 0
 
 
 class DaemonReady(Struct, frozen=True, tag="daemon-ready"):

@@ -88,6 +88,7 @@ class PulseSettings(Struct, frozen=True):
         incarnation: Identifies this run of hbcored. It is kept when only pulse restarts.
         generation: The number of pulse restarts within the incarnation.
         node_is_explicit: `node` was specified by the user rather than derived from the hostname.
+        damaged_version: The number of the newest stored version if it was unreadable when hbcored started, or 0.
     """
 
     node: str
@@ -99,6 +100,7 @@ class PulseSettings(Struct, frozen=True):
     incarnation: int
     generation: int
     node_is_explicit: bool = True
+    damaged_version: int = 0
 
 
 class PulseLoop:
@@ -280,6 +282,7 @@ class PulseLoop:
                 settings.generation,
                 self._keys,
                 dict(self._core.released_epochs),
+                settings.damaged_version,
             )
         )
         self._resumed = True

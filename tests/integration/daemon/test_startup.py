@@ -9,8 +9,10 @@ import socket
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 from msgspec.structs import replace
@@ -18,6 +20,7 @@ from msgspec.structs import replace
 from hbcore.daemon.loop import DaemonLoop
 from hbcore.host import clock
 from hbcore.host.process import async_writer
+from hbcore.host.storage.config_versions import VersionStore
 from hbcore.ipc import protocol
 from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef, Resource, Timing
 from hbcore.model.effects import PublishReport
@@ -111,3 +114,31 @@ def test_no_task_outlives_the_daemon_loop() -> None:
     pulse_sock, daemon_sock = protocol.create_socket_pair()
     with tempfile.TemporaryDirectory() as folder, pulse_sock, daemon_sock:
         asyncio.run(run_daemon(daemon_sock, protocol.IpcChannel(pulse_sock), folder))
+
+
+@in_namespace
+def test_daemon_knows_of_a_damaged_version_without_waiting_for_the_history() -> None:
+    ip("link add eth0 type veth peer name eth1")
+    disk_responds = threading.Event()
+
+    def list_numbers(_: VersionStore) -> list[int]:
+        disk_responds.wait()
+        return []
+
+    async def run_daemon(sock: socket.socket, folder: str) -> None:
+        cluster = replace(two_node_config(), groups=(), logfile=f"{folder}/log")
+        hello = replace(make_hello(cluster, folder), damaged_version=2)
+        try:
+            assert (
+                await asyncio.wait_for(DaemonLoop(sock, hello, {"state": folder, "runtime": folder}, []).run(), 30) == 0
+            )
+        finally:
+            disk_responds.set()
+
+    pulse_sock, daemon_sock = protocol.create_socket_pair()
+    with tempfile.TemporaryDirectory() as folder, pulse_sock, daemon_sock:
+        protocol.IpcChannel(pulse_sock).send(protocol.SignalReceived("leave"))
+        with patch.object(VersionStore, "_list_numbers", list_numbers):
+            asyncio.run(run_daemon(daemon_sock, folder))
+        assert async_writer.flush_all()
+        assert "config-version-damaged" in Path(folder, "log").read_text()

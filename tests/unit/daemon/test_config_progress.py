@@ -171,10 +171,8 @@ def test_version_that_awaits_a_restart_supersedes_the_groups_that_it_changes(tmp
 def test_damaged_newer_version_supersedes_all_groups(tmp_path: Path) -> None:
     observer = Observer()
     follower = create_follower(observer, tmp_path)
-    store = create_history(tmp_path, 2)
-    assert not asyncio.run(follower.check_history())
-    store.get_path(2).write_text("damaged")
-    observer.node.step(*asyncio.run(follower.check_history()))
+    assert not follower.report_damage(FIRST.number)
+    observer.node.step(*follower.report_damage(SECOND.number))
     assert "alarm-config-lost" in list_codes(observer.hear(FIRST))
     assert observer.node.engine.state.is_outdated(observer.node.group)
 
