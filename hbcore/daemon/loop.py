@@ -84,6 +84,7 @@ PUBLISH_INTERVAL_S = 1.0
 ALARM_INTERVAL_S = 5.0  # how often the alarms are evaluated for the heartbeats while there are none and nothing changes
 TUNNEL_START_DELAY_S = 0.5  # after cluster communication begins, so that more urgent work comes first
 FLUSH_TIMEOUT_S = 0.1  # how long to wait for each writer thread before this process replaces a dead pulse
+BACKLOG_TIMEOUT_S = 5.0  # how long an exiting daemon waits for a stalled pulse to take its last messages
 WORKER_THREADS = 2  # for work that is slow or may block on a disk
 MIN_PUBLISH_INTERVAL_S = 0.1  # changes closer together than this are published once
 
@@ -474,6 +475,7 @@ class DaemonLoop:
             if self._timer is not None:
                 self._timer.cancel()
             await self._tasks.cancel()
+            self._pipe.wait_until_sent(BACKLOG_TIMEOUT_S)
             self._network.close()
             self._disk.close()
             self._recorder.close()

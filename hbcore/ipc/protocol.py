@@ -1,7 +1,7 @@
 """Messages between pulse and the daemon, and their transport over a SOCK_SEQPACKET socket pair.
 
 The first message in each direction carries `VERSION`. Each message is one packet. A message that cannot be sent
-immediately waits in a backlog, so neither process ever blocks on the other.
+immediately waits in a backlog, so neither process blocks on the other, except for a daemon that is exiting.
 
 A packet is a msgpack map of the message's fields, with its `tag` under the key "type". The files in tests/data/golden
 pin the tags and the encoded field names.
@@ -11,7 +11,9 @@ from __future__ import annotations
 
 import contextlib
 import os
+import select
 import socket
+import time
 from collections import deque
 from functools import lru_cache
 from typing import Any, get_args
@@ -404,9 +406,21 @@ class IpcChannel:
     def send(self, message: IpcMessage) -> None:
         """Send a message without blocking. A failure sets `closed` instead of raising."""
         if self.backlog and isinstance(message, SUPERSEDING_MESSAGES):
+            if isinstance(message, PublishReport) and self._has_urgent_report():
+                message = msgspec.structs.replace(message, urgent=True)
             self.backlog = deque(waiting for waiting in self.backlog if type(waiting) is not type(message))
         self.backlog.append(message)
         self._flush()
+
+    def _has_urgent_report(self) -> bool:
+        return any(isinstance(waiting, PublishReport) and waiting.urgent for waiting in self.backlog)
+
+    def wait_until_sent(self, timeout_s: float) -> None:
+        """Block until the backlog is sent, the other end is closed, or the timeout expires. Call this before exiting."""
+        deadline_s = time.monotonic() + timeout_s
+        while self.backlog and (remaining_s := deadline_s - time.monotonic()) > 0:
+            select.select([], [self.sock], [], remaining_s)
+            self._flush()
 
     def _flush(self) -> None:
         while self.backlog:
@@ -421,16 +435,19 @@ class IpcChannel:
     def drain(self) -> list[IpcMessage]:
         """Receive all queued messages and retry the backlog, without blocking. `ALIVE_PACKET` only sets `alive`."""
         messages: list[IpcMessage] = []
-        while not self.closed:
+        while True:  # even if a send has failed, because the last messages of a process outlast it
             try:
                 packet = bytes(memoryview(self._receive_buffer)[: self.sock.recv_into(self._receive_buffer)])
             except BlockingIOError:
                 break
+            except ConnectionResetError:  # it left messages unread; Linux reports that once, ahead of the queue
+                continue
             except OSError:
                 packet = b""
             if not packet:
                 self.closed = True
-            elif packet == ALIVE_PACKET:
+                break
+            if packet == ALIVE_PACKET:
                 self.alive = True
             else:
                 messages.append(decode(packet))
