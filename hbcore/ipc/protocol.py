@@ -416,7 +416,7 @@ class IpcChannel:
         return any(isinstance(waiting, PublishReport) and waiting.urgent for waiting in self.backlog)
 
     def wait_until_sent(self, timeout_s: float) -> None:
-        """Block until the backlog is sent, the other end is closed, or the timeout expires. Call this before exiting."""
+        """Block until the backlog is sent, the other end is closed, or the timeout expires."""
         deadline_s = time.monotonic() + timeout_s
         while self.backlog and (remaining_s := deadline_s - time.monotonic()) > 0:
             select.select([], [self.sock], [], remaining_s)
