@@ -154,8 +154,7 @@ class GroupFileEditor:
         try:
             return list(titles).index(name_matching.resolve_group(query, titles, allow_prefix=False))
         except ControlError:
-            # A group without an address is named after its first resource, with arguments only while another group
-            # starts with the same agent. Under its other name it must not pass for a group that is already deleted.
+            # A group's first resource with too few or too many arguments must not pass for a deleted group.
             matches = [
                 name
                 for name, line in zip(self.list_display_names(), self.list_groups(), strict=True)

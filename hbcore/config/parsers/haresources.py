@@ -70,7 +70,7 @@ def parse(text: str, file: str = "haresources") -> tuple[tuple[GroupLine, ...], 
     """Parse haresources, and return the valid groups in file order and the problems, sorted by line."""
     report = ProblemReport(file)
     groups: list[GroupLine] = []
-    line_by_key: dict[str, int] = {}  # the line of each group's first resource, by which heartbeat names the group
+    line_by_key: dict[str, int] = {}  # the line of each group's first resource
     previous_line = 0
     for words, indented in _join_lines(text, report):
         continued_line = previous_line if indented or len(words) == 1 or _looks_like_resource(words[0].text) else 0
@@ -78,17 +78,18 @@ def parse(text: str, file: str = "haresources") -> tuple[tuple[GroupLine, ...], 
         group = _parse_group(words, continued_line, report)
         if group is None:
             continue
-        key = words[1]
-        if key.text in line_by_key:
-            report.error(key.line, "group-duplicate", key=key.text, other=line_by_key[key.text])
+        first = words[1]
+        key = first.text if group.resources[0].address else group.name  # `hbcore.config.cluster` compares addresses
+        if key in line_by_key:
+            report.error(first.line, "group-duplicate", key=key, other=line_by_key[key])
         elif len(groups) >= MAX_GROUPS:
             report.error(group.line, "too-many-groups", limit=MAX_GROUPS)
         elif sum(len(other.resources) for other in groups) + len(group.resources) > MAX_RESOURCES:
             report.error(group.line, "too-many-resources", limit=MAX_RESOURCES)
         else:
-            line_by_key[key.text] = key.line
+            line_by_key[key] = first.line
             groups.append(group)
-    return _name_groups(groups), report.finish()
+    return tuple(groups), report.finish()
 
 
 # -- Lines -------------------------------------------------------------------------------------------------------------
@@ -199,6 +200,7 @@ def _parse_group(words: list[ResourceToken], continued_line: int, report: Proble
         _name_resources(list(resources)),
         first.line,
         tuple(w.line for w in words[1:]),
+        name=_name_group(next(iter(resources))),
         continued_line=continued_line,
     )
 
@@ -365,39 +367,40 @@ def is_secret(argument: str) -> bool:
     return bool(equals) and is_secret_name(name)
 
 
+def _name_group(first: Resource) -> str:
+    """Name a group after its first resource: the address, or the agent and the first argument that is no secret.
+
+    The name identifies the running group, so it must not depend on other groups. Later arguments are left out, because
+    they tend to be options or passwords. Notifiers keep them, because they often differ only in the subject.
+    """
+    if first.address is not None:
+        return first.name
+    args = [arg for arg in first.args if not is_secret(arg) and mask_secrets(arg) == arg]
+    if not args:
+        return first.kind
+    if not first.is_notifier:
+        args = args[:1]
+    return _truncate_name("::".join((_format_agent(first), *args)))
+
+
 def _name_resources(resources: list[Resource]) -> tuple[Resource, ...]:
-    """Name each resource after its IP address or type, with as many arguments as it takes to be unique."""
-    names = _disambiguate_names([(r.name, r) for r in resources])
-    return tuple(replace(r, name=name) for r, name in zip(resources, names, strict=True))
-
-
-def _name_groups(groups: list[GroupLine]) -> tuple[GroupLine, ...]:
-    """Name each group after its first resource."""
-    first_resources = [g.resources[0] for g in groups]
-    names = _disambiguate_names([(r.name if r.agent == "address" else r.kind, r) for r in first_resources])
-    return tuple(replace(group, name=name) for group, name in zip(groups, names, strict=True))
-
-
-def _disambiguate_names(candidates: list[tuple[str, Resource]]) -> list[str]:
-    """Return a unique name for each (base name, resource) pair.
+    """Name each resource after its IP address or type, with as many arguments as it takes to be unique.
 
     Names are visible to all users and on the network. They therefore never include a secret NAME=VALUE parameter, and
     include other arguments only where necessary.
     """
-    names = [base for base, _ in candidates]
+    names = [resource.name for resource in resources]
     for duplicate in {base for base in names if names.count(base) > 1}:
-        indexes = [n for n, base in enumerate(names) if base == duplicate and candidates[n][1].agent != "address"]
-        visible_args = [[arg for arg in candidates[n][1].args if not is_secret(arg)] for n in indexes]
+        indexes = [n for n, base in enumerate(names) if base == duplicate and resources[n].agent != "address"]
+        visible_args = [[arg for arg in resources[n].args if not is_secret(arg)] for n in indexes]
         for arg_count in range(1, max(map(len, visible_args), default=0) + 1):
             if len({tuple(args[:arg_count]) for args in visible_args}) == len(visible_args):
                 break
         else:
             arg_count = 0
         for ordinal, (n, args) in enumerate(zip(indexes, visible_args, strict=True), 1):
-            names[n] = _truncate_name(
-                "::".join((_format_agent(candidates[n][1]), *(args[:arg_count] or [str(ordinal)])))
-            )
-    return names
+            names[n] = _truncate_name("::".join((_format_agent(resources[n]), *(args[:arg_count] or [str(ordinal)]))))
+    return tuple(replace(resource, name=name) for resource, name in zip(resources, names, strict=True))
 
 
 def _truncate_name(name: str) -> str:

@@ -160,3 +160,13 @@ def test_owner_with_a_damaged_newest_version_does_not_return_to_the_previous_one
         run(c, "node1", "config apply --local --force")
         until(lambda: list_versions(c) == [3, 3] and not list_alarms(c, "node1"), 30)
         assert list_running(c) == ["node1 new"]
+
+
+@pytest.mark.slow
+def test_group_keeps_running_while_another_with_its_agent_is_added_and_deleted() -> None:
+    with start_pair(AUTHKEYS) as c:
+        run(c, "node1", "group add db::first --prefer node1")
+        assert c.run("node1", "sh", "-c", "echo kept >/var/log/data-first").code == 0  # a stop deletes the file
+        for command in ("group add db::second", "group delete db::second"):
+            run(c, "node1", command)
+            assert c.run("node1", "cat", "/var/log/data-first").out == "kept\n"

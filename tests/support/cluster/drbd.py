@@ -49,7 +49,7 @@ from tests.support.cluster.uml_uplink import Server, Uplink
 from tests.support.paths import ROOT
 
 NODES = ("node1", "node2")
-VIP, GROUP, RESOURCE = f"{NET}.100", "drbddisk", "r0"
+VIP, GROUP, RESOURCE = f"{NET}.100", "drbddisk::r0", "r0"
 HBCTL = Path(sys.executable).with_name("hbctl")
 PROGRAMS = ("linux.uml", "cc", "modprobe", "drbdadm", "mariadbd", "mkfs.ext4")
 DISKS_MB = {"data": 96, "metadata": 4, "state": 64}  # /dev/ubda, /dev/ubdb and /dev/ubdc

@@ -164,7 +164,8 @@ def test_group_without_an_address_does_not_pass_for_deleted_under_its_other_name
     (place / "haresources").write_text(BASE["haresources"] + "node1 named::a\nnode1 named::b\n")
     assert hbctl(place, "group delete named")[1]["error"]["code"] == "ambiguous-group"
     change(place, "group delete named::a")
-    assert hbctl(place, "group delete named::b")[1]["error"]["code"] == "ambiguous-group"
+    assert hbctl(place, "group delete named")[1]["error"]["code"] == "ambiguous-group"
+    assert load_group(place, -1).name == "named::b"
 
 
 def test_rename_can_be_repeated_but_changes_no_other_group(place: Path) -> None:

@@ -26,9 +26,8 @@ def make_changeset(directory: Path, before: str, after: str) -> Changeset:
         ("n1 10.0.0.1\n", "n1 10.0.0.1\nn1 10.0.0.2\n", [], {"10.0.0.2": ""}),
         ("n1 10.0.0.1\nn1 10.0.0.2\n", "n1 10.0.0.2\n", ["10.0.0.1"], {}),
         ("n1 10.0.0.1 web\nn1 10.0.0.2\n", "n1 10.0.0.9 web\nn1 10.0.0.2\n", ["10.0.0.1"], {"10.0.0.9": "10.0.0.1"}),
-        # the short name is no longer unique
-        ("n1 disk::a\n", "n1 disk::a\nn1 disk::b\n", ["disk"], {"disk::a": "disk", "disk::b": ""}),
-        ("n1 disk::a\nn1 disk::b\n", "n1 disk::b\n", ["disk::a", "disk::b"], {"disk": "disk::b"}),
+        ("n1 disk::a\n", "n1 disk::a\nn1 disk::b\n", [], {"disk::b": ""}),
+        ("n1 disk::a\nn1 disk::b\n", "n1 disk::b\n", ["disk::a"], {}),
     ],
 )
 def test_changeset_lists_removed_and_renamed_groups(

@@ -55,7 +55,7 @@ def list_codes(directory: Path, report: ConfigReport = GOOD) -> list[str]:
         ({"haresources": f"{GROUP}node2 10.0.0.5 drbddisk::r0\n"}, ["drbddisk-duplicate"]),
         ({"ha_cf": "node node3\n"}, ["drbddisk-node-count"]),
         ({"ha_cf": "node node3\n", "yaml": "witness: [node3]"}, []),
-        ({"yaml": "groups: {drbddisk: {exclusive: false}}"}, ["drbddisk-not-exclusive"]),
+        ({"yaml": "groups: {'drbddisk::r0': {exclusive: false}}"}, ["drbddisk-not-exclusive"]),
         ({"haresources": "node1 httpd\n", "yaml": "groups: {httpd: {stale_data: confirm}}"}, ["stale-data-no-drbd"]),
     ],
 )
@@ -66,7 +66,7 @@ def test_invalid_drbd_group_is_an_error(tmp_path: Path, files: dict[str, str], e
 
 @pytest.mark.parametrize(
     ("ha_cf", "yaml", "is_automatic"),
-    [("", "", False), ("auto_failback on\n", "", True), ("", "groups: {drbddisk: {failback: auto}}", True)],
+    [("", "", False), ("auto_failback on\n", "", True), ("", "groups: {'drbddisk::r0': {failback: auto}}", True)],
 )
 def test_failback_is_manual_unless_requested(tmp_path: Path, ha_cf: str, yaml: str, is_automatic: bool) -> None:
     config = load(write(tmp_path, ha_cf=ha_cf, yaml=yaml))
@@ -90,7 +90,7 @@ def test_stale_data_survives_an_edit_that_changes_the_id_of_the_group(tmp_path: 
             True,
         ),
         ("fencing: {node1: {agent: fence_ipmilan}, node2: {agent: fence_ipmilan}}", [], False),
-        ("groups: {drbddisk: {stale_data: allow}}", ["drbd-stale-allowed"], False),
+        ("groups: {'drbddisk::r0': {stale_data: allow}}", ["drbd-stale-allowed"], False),
     ],
 )
 def test_missing_power_fencing_is_reported(tmp_path: Path, yaml: str, codes: list[str], is_explained: bool) -> None:

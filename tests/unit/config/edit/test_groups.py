@@ -160,21 +160,21 @@ def resources_with_policies(files: GroupFiles) -> dict[str, set[str]]:
 def test_hbcore_yaml_follows_renamed_and_deleted_groups_and_resources() -> None:
     yaml = (
         "schema: 1\nprofile: fast   # it is quick\n\ngroups:\n  # the shop\n  10.0.0.1:\n    resources:\n"
-        "      Filesystem: {stop: 120}   # slow\n      httpd:\n        monitor: 30\n  named: {exclusive: false}\n"
+        "      Filesystem: {stop: 120}   # slow\n      httpd:\n        monitor: 30\n  named::x: {exclusive: false}\n"
     )
     first = GroupFiles("n 10.0.0.1 Filesystem::/a::/a httpd\nm named::x\n", yaml)
     two = edit(first, 0, GroupEdit(added=[(1, "Filesystem::/b::/b")]))  # a bare "Filesystem" is now ambiguous
-    assert resources_with_policies(two) == {"10.0.0.1": {"Filesystem::/a", "httpd"}, "named": set()}
+    assert resources_with_policies(two) == {"10.0.0.1": {"Filesystem::/a", "httpd"}, "named::x": set()}
     assert "{stop: 120}   # slow" in two.yaml and "# it is quick" in two.yaml
     assert edit(two, 0, GroupEdit(removed=[2])) == first
     third = edit(add(first, ["n", "named::y"]), 2, GroupEdit(exclusive=True))
     assert resources_with_policies(third) == {"10.0.0.1": {"Filesystem", "httpd"}, "named::x": set(), "named::y": set()}
     moved = edit(first, 0, GroupEdit(replaced={0: "10.0.0.9"}))
-    assert resources_with_policies(moved) == {"10.0.0.9": {"Filesystem", "httpd"}, "named": set()}
+    assert resources_with_policies(moved) == {"10.0.0.9": {"Filesystem", "httpd"}, "named::x": set()}
     other = edit(first, 0, GroupEdit(replaced={2: "nginx"}))
-    assert resources_with_policies(other) == {"10.0.0.1": {"Filesystem"}, "named": set()}
+    assert resources_with_policies(other) == {"10.0.0.1": {"Filesystem"}, "named::x": set()}
     deleted = delete(first, 0)
-    assert deleted.yaml == "schema: 1\nprofile: fast   # it is quick\n\ngroups:\n  named: {exclusive: false}\n"
+    assert deleted.yaml == "schema: 1\nprofile: fast   # it is quick\n\ngroups:\n  named::x: {exclusive: false}\n"
     assert delete(deleted, 0).yaml == "schema: 1\nprofile: fast   # it is quick\n\n"
 
 

@@ -180,16 +180,28 @@ def test_group_and_resource_names_include_arguments_when_ambiguous() -> None:
     ]
 
 
-def test_group_with_unique_first_script_is_named_without_arguments() -> None:
-    assert [g.name for g in parse_valid("node1 Filesystem::/dev/a::/a::ext4 mysql\nnode2 httpd\n")] == [
-        "Filesystem",
-        "httpd",
-    ]
+def test_group_name_does_not_depend_on_other_groups() -> None:
+    names = {
+        "Filesystem::/dev/a::/a::ext4": "Filesystem::/dev/a",
+        "Filesystem::/dev/b::/b::ext4": "Filesystem::/dev/b",
+        "db": "db",
+        "db::shop::s3cret": "db::shop",
+        "ocf:heartbeat:mysql::passwd=a1::user=x": "ocf:heartbeat:mysql::user=x",
+        "MailTo::root::web": "MailTo::root::web",
+        "MailTo::root::db": "MailTo::root::db",
+    }
+    lines = [f"node1 {word}\n" for word in names]
+    assert [parse_valid(line)[0].name for line in lines] == list(names.values())
+    assert [group.name for group in parse_valid("".join(lines))] == list(names.values())
+
+
+def test_groups_with_the_same_name_are_rejected() -> None:
+    assert codes("node1 db::shop::a\nnode2 db::shop::b\n") == [("haresources", 2, "group-duplicate")]
 
 
 def test_long_names_are_truncated_and_stay_unique() -> None:
     long = "/very/long" * 10
-    text = f"node1 Filesystem::{long}::/a\nnode2 Filesystem::{long}::/b\n"
+    text = f"node1 Filesystem::{long}/a::/a\nnode2 Filesystem::{long}/b::/b\n"
     names = [g.name for g in parse_valid(text)]
     assert len(set(names)) == 2
     assert all(len(name.encode()) <= MAX_NAME for name in names)
