@@ -19,7 +19,6 @@ from msgspec import Struct
 from hbcore.agents import ocf
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.search_path import check_executable, check_interpreter, iter_executables
-from hbcore.host.storage.config_versions import LDIRECTORD_CF, VersionStore
 from hbcore.model.config import DRBD_AGENT, GroupDef, Resource
 
 INIT_DIR = Path("/etc/init.d")
@@ -111,12 +110,14 @@ class AgentPaths(Struct, frozen=True):
         init_dir: The directory of LSB init scripts, or None to ignore them.
         unit_dirs: The directories of systemd units, highest precedence first.
         ocf_root: The OCF_ROOT directory.
+        read_committed: Returns a file of the committed version by name, or None. If unset, only files on disk count.
     """
 
     config_dir: Path
     init_dir: Path | None = INIT_DIR
     unit_dirs: tuple[Path, ...] = UNIT_DIRS
     ocf_root: Path = ocf.DEFAULT_ROOT
+    read_committed: Callable[[str], bytes | None] | None = None
 
 
 def find_agent(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:
@@ -159,10 +160,11 @@ def _find_ldirectord_file(resource: Resource, paths: AgentPaths) -> ResolvedAgen
 
     A committed ldirectord.cf need not exist, because deleting it is only a proposal (docs/decisions/0047).
     """
-    name = resource.args[0] if resource.args else LDIRECTORD_CF
+    shared_name = f"{LDIRECTORD}.cf"
+    name = resource.args[0] if resource.args else shared_name
     file = paths.config_dir / name
-    is_deleted = file == paths.config_dir / LDIRECTORD_CF and not file.is_file()
-    if is_deleted and VersionStore(paths.config_dir).read_committed_file(LDIRECTORD_CF) is not None:
+    is_deleted = file == paths.config_dir / shared_name and not file.is_file()
+    if is_deleted and paths.read_committed and paths.read_committed(shared_name) is not None:
         return ResolvedAgent(AgentClass.DIRECTOR, file)
     return _find_first_file(LDIRECTORD, [file, paths.config_dir / "conf" / name])
 

@@ -19,7 +19,6 @@ from msgspec.structs import replace
 from hbcore import __version__
 from hbcore.agents.catalog import AgentCatalog
 from hbcore.agents.hooks import HookRunner
-from hbcore.agents.lookup import AgentPaths
 from hbcore.agents.output import remove_unused_files
 from hbcore.agents.respawn import RespawnSupervisor
 from hbcore.agents.runner import PID_DIR_NAME, ResourceRunner
@@ -29,6 +28,7 @@ from hbcore.api.schema import HOOKS_RESOURCE, ClusterEvent, ClusterStatus
 from hbcore.api.server.server import ApiServer
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 from hbcore.daemon import handover_files
+from hbcore.daemon.agent_paths import build_agent_paths
 from hbcore.daemon.api.backend import DaemonBackend
 from hbcore.daemon.api.config_worker import ConfigWorkerClient
 from hbcore.daemon.api.peer_clients import PeerClients
@@ -162,7 +162,7 @@ class DaemonLoop:
             get_held_groups=lambda: self._follower.held_groups,
         )
         log_options = {"logfile": config.logfile, "debugfile": config.debugfile, "logfacility": config.logfacility}
-        search_paths = AgentPaths(Path(hello.config_dir))
+        search_paths = build_agent_paths(Path(hello.config_dir))
         env = self._environment = build_environment(hello.node, Path(hello.config_dir), log_options)
         self._directors = DirectorSupervisor(
             config, Path(hello.config_dir), self._runtime / "directors", env, self._log
@@ -561,7 +561,7 @@ class DaemonLoop:
     async def _watch_units(self) -> None:
         state = self._engine.state
         if not state.is_witness:
-            async for warnings in watch_units(state.config.groups, AgentPaths(Path(self._hello.config_dir))):
+            async for warnings in watch_units(state.config.groups, build_agent_paths(Path(self._hello.config_dir))):
                 self._inputs.unit_warnings = warnings
         self._inputs.unit_warnings = []
 

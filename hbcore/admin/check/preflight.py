@@ -125,7 +125,7 @@ def run_preflight(
     local_node = (node or os.uname().nodename).lower()
     if draft is not None:  # report as much as possible in one run, even after an error
         local_config = _strip_groups(draft) if check_host and local_node in draft.witnesses else draft
-        scripts, agent_problems = _check_agents(local_config, config_dir, check_host)
+        scripts, agent_problems = _check_agents(local_config, config_dir, check_host, committed or {})
         agent_problems += _check_respawn_programs(draft) if check_host else ()
         has_run = joining and state_dir is not None and config is not None and has_run_config(state_dir, config)
         has_unsafe_probe = any(problem.code == "script-ignores-arguments" for problem in agent_problems)
@@ -306,10 +306,11 @@ def _check_settings(config: ClusterConfig) -> list[Problem]:
 
 
 def _check_agents(
-    config: ClusterConfig, config_dir: Path, check_host: bool
+    config: ClusterConfig, config_dir: Path, check_host: bool, committed: Mapping[str, bytes | None]
 ) -> tuple[dict[str, Path], tuple[Problem, ...]]:
     findings = ProblemReport("haresources")
     search_paths = AgentPaths(config_dir) if check_host else AgentPaths(config_dir, None, (), Path("/nonexistent"))
+    search_paths = replace(search_paths, read_committed=committed.get)
     scripts: dict[str, Path] = {}
     missing_kinds: set[str] = set()
     installed: list[units.ConfiguredAgent] = []

@@ -17,11 +17,12 @@ from pathlib import Path
 from hbcore import python_argv
 from hbcore.agents import orphans
 from hbcore.agents.exit_status import AgentClass
-from hbcore.agents.lookup import NO_DIRECTOR_FILE, AgentPaths, ResolvedAgent, find_agent
+from hbcore.agents.lookup import NO_DIRECTOR_FILE, ResolvedAgent, find_agent
 from hbcore.agents.respawn import STOP_TIMEOUT_S, RespawnSupervisor
 from hbcore.agents.runner import OperationResult
 from hbcore.api.errors import make_message
 from hbcore.api.schema import LvsDirector
+from hbcore.daemon.agent_paths import build_agent_paths
 from hbcore.lvs import control_socket
 from hbcore.messages.coded_text import join_reasons, with_ref
 from hbcore.model.config import ClusterConfig, GroupDef, Respawn
@@ -50,7 +51,7 @@ class DirectorSupervisor:
         self._socket_dir, self._log = socket_dir, log
         self._sockets: dict[Path, Path] = {}
         self._polled: dict[Path, tuple[float, LvsDirector]] = {}  # by file, with the monotonic time
-        self._paths = AgentPaths(config_dir)
+        self._paths = build_agent_paths(config_dir)
         self._environment = environment
         self._files: dict[tuple[str, ...], Path] = {}  # by `Resource.identity`
         self._respawners: dict[Path, RespawnSupervisor] = {}  # by file

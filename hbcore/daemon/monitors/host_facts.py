@@ -14,8 +14,9 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.agents.lookup import AgentPaths, MissingAgent, find_agent
+from hbcore.agents.lookup import MissingAgent, find_agent
 from hbcore.config.mounts import is_opaque_storage, is_writable_local_mount
+from hbcore.daemon.agent_paths import build_agent_paths
 from hbcore.engine.groups.blockers import DISK_LOCKED, EDITED_HERE, SCRIPT_MISSING, SECRET_MISSING
 from hbcore.host.net import vip
 from hbcore.host.net.interface_table import InterfaceTable
@@ -134,7 +135,7 @@ def _inspect_group(
         else:
             problem = problem or placement.code
     for resource in group.resources:
-        if resource.address is None and isinstance(find_agent(resource, AgentPaths(config_dir)), MissingAgent):
+        if resource.address is None and isinstance(find_agent(resource, build_agent_paths(config_dir)), MissingAgent):
             problem = problem or SCRIPT_MISSING
     try:
         for path in group.secret_files:

@@ -16,10 +16,12 @@ from hbcore.admin.dispatch import AdminContext
 from hbcore.admin.export.source import load_source
 from hbcore.admin.handlers.config import plan_apply
 from hbcore.admin.new_config import create_files
+from hbcore.agents.lookup import ResolvedAgent, find_agent
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.config import ApplyFiles
 from hbcore.api.schema import HaCfChange, ValidateConfigResult, VersionRef
 from hbcore.cli import hbcored
+from hbcore.daemon.agent_paths import build_agent_paths
 from hbcore.daemon.api.config_worker import SyncRequest
 from hbcore.host.storage import node_state
 from hbcore.host.storage.config_versions import ConcurrentChangeError, VersionStore, select_shared
@@ -285,5 +287,7 @@ def test_deleting_the_load_balancer_file_is_an_invalid_proposal(
     checked = run_preflight(store.config_dir, "n1", committed=select_shared(files))
     assert checked.config is not None, checked.problems
     assert checked.scripts == {"ldirectord": file}
+    balancer = checked.config.groups[0].resources[1]
+    assert isinstance(find_agent(balancer, build_agent_paths(store.config_dir)), ResolvedAgent)
     findings = staging.validate_files(store.config_dir, store.read_files()).findings
     assert "director-file-missing" in {finding.code for finding in findings}
