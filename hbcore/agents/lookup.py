@@ -110,12 +110,14 @@ class AgentPaths(Struct, frozen=True):
         init_dir: The directory of LSB init scripts, or None to ignore them.
         unit_dirs: The directories of systemd units, highest precedence first.
         ocf_root: The OCF_ROOT directory.
+        read_committed: Returns a file of the committed version by name, or None. If unset, only files on disk count.
     """
 
     config_dir: Path
     init_dir: Path | None = INIT_DIR
     unit_dirs: tuple[Path, ...] = UNIT_DIRS
     ocf_root: Path = ocf.DEFAULT_ROOT
+    read_committed: Callable[[str], bytes | None] | None = None
 
 
 def find_agent(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:
@@ -154,9 +156,17 @@ def _find_script_agent(resource: Resource, paths: AgentPaths) -> ResolvedAgent |
 
 
 def _find_ldirectord_file(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:
-    """Find the file as ldirectord(8) does: in the configuration directory, in its `conf`, or by absolute path."""
-    name = resource.args[0] if resource.args else f"{LDIRECTORD}.cf"
-    return _find_first_file(LDIRECTORD, [paths.config_dir / name, paths.config_dir / "conf" / name])
+    """Find the file as ldirectord(8) does: in the configuration directory, in its `conf`, or by absolute path.
+
+    A committed ldirectord.cf need not exist, because deleting it is only a proposal (docs/decisions/0047).
+    """
+    shared_name = f"{LDIRECTORD}.cf"
+    name = resource.args[0] if resource.args else shared_name
+    file = paths.config_dir / name
+    is_deleted = file == paths.config_dir / shared_name and not file.is_file()
+    if is_deleted and paths.read_committed and paths.read_committed(shared_name) is not None:
+        return ResolvedAgent(AgentClass.DIRECTOR, file)
+    return _find_first_file(LDIRECTORD, [file, paths.config_dir / "conf" / name])
 
 
 def _find_ipvsadm_file(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:

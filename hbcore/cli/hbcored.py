@@ -42,7 +42,7 @@ from hbcore.model.config import ClusterConfig, Severity
 from hbcore.model.config_sync import list_edited_groups
 from hbcore.model.keys import Keyring
 from hbcore.pulse.hot_restart import SUCCESSOR_FD_ENV, receive_handover
-from hbcore.pulse.loop import HOT_RESTART_SIGNALS, KeyLoader, PulseLoop, PulseSettings, build_daemon_args
+from hbcore.pulse.loop import RELOAD_SIGNALS, KeyLoader, PulseLoop, PulseSettings, build_daemon_args
 from hbcore.pulse.supervisor import DaemonSupervisor
 
 MAX_SOCKET_PATH_BYTES = 107
@@ -61,7 +61,7 @@ def main(argv: list[str] | None = None) -> NoReturn:
     set_process_name("hbcored")
     options = build_parser().parse_args(argv)
     # These signals would terminate the process until `PulseLoop.run` has installed its handlers.
-    signal.pthread_sigmask(signal.SIG_BLOCK, HOT_RESTART_SIGNALS)
+    signal.pthread_sigmask(signal.SIG_BLOCK, RELOAD_SIGNALS)
     async_writer.install_async_stderr(lambda count: format_message("log-lines-dropped", count=count))
     async_writer.exit_now(_run(options))
 
@@ -116,7 +116,8 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
     node = (options.node or os.uname().nodename).lower()
     store = VersionStore(options.config)
     version = _read_committed(store)
-    if not joining and version is not None and version.is_stored and (damaged := store.find_damaged_number()):
+    damaged = store.find_damaged_number() if version is not None and version.is_stored else 0
+    if damaged and not joining:
         # The running groups would be restarted with the previous version.
         print(format_message("hbcored-version-damaged", path=store.get_path(damaged)), file=sys.stderr)
         return None
@@ -151,6 +152,7 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
         0,
         0,
         node_is_explicit=bool(options.node),
+        damaged_version=damaged,
     )
 
 
@@ -302,6 +304,7 @@ def _prepare_resume(options: argparse.Namespace) -> PulseSettings:
         options.runtime,
         hello.incarnation,
         hello.generation + 1,
+        damaged_version=hello.damaged_version,
     )
 
 

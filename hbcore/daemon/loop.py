@@ -19,7 +19,6 @@ from msgspec.structs import replace
 from hbcore import __version__
 from hbcore.agents.catalog import AgentCatalog
 from hbcore.agents.hooks import HookRunner
-from hbcore.agents.lookup import AgentPaths
 from hbcore.agents.output import remove_unused_files
 from hbcore.agents.respawn import RespawnSupervisor
 from hbcore.agents.runner import PID_DIR_NAME, ResourceRunner
@@ -29,6 +28,7 @@ from hbcore.api.schema import HOOKS_RESOURCE, ClusterEvent, ClusterStatus
 from hbcore.api.server.server import ApiServer
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 from hbcore.daemon import handover_files
+from hbcore.daemon.agent_paths import build_agent_paths
 from hbcore.daemon.api.backend import DaemonBackend
 from hbcore.daemon.api.config_worker import ConfigWorkerClient
 from hbcore.daemon.api.peer_clients import PeerClients
@@ -84,6 +84,7 @@ PUBLISH_INTERVAL_S = 1.0
 ALARM_INTERVAL_S = 5.0  # how often the alarms are evaluated for the heartbeats while there are none and nothing changes
 TUNNEL_START_DELAY_S = 0.5  # after cluster communication begins, so that more urgent work comes first
 FLUSH_TIMEOUT_S = 0.1  # how long to wait for each writer thread before this process replaces a dead pulse
+BACKLOG_TIMEOUT_S = 5.0  # how long an exiting daemon waits for a stalled pulse to take its last messages
 WORKER_THREADS = 2  # for work that is slow or may block on a disk
 MIN_PUBLISH_INTERVAL_S = 0.1  # changes closer together than this are published once
 
@@ -161,7 +162,7 @@ class DaemonLoop:
             get_held_groups=lambda: self._follower.held_groups,
         )
         log_options = {"logfile": config.logfile, "debugfile": config.debugfile, "logfacility": config.logfacility}
-        search_paths = AgentPaths(Path(hello.config_dir))
+        search_paths = build_agent_paths(Path(hello.config_dir))
         env = self._environment = build_environment(hello.node, Path(hello.config_dir), log_options)
         self._directors = DirectorSupervisor(
             config, Path(hello.config_dir), self._runtime / "directors", env, self._log
@@ -437,7 +438,7 @@ class DaemonLoop:
         await self._network.remove_stale_gates()
         await self._scsi_key.start()
         released = [GroupsAbandoned(tuple(self._hello.released_epochs.items()))] if self._hello.released_epochs else []
-        history_events = await self._follower.check_history()
+        history_events = self._follower.report_damage(self._hello.damaged_version)
         await self._interfaces.refresh(*history_events, *released, events.AlarmsChanged(int(AlarmFlag.UNVERIFIED)))
         await self._server.start()
         self._loop.add_reader(self._pipe.fileno(), self._on_pulse_readable)
@@ -474,6 +475,7 @@ class DaemonLoop:
             if self._timer is not None:
                 self._timer.cancel()
             await self._tasks.cancel()
+            self._pipe.wait_until_sent(BACKLOG_TIMEOUT_S)
             self._network.close()
             self._disk.close()
             self._recorder.close()
@@ -559,7 +561,7 @@ class DaemonLoop:
     async def _watch_units(self) -> None:
         state = self._engine.state
         if not state.is_witness:
-            async for warnings in watch_units(state.config.groups, AgentPaths(Path(self._hello.config_dir))):
+            async for warnings in watch_units(state.config.groups, build_agent_paths(Path(self._hello.config_dir))):
                 self._inputs.unit_warnings = warnings
         self._inputs.unit_warnings = []
 

@@ -174,3 +174,13 @@ def test_invalid_ha_cf_raises_an_alarm_until_it_is_corrected() -> None:
             assert any("ha.cf:1" in alarm["text"] for alarm in c.status("node2")["alarms"])
             write_file(file, corrected)
             until(lambda: not any(list_alarms(c, node) for node in NODES), 30)
+
+
+@pytest.mark.slow
+def test_group_keeps_running_while_another_with_its_agent_is_added_and_deleted() -> None:
+    with start_pair(AUTHKEYS) as c:
+        run(c, "node1", "group add db::first --prefer node1")
+        assert c.run("node1", "sh", "-c", "echo kept >/var/log/data-first").code == 0  # a stop deletes the file
+        for command in ("group add db::second", "group delete db::second"):
+            run(c, "node1", command)
+            assert c.run("node1", "cat", "/var/log/data-first").out == "kept\n"
