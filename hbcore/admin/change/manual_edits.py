@@ -1,17 +1,19 @@
-"""Find the configuration that the cluster uses, if this node's files have been edited by hand since."""
+"""Compare files that were edited by hand with the configuration that the cluster uses."""
 
 from __future__ import annotations
 
 import contextlib
+from itertools import pairwise
 
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
 from hbcore.admin.change.rollout import Rollout
 from hbcore.admin.dispatch import AdminContext
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import LocalSettings
+from hbcore.api.schema import ConfigFinding, LocalSettings
 from hbcore.config.edit import ha_cf_edit
 from hbcore.config.load import parse_draft
-from hbcore.host.storage.config_versions import FileContents, select_shared
+from hbcore.host.storage.config_versions import SHARED_FILES, FileContents, VersionStore, select_shared
+from hbcore.messages.coded_text import coded
 
 
 def find_baseline(context: AdminContext, current: FileContents) -> FileContents:
@@ -33,6 +35,33 @@ def find_baseline(context: AdminContext, current: FileContents) -> FileContents:
             files = rollout.fetch_files(rollout.peers[0])
     sync = build_sync_edit(decode_file(files))
     return {"ha.cf": encode_text(ha_cf_edit.edit(text, sync.remove, sync.add)) or None, **shared}
+
+
+def find_reverted_commands(store: VersionStore, files: FileContents) -> list[ConfigFinding]:
+    """Return a warning for each shared file that undoes its latest change, if a command made that change.
+
+    Such a file is probably based on an older version, because a commit leaves an edited file alone.
+    """
+    try:
+        versions = store.list_versions()
+    except PermissionError:  # the history is private, but anyone may preview a change
+        return []
+    warnings = []
+    for name in SHARED_FILES:
+        for version, parent in pairwise(versions):
+            old_lines = _split_lines(parent.files, name)
+            changed = _split_lines(version.files, name) ^ old_lines
+            if not changed:
+                continue
+            if version.command and changed.isdisjoint(_split_lines(files, name) ^ old_lines):
+                text = coded("apply-reverts", version=str(version.number), user=version.by)
+                warnings.append(ConfigFinding(severity="warning", code="apply-reverts", text=text, location=name))
+            break
+    return warnings
+
+
+def _split_lines(files: FileContents, name: str) -> set[bytes]:
+    return set((files.get(name) or b"").splitlines())
 
 
 def _restore_loaded(current: FileContents, loaded: LocalSettings) -> str:

@@ -259,7 +259,11 @@ def plan_apply(request: ApplyFiles, context: AdminContext) -> ChangePlan:
     warning = ConfigFinding(
         severity="warning", code="apply-authkeys", text=coded("apply-authkeys"), location="authkeys"
     )
-    findings = {node: [*existing, warning] for node, existing in plan.preview.findings.items()}
+    return _add_findings(plan, [warning])
+
+
+def _add_findings(plan: ChangePlan, added: list[ConfigFinding]) -> ChangePlan:
+    findings = {node: [*existing, *added] for node, existing in plan.preview.findings.items()}
     return replace(plan, preview=replace(plan.preview, findings=findings))
 
 
@@ -308,7 +312,8 @@ def _plan_replacement(
     old, new = decode_file(before), decode_file(after)
     edits = [*build_edits([ha_cf_edit.diff_directives(old, new, ha_cf_edit.is_node_specific)]), build_sync_edit(new)]
     edited = None if before == current else current
-    return plan_file_change(context, before, after, ha_cf=HaCfChange(edits=edits), edited=edited, policy=policy)
+    plan = plan_file_change(context, before, after, ha_cf=HaCfChange(edits=edits), edited=edited, policy=policy)
+    return _add_findings(plan, manual_edits.find_reverted_commands(context.store, after))
 
 
 def _find_masked_lines(data: bytes) -> set[str]:

@@ -96,6 +96,8 @@ MESSAGES: dict[str, str] = {
     "apply-no-files": "{path} is not a directory that contains any of {names}.",
     "apply-authkeys": "this file differs from the cluster's and is not applied. To change the key, run `hbctl cluster "
     "rotate-key`",
+    "apply-reverts": "This undoes version {version} by {user}. If the file is based on an older version, add that "
+    "change to it first (`hbctl config history`).",
     "apply-masked": "{name} contains a masked password (****), as printed by `hbctl config show`. Get the real files "
     "with `hbctl config export`.",
     "apply-secret-name": "{path} is not a valid name for a secret file. Rename or remove it.",

@@ -68,6 +68,16 @@ def test_invalid_request_changes_nothing(place: Path, words: str, code: str) -> 
     assert VersionStore(place).read_files() == before
 
 
+def test_edit_of_an_older_version_warns_that_it_undoes_a_command(place: Path) -> None:
+    def list_findings(text: str) -> list[str]:
+        (place / "hbcore.yaml").write_text(f"# edited\n{text}")
+        return [item["code"] for item in hbctl(place, "config", "apply", "--dry-run")["findings"][""]]
+
+    assert hbctl(place, "config", "set", "profile", "vm")["changed"]
+    assert "apply-reverts" not in list_findings((place / "hbcore.yaml").read_text())
+    assert "apply-reverts" in list_findings(BASE["hbcore.yaml"])
+
+
 def test_exported_directory_is_applied_without_authkeys_or_deletions(place: Path, tmp_path: Path) -> None:
     copy = tmp_path / "copy"
     assert hbctl(place, "config", "export", str(copy))["changed"]
