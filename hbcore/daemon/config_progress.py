@@ -107,6 +107,8 @@ class ProgressTracker(Struct):
         self._outdated_since_ns = {key: self._outdated_since_ns.get(key, now_ns) for key in outdated}
         if now_ns - min(self._outdated_since_ns.values(), default=now_ns) >= APPLY_TIMEOUT_NS:
             self._deadline_ns = 0  # further commits must not hide a node that is stuck
+        if running != self._newest and now_ns < self._deadline_ns:
+            self._note_interruptions(state)
         self.current = self._measure(state, nodes, now_ns) if now_ns < self._deadline_ns else None
         if self.current is None:
             self._deadline_ns = 0
@@ -126,12 +128,12 @@ class ProgressTracker(Struct):
 
     def _is_excused(self, state: EngineState, group: Group, is_reconciling: bool, now_ns: int) -> bool:
         """True if the change explains the group's state."""
-        reports = [report for node, report in state.peer_reports(group).items() if node in self._live]
+        reports = self._list_live_reports(state, group)
         run_states = _collect_run_states(group, reports)
         if not run_states.isdisjoint(FAULTY_STATES):
             return False
         if state.config.version.number != self._newest:
-            is_interrupted = self._track_interruption(state, group, reports)
+            is_interrupted = self._is_down(state, group, reports) or self._is_restarting(group, reports)
             return is_reconciling and not is_interrupted
         change = self._groups.get(group.name)
         if change is None or now_ns >= change.deadline_ns:
@@ -140,17 +142,27 @@ class ProgressTracker(Struct):
             return is_reconciling or GroupRunState.UNKNOWN in run_states or _is_unchecked(group, reports)
         return change.may_be_down or GroupRunState.STARTING in run_states
 
-    def _track_interruption(self, state: EngineState, group: Group, reports: list[GroupReport]) -> bool:
-        """Note if the group stops while this node lacks the new version. Return True if it is down or restarting."""
-        run_states = _collect_run_states(group, reports)
+    def _list_live_reports(self, state: EngineState, group: Group) -> list[GroupReport]:
+        return [report for node, report in state.peer_reports(group).items() if node in self._live]
+
+    def _note_interruptions(self, state: EngineState) -> None:
+        for group in state.groups.values():
+            reports = self._list_live_reports(state, group)
+            if self._is_down(state, group, reports) or GroupRunState.STOPPING in _collect_run_states(group, reports):
+                self._interrupted.add(group.name)
+
+    def _is_down(self, state: EngineState, group: Group, reports: list[GroupReport]) -> bool:
+        """True if the group should run under the version that this node lacks, but is stopped everywhere."""
         # Peers report a removed group as not applied, and later not at all.
         is_kept = len(reports) == len(self._live) - 1 and all(report.digest != NOT_APPLIED for report in reports)
-        is_down = is_kept and run_states == {GroupRunState.STOPPED} and state.is_enabled(group.name)
-        if is_down or GroupRunState.STOPPING in run_states:
-            self._interrupted.add(group.name)
+        is_stopped = _collect_run_states(group, reports) == {GroupRunState.STOPPED}
+        return is_kept and is_stopped and state.is_enabled(group.name)
+
+    def _is_restarting(self, group: Group, reports: list[GroupReport]) -> bool:
+        """True if the group was seen to stop, and has yet to start under a definition that this node lacks."""
         is_redefined = any(report.digest not in (NOT_APPLIED, group.digest) for report in reports)
-        is_restarting = is_redefined and group.name in self._interrupted and GroupRunState.STARTED not in run_states
-        return is_down or is_restarting
+        is_started = GroupRunState.STARTED in _collect_run_states(group, reports)
+        return is_redefined and group.name in self._interrupted and not is_started
 
     def excuses(self, group: str) -> bool:
         """True if the group is only being loaded, probed or started for the first time."""
