@@ -61,6 +61,17 @@ def merge_lineages(*lineages: Iterable[ConfigVersion]) -> tuple[ConfigVersion, .
     return tuple(sorted(versions, key=lambda version: (-version.number, version.digest))[:MAX_ANCESTORS])
 
 
+def derive_lineage(
+    parent: Iterable[ConfigVersion], digest: int, number: int = 0, merged: Iterable[ConfigVersion] = ()
+) -> tuple[ConfigVersion, ...]:
+    """Return a child of the lineage `parent`, followed by its ancestors.
+
+    The child is numbered at least `number`, and also replaces the `merged` versions.
+    """
+    ancestors = merge_lineages(parent, merged)
+    return ConfigVersion(max(number, ancestors[0].number + 1), digest), *ancestors
+
+
 def are_siblings(first: ConfigVersion, second: ConfigVersion) -> bool:
     """True if the heartbeats alone show that two histories have diverged."""
     return first.number == second.number and first.digest != second.digest

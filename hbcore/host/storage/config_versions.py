@@ -25,7 +25,7 @@ from msgspec.structs import replace
 
 from hbcore.host.storage import atomic_file
 from hbcore.model.config import ConfigVersion
-from hbcore.model.config_sync import is_ancestor, merge_lineages
+from hbcore.model.config_sync import derive_lineage, is_ancestor
 from hbcore.redact import mask_config_line
 
 LDIRECTORD_CF = "ldirectord.cf"
@@ -106,11 +106,10 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True):
         self, files: FileContents, at: float, number: int = 0, merged: Iterable[ConfigVersion] = ()
     ) -> StoredVersion:
         """Return a child without a command, numbered at least `number`. It also replaces the `merged` versions."""
-        ancestors = merge_lineages(self.lineage, merged)
-        number = max(number, ancestors[0].number + 1)
+        child, *ancestors = derive_lineage(self.lineage, compute_wire_digest(files), number, merged)
         return StoredVersion(
-            number=number,
-            id=f"{number}-{compute_shared_digest(files)}",  # so that nodes with identical files agree on it
+            number=child.number,
+            id=f"{child.number}-{compute_shared_digest(files)}",  # so that nodes with identical files agree on it
             ancestors=pack_versions(ancestors),
             at=at,
             files={name: files.get(name) for name in VERSIONED_FILES},

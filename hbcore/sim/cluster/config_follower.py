@@ -58,8 +58,8 @@ class SimVersion(Struct, frozen=True):
 
     def derive(self, files: SimFiles, number: int = 0, merged: Iterable[ConfigVersion] = ()) -> SimVersion:
         """Return a child, numbered at least `number`, that also replaces the `merged` versions."""
-        ancestors = config_sync.merge_lineages(self.lineage, merged)
-        return SimVersion(files, max(number, ancestors[0].number + 1), ancestors)
+        child, *ancestors = config_sync.derive_lineage(self.lineage, files.digest, number, merged)
+        return SimVersion(files, child.number, tuple(ancestors))
 
 
 class SimConfigFollower:

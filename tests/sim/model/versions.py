@@ -20,7 +20,15 @@ from typing import NamedTuple
 
 from hbcore.model import config_sync
 from hbcore.model.config import ConfigVersion
-from hbcore.model.config_sync import NodeVersion, SyncAction, SyncStep, are_siblings, list_steps, merge_lineages
+from hbcore.model.config_sync import (
+    NodeVersion,
+    SyncAction,
+    SyncStep,
+    are_siblings,
+    derive_lineage,
+    list_steps,
+    merge_lineages,
+)
 from hbcore.model.heartbeat import Proposal
 
 Lineage = tuple[ConfigVersion, ...]  # newest first
@@ -40,8 +48,7 @@ class Node(NamedTuple):
         return self.files != self.version.digest
 
     def derive(self, contents: int, merged: Iterable[ConfigVersion] = ()) -> Lineage:
-        ancestors = merge_lineages(self.lineage, merged)
-        return ConfigVersion(ancestors[0].number + 1, contents), *ancestors
+        return derive_lineage(self.lineage, contents, merged=merged)
 
 
 class State(NamedTuple):
