@@ -17,7 +17,7 @@ from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.config_sync import NodeVersion, are_siblings
 from hbcore.model.group_change import list_resource_keys, list_stops
-from hbcore.model.heartbeat import NOT_APPLIED, CheckHealth, GroupReport, GroupRunState
+from hbcore.model.heartbeat import NOT_APPLIED, AlarmFlag, CheckHealth, GroupReport, GroupRunState
 
 APPLY_TIMEOUT_NS = 30 * SECOND
 FAULTY_STATES = (GroupRunState.FAILED, GroupRunState.BLOCKED)
@@ -227,6 +227,12 @@ def add_version_alarms(state: EngineState, config: ConfigState, now_ns: int, ala
 
 
 def _conflicts(state: EngineState, peer: NodeVersion) -> bool:
-    """True if the peer has other contents under this node's number. First versions may differ in their comments."""
-    has_same_settings = state.peers[peer.node].report.config_digest == state.config_sync.digest
+    """True if the peer has other contents under this node's number, or has a higher one and reports a divergence.
+
+    First versions may differ in their comments.
+    """
+    report = state.peers[peer.node].report
+    if peer.version.number > state.config.version.number:  # in one direction only, or the alarm would sustain itself
+        return bool(report.alarm_flags & AlarmFlag.CONFIG_DIVERGED)
+    has_same_settings = report.config_digest == state.config_sync.digest
     return are_siblings(state.config.version, peer.version) and not (peer.version.number == 1 and has_same_settings)

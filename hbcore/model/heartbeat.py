@@ -131,9 +131,10 @@ class AlarmFlag(IntFlag):
     FENCE_DEVICE = 1 << 11
     LOAD_BALANCER = 1 << 12
     NO_REAL_SERVER = 1 << 13
+    CONFIG_DIVERGED = 1 << 14
 
 
-MAX_ALARM_FLAGS = int(~AlarmFlag(0))  # 14 bits, which take two bytes on a serial line
+MAX_ALARM_FLAGS = int(~AlarmFlag(0))  # the first 14 bits take two bytes on a serial line
 
 
 class GroupReport(Struct, frozen=True):

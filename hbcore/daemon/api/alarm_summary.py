@@ -29,6 +29,7 @@ _FLAG_BY_CODE = {
     "alarm-director": AlarmFlag.LOAD_BALANCER,
     "alarm-no-real-server-standby": AlarmFlag.LOAD_BALANCER,
     "alarm-no-real-server": AlarmFlag.NO_REAL_SERVER,
+    "alarm-config-diverged": AlarmFlag.CONFIG_DIVERGED,
 }
 # Peers raise these alarms themselves from the rest of the heartbeat. The disk has its own flags, which give the cause.
 _NOT_SUMMARIZED = (
@@ -55,11 +56,17 @@ _PEER_CODES = {
     AlarmFlag.FENCE_DEVICE: "peer-alarm-fence-device",
     AlarmFlag.LOAD_BALANCER: "peer-alarm-load-balancer",
     AlarmFlag.NO_REAL_SERVER: "peer-alarm-no-real-server",
+    AlarmFlag.CONFIG_DIVERGED: "peer-alarm-config-diverged",
 }
-_CRITICAL = AlarmFlag.GROUP_CRITICAL | AlarmFlag.HOST_CRITICAL | AlarmFlag.NO_REAL_SERVER
+_CRITICAL = AlarmFlag.GROUP_CRITICAL | AlarmFlag.HOST_CRITICAL | AlarmFlag.NO_REAL_SERVER | AlarmFlag.CONFIG_DIVERGED
 # One fault usually raises these on every node, so a peer's flag adds nothing to a local alarm of the same kind.
 _CLUSTER_WIDE = (
-    AlarmFlag.CONTACT | AlarmFlag.PING | AlarmFlag.GROUP_WARNING | AlarmFlag.GROUP_CRITICAL | AlarmFlag.LOAD_BALANCER
+    AlarmFlag.CONTACT
+    | AlarmFlag.PING
+    | AlarmFlag.GROUP_WARNING
+    | AlarmFlag.GROUP_CRITICAL
+    | AlarmFlag.LOAD_BALANCER
+    | AlarmFlag.CONFIG_DIVERGED
 )
 
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.summary import format_applying
 from hbcore.api.schema import ClusterStatus
-from hbcore.daemon.api.status import StatusInputs, build_status
+from hbcore.daemon.api.status import StatusInputs, build_status, compute_alarm_flags
 from hbcore.daemon.config_follower import ConfigFollower
 from hbcore.daemon.config_progress import APPLY_TIMEOUT_NS, ProgressTracker
 from hbcore.host.storage.config_versions import VersionStore
@@ -34,9 +34,11 @@ class Observer:
         self.node.engine.load_config(replace(self.node.config, version=FIRST), self.node.now)
         assert evaluate_health(self.hear(FIRST)).state == "ok"
 
-    def hear(self, version: ConfigVersion, *, differs: bool = False, edited: int = 0, ms: int = 100) -> ClusterStatus:
+    def hear(
+        self, version: ConfigVersion, *, differs: bool = False, edited: int = 0, ms: int = 100, flags: int = 0
+    ) -> ClusterStatus:
         event = self.node.heartbeat(epoch=4, digest=1 if differs else None)
-        report = replace(event.heartbeat.report, config_version=version, proposal=Proposal(edited))
+        report = replace(event.heartbeat.report, config_version=version, proposal=Proposal(edited), alarm_flags=flags)
         report = replace(report, config_digest=report.config_digest ^ differs)
         self.node.run(ms, replace(event, heartbeat=replace(event.heartbeat, report=report)))
         return self.build_status()
@@ -195,6 +197,17 @@ def test_newer_node_detects_a_divergence_without_a_tunnel(
     follower._report_failures()
     assert evaluate_health(observer.build_status()).state == health
     assert not replace(head, replay_after=1).has_diverged_from(SECOND)
+
+
+def test_older_node_learns_of_a_divergence_from_the_heartbeats() -> None:
+    newer = Observer()
+    newer.inputs.config.diverged = list(newer.node.engine.state.peers)
+    flags = compute_alarm_flags(newer.node.engine.state, newer.inputs, newer.node.now)
+    older = Observer()
+    status = older.hear(SECOND, flags=flags)
+    assert (evaluate_health(status).state, list_codes(status)) == ("critical", {"alarm-config-diverged"})
+    assert list_codes(older.hear(FIRST, flags=flags)) == {"peer-alarm-config-diverged"}
+    assert not compute_alarm_flags(older.node.engine.state, older.inputs, older.node.now)
 
 
 @pytest.mark.parametrize("is_damaged", [False, True])
