@@ -443,10 +443,9 @@ class EngineState:
         """True if a majority of the nodes, including this one, has had no contact with a lost peer for a deadtime."""
         return peer.state(now_ns) is PeerState.LOST and peer.unreachable_since_ns > 0
 
-    def have_addresses_expired(self, peer: PeerView, now_ns: int) -> bool:
-        """True if a peer has been lost for longer than the lifetime (`valid_lft`) of its non-exclusive addresses."""
-        lifetime_s = address_lifetime_s(extend_to_deadtime(self.lease, peer.deadtime_ns))
-        return now_ns - peer.lost_at_ns() >= lifetime_s * SECOND
+    def address_lifetime_ns(self, peer: PeerView) -> int:
+        """Return the lifetime (`valid_lft`) of a peer's non-exclusive addresses."""
+        return address_lifetime_s(extend_to_deadtime(self.lease, peer.deadtime_ns)) * SECOND
 
     def next_epoch(self, group: Group) -> int:
         """Return an epoch higher than this node's and than any that a peer has reported."""

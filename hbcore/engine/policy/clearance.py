@@ -14,7 +14,7 @@ from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState, definition_differs
 from hbcore.model.config import GroupDef, Resource
 from hbcore.model.group_change import list_resource_keys, subtract
-from hbcore.model.heartbeat import NOT_APPLIED, GroupReport, GroupRunState
+from hbcore.model.heartbeat import NOT_APPLIED, GroupReport, GroupRunState, NodeMode
 
 
 def note_newer_version(state: EngineState, peer: PeerView) -> None:
@@ -147,30 +147,41 @@ def _may_overlap(state: EngineState, peer: PeerView, group: Group, now_ns: int) 
     has_new_service = any(resource.is_service for resource in group.uncleared_resources)
     if is_live and has_new_service and now_ns - group.configured_ns < state.lease.grace_ns:
         return not _is_accounted_for(state, peer, group, now_ns)
+    return _may_have_addresses(state, peer, group, now_ns)
+
+
+def _may_have_addresses(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if the server may have the group's new addresses in another group."""
     if not group.uncleared_ips or _find_applied_report(state, peer, group) is not None:
         return False
-    if is_live:
-        return bool(_list_unknown_groups(state, peer, group))
-    return _may_still_answer(state, peer, group, now_ns)
+    if peer.state(now_ns) not in REACHABLE_STATES:
+        return _may_still_answer(state, peer, group, now_ns)
+    if peer.report.mode is NodeMode.JOINING:  # it does not know yet what it runs
+        return True
+    run_states = {report.state for report in _list_unknown_groups(state, peer, group)}
+    return GroupRunState.UNKNOWN in run_states or not run_states.isdisjoint(ACTIVE_STATES)
 
 
 def _list_unknown_groups(state: EngineState, peer: PeerView, group: Group) -> list[GroupReport]:
-    """Return the peer's reports of the other groups that it runs under a definition that this node does not have."""
+    """Return the peer's reports of the other groups whose definition this node does not have."""
     known = {(other.wire_id, other.digest) for other in state.groups.values() if not other.is_removed}
-    active = [report for report in peer.report.groups if report.state in ACTIVE_STATES]
-    return [report for report in active if report.group != group.wire_id and (report.group, report.digest) not in known]
+    others = [report for report in peer.report.groups if report.group != group.wire_id]
+    return [report for report in others if (report.group, report.digest) not in known]
 
 
 def _may_still_answer(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
-    """True if a silent peer may answer for the group's new addresses."""
+    """True if a silent peer may answer for the group's new addresses.
+
+    Its last report does not tell what it runs by now, because other nodes may have heard it for much longer.
+    """
     if runs_nothing(state, peer, now_ns):
         return False
     if state.uses_majority and state.is_lost_to_majority(peer, now_ns):
-        is_guarded = all(report.armed for report in _list_unknown_groups(state, peer, group))
-        return not (is_guarded or state.have_addresses_expired(peer, now_ns))
-    if not state.uses_majority and not group.is_owner and not group.lifecycle.is_managed:
-        return False  # a takeover probes the addresses itself
-    # The peer's leases may still be renewed, and its last report does not tell what it runs by now.
+        lost_ns = max(peer.lost_at_ns(), peer.unreachable_since_ns + state.lease.deadtime_ns)
+        if now_ns - lost_ns >= state.address_lifetime_ns(peer):
+            return False
+        if not all(report.armed for report in _list_unknown_groups(state, peer, group)):
+            return True
     return not group.address_probe.are_unanswered(group.uncleared_ips, now_ns)
 
 

@@ -260,7 +260,7 @@ def _can_withdraw_vote(state: EngineState, group: Group, now_ns: int) -> bool:
             state, group, now_ns
         )
     report = peer.group_report(group.wire_id)
-    expired = state.have_addresses_expired(peer, now_ns)
+    expired = now_ns - peer.lost_at_ns() >= state.address_lifetime_ns(peer)
     return report is None or report.armed or not group.definition.addresses or expired
 
 

@@ -6,6 +6,7 @@ The real engine and pulse run in the simulator. The tests judge by the agents' o
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from unittest import mock
 
 import pytest
@@ -403,6 +404,34 @@ def test_address_waits_for_a_server_that_has_taken_it_over_unheard() -> None:
     assert cluster.run(3) == ""
     third.load_config(cluster.config)
     assert cluster.run(8) == "-alias@3 +alias"
+
+
+@pytest.mark.parametrize("is_reported", [True, False])
+def test_address_waits_for_an_unguarded_server_that_the_majority_has_lost_much_later(is_reported: bool) -> None:
+    cluster = Cluster(build_vm_cluster(3), "ip | ip2 alias")
+    third = cluster.world.machines[2]
+    if not is_reported:
+        cut_heartbeats(cluster, cluster.first, third)
+    third.kernel.supports_guard = False
+    third.kernel.flush_ruleset()
+    cluster.run(2)
+    cut_heartbeats(cluster, cluster.first, third)
+    cluster.second.run_command(CommandVerb.MOVE, group="ip2", node=third.name)
+    cluster.run(12)
+    third.freeze()
+    cluster.commit("ip alias | ip2", without=third)
+    assert "+alias" not in cluster.run(3)
+    assert "+alias" in cluster.run(12)
+
+
+@pytest.mark.parametrize("crash", [SimMachine.kill_daemon, SimMachine.kill_pulse])
+def test_address_waits_while_an_outdated_peer_probes_its_groups(crash: Callable[[SimMachine], None]) -> None:
+    cluster = Cluster(build_vm_cluster(2), "ip | ip2 alias web")
+    cluster.commit("ip alias | ip2 web", without=cluster.second)
+    cluster.run(1)
+    crash(cluster.second)
+    cluster.run(5)
+    assert sum(cluster.answers(machine, IPS["alias"]) for machine in cluster.world.machines) == 1
 
 
 def test_waiting_address_of_an_exclusive_group_needs_no_fencing_after_a_daemon_crash() -> None:
