@@ -18,6 +18,11 @@ def subtract(resources: Sequence[Resource], others: Sequence[Resource]) -> list[
     return [resource for resource in resources if resource.identity not in known]
 
 
+def get_kind(resource: Resource) -> str:
+    """Return what a resource has in common with its predecessor after a change of its parameters."""
+    return resource.address.ip if resource.address else resource.base_kind
+
+
 def _list_obsolete(running: Sequence[Resource], wanted: Sequence[Resource]) -> list[Resource]:
     """Return the `running` resources that must stop before the group can consist of `wanted`, in start order.
 

@@ -191,9 +191,9 @@ class Group:
         """The addresses that wait to join the group while it runs here. A peer may have them in their old group."""
         if self.is_cleared or not self.lifecycle.is_managed:
             return ()
-        uncleared = self.uncleared_ips
-        deferred = (entry.resource.address for entry in self.lifecycle.resources if entry.is_deferred)
-        return tuple(address.ip for address in deferred if address and address.ip in uncleared)
+        joined = (entry.resource.address for entry in self.lifecycle.resources if not entry.is_deferred)
+        joined_ips = {address.ip for address in joined if address}
+        return tuple(ip for ip in self.uncleared_ips if ip not in joined_ips)
 
     @property
     def awaits_all_servers(self) -> bool:

@@ -29,9 +29,9 @@ from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandVerb, PlanStep
-from hbcore.model.config import NEVER, GroupDef, Resource
+from hbcore.model.config import NEVER, GroupDef
 from hbcore.model.events import GroupEnvironment
-from hbcore.model.group_change import list_stops, subtract
+from hbcore.model.group_change import get_kind, list_stops, subtract
 from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
 
 LONG_AGO_NS = -NEVER // 2  # makes every wait for a stable peer count as over
@@ -137,7 +137,7 @@ def _forecast_resources(
     stops = list_stops(old, new) if old else []
     added = subtract(new.resources, old.resources if old else ())
     sources = _find_sources(state, proposed, current)
-    moved = [resource for resource in added if _get_kind(resource) in sources]
+    moved = [resource for resource in added if get_kind(resource) in sources]
     is_running = bool(old or moved or current.get(proposed.renamed.get(new.name, "")))
     nodes = ", ".join(_list_unaccounted_servers(state, now_ns))
     if nodes and _needs_all_servers(state, new, proposed):
@@ -152,8 +152,8 @@ def _forecast_resources(
             yield PlanStep("stop", resource.name, owner, group=new.name)
     for resource in new.resources:
         if resource in moved:
-            is_from_here = _get_kind(resource) in map(_get_kind, stops)
-            source = owner if is_from_here else sources[_get_kind(resource)]
+            is_from_here = get_kind(resource) in map(get_kind, stops)
+            source = owner if is_from_here else sources[get_kind(resource)]
             yield PlanStep("move", resource.name, source, node, group=new.name)
         elif resource.identity in {stopped.identity for stopped in stops}:
             yield PlanStep("move", resource.name, owner, owner, group=new.name)
@@ -161,16 +161,11 @@ def _forecast_resources(
             yield PlanStep("start", resource.name, node, group=new.name)
 
 
-def _get_kind(resource: Resource) -> str:
-    """Return what a resource has in common with its predecessor after a change of its parameters."""
-    return resource.address.ip if resource.address else resource.base_kind
-
-
 def _find_sources(state: EngineState, proposed: ProposedGroups, current: Mapping[str, str]) -> dict[str, str]:
-    """Return, by `_get_kind`, the node of each running resource that the change alters or takes from its group."""
+    """Return, by `get_kind`, the node of each running resource that the change alters or takes from its group."""
     wanted = {group.name: group.resources for group in proposed.groups}
     return {
-        _get_kind(resource): current[group.name]
+        get_kind(resource): current[group.name]
         for group in state.config.groups
         if current[group.name]
         for resource in subtract(state.groups[group.name].definition.resources, wanted.get(group.name, ()))

@@ -13,7 +13,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState, definition_differs
 from hbcore.model.config import GroupDef, Resource
-from hbcore.model.group_change import list_resource_keys, subtract
+from hbcore.model.group_change import get_kind, list_resource_keys, list_stops, subtract
 from hbcore.model.heartbeat import NOT_APPLIED, GroupReport, GroupRunState, NodeMode
 
 
@@ -182,6 +182,9 @@ def _may_still_answer(state: EngineState, peer: PeerView, group: Group, now_ns: 
             return False
         if not all(report.armed for report in _list_unknown_groups(state, peer, group)):
             return True
+        is_report_final = lost_ns - peer.lost_at_ns() <= 2 * state.lease.keepalive_ns  # the delay of the others' echoes
+        if is_report_final and peer.report.groups:
+            return False
     return not group.address_probe.are_unanswered(group.uncleared_ips, now_ns)
 
 
@@ -225,10 +228,31 @@ def may_stop_obsolete(state: EngineState, group: Group, now_ns: int) -> bool:
     A group that other groups wait for cannot wait for their clearance in turn. It only waits until the nodes have the
     version, after which they need nothing else to apply it.
     """
+    if any(_awaits_other_version(state, other, now_ns) for other in _list_successors(state, group)):
+        return False
     recipients = [other for other in state.groups.values() if group.name in other.donors]
     if not any(other.awaits_all_servers for other in (group, *recipients)):
         return True
     return bool(recipients) and _is_version_distributed(state, now_ns)
+
+
+def _list_successors(state: EngineState, group: Group) -> list[Group]:
+    """Return the groups that are to start again what the change stops in this one, which may be among them."""
+    stops = list_stops(group.definition, None if group.is_removed else group.configured)
+    kinds = {get_kind(resource) for resource in stops if not resource.is_notifier}
+    successors = []
+    for other in state.groups.values():
+        starts = group.configured.resources if other is group else other.uncleared_resources
+        if not other.is_removed and not kinds.isdisjoint(map(get_kind, starts)):
+            successors.append(other)
+    return successors
+
+
+def _awaits_other_version(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a server with another version may have the group's new addresses, which it has no reason to give up."""
+    servers = [peer for name, peer in state.peers.items() if name not in state.config.witnesses]
+    differing = [peer for peer in servers if peer.report.config_version != state.config.version]
+    return any(_may_have_addresses(state, peer, group, now_ns) for peer in differing)
 
 
 def _is_version_distributed(state: EngineState, now_ns: int) -> bool:

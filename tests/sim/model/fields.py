@@ -328,7 +328,7 @@ FIELDS: dict[type, FieldSpec] = {
             "foreign_since_ns": int,
             "foreign_rounds": int,
             "foreign_macs": tuple,
-            "peer_ips": tuple,
+            "unanswered_ips": tuple,
             "peer_macs": tuple,
             "peer_silent_since_ns": int,
             "ping_target_seen_ns": int,

@@ -420,8 +420,9 @@ def test_address_waits_for_an_unguarded_server_that_the_majority_has_lost_much_l
     cluster.run(12)
     third.freeze()
     cluster.commit("ip alias | ip2", without=third)
-    assert "+alias" not in cluster.run(3)
-    assert "+alias" in cluster.run(12)
+    assert "+alias" not in cluster.run(6)
+    third.power_off()  # simulated addresses have no lifetime
+    assert "+alias" in cluster.run(11)
 
 
 @pytest.mark.parametrize("crash", [SimMachine.kill_daemon, SimMachine.kill_pulse])
@@ -451,6 +452,26 @@ def test_group_is_recovered_while_a_silent_peer_has_its_new_address() -> None:
     cluster.second.kernel.services.discard(("ip", "web"))
     assert "+alias@2" not in cluster.run(15)
     assert cluster.hosts("web") == ["node2"]
+
+
+@pytest.mark.parametrize("is_silent", [True, False])
+def test_restart_waits_while_an_outdated_peer_has_the_new_address(is_silent: bool) -> None:
+    cluster = Cluster(build_vm_cluster(2), "ip web | ip2 alias")
+    if is_silent:
+        cut_heartbeats(cluster, cluster.first, cluster.second)
+    cluster.commit("ip alias web:new | ip2", without=cluster.second)
+    assert cluster.run(4) == ""
+    cluster.world.network.heal()
+    cluster.second.load_config(cluster.config)
+    assert "+web:new" in cluster.run(6)
+
+
+def test_restart_with_a_free_address_does_not_wait_for_a_lost_peer() -> None:
+    cluster = Cluster(build_vm_cluster(2), "ip web")
+    cluster.second.power_off()
+    cluster.run(5)
+    cluster.commit("ip alias web:new", without=cluster.second)
+    assert cluster.run(3) == "-web +alias +web:new"
 
 
 class UptimeCluster(Cluster):
