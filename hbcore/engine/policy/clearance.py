@@ -13,8 +13,8 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState, definition_differs
 from hbcore.model.config import GroupDef, Resource
-from hbcore.model.group_change import list_resource_keys, subtract
-from hbcore.model.heartbeat import NOT_APPLIED, GroupReport, GroupRunState
+from hbcore.model.group_change import get_kind, list_resource_keys, list_stops, subtract
+from hbcore.model.heartbeat import NOT_APPLIED, GroupReport, GroupRunState, NodeMode
 
 
 def note_newer_version(state: EngineState, peer: PeerView) -> None:
@@ -147,30 +147,44 @@ def _may_overlap(state: EngineState, peer: PeerView, group: Group, now_ns: int) 
     has_new_service = any(resource.is_service for resource in group.uncleared_resources)
     if is_live and has_new_service and now_ns - group.configured_ns < state.lease.grace_ns:
         return not _is_accounted_for(state, peer, group, now_ns)
+    return _may_have_addresses(state, peer, group, now_ns)
+
+
+def _may_have_addresses(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if the server may have the group's new addresses in another group."""
     if not group.uncleared_ips or _find_applied_report(state, peer, group) is not None:
         return False
-    if is_live:
-        return bool(_list_unknown_groups(state, peer, group))
-    return _may_still_answer(state, peer, group, now_ns)
+    if peer.state(now_ns) not in REACHABLE_STATES:
+        return _may_still_answer(state, peer, group, now_ns)
+    if peer.report.mode is NodeMode.JOINING:  # it does not know yet what it runs
+        return True
+    run_states = {report.state for report in _list_unknown_groups(state, peer, group)}
+    return GroupRunState.UNKNOWN in run_states or not run_states.isdisjoint(ACTIVE_STATES)
 
 
 def _list_unknown_groups(state: EngineState, peer: PeerView, group: Group) -> list[GroupReport]:
-    """Return the peer's reports of the other groups that it runs under a definition that this node does not have."""
+    """Return the peer's reports of the other groups whose definition this node does not have."""
     known = {(other.wire_id, other.digest) for other in state.groups.values() if not other.is_removed}
-    active = [report for report in peer.report.groups if report.state in ACTIVE_STATES]
-    return [report for report in active if report.group != group.wire_id and (report.group, report.digest) not in known]
+    others = [report for report in peer.report.groups if report.group != group.wire_id]
+    return [report for report in others if (report.group, report.digest) not in known]
 
 
 def _may_still_answer(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
-    """True if a silent peer may answer for the group's new addresses."""
+    """True if a silent peer may answer for the group's new addresses.
+
+    Its last report does not tell what it runs by now, because other nodes may have heard it for much longer.
+    """
     if runs_nothing(state, peer, now_ns):
         return False
     if state.uses_majority and state.is_lost_to_majority(peer, now_ns):
-        is_guarded = all(report.armed for report in _list_unknown_groups(state, peer, group))
-        return not (is_guarded or state.have_addresses_expired(peer, now_ns))
-    if not state.uses_majority and not group.is_owner and not group.lifecycle.is_managed:
-        return False  # a takeover probes the addresses itself
-    # The peer's leases may still be renewed, and its last report does not tell what it runs by now.
+        lost_ns = max(peer.lost_at_ns(), peer.unreachable_since_ns + state.lease.deadtime_ns)
+        if now_ns - lost_ns >= state.address_lifetime_ns(peer):
+            return False
+        if not all(report.armed for report in _list_unknown_groups(state, peer, group)):
+            return True
+        is_report_final = lost_ns - peer.lost_at_ns() <= 2 * state.lease.keepalive_ns  # the delay of the others' echoes
+        if is_report_final and peer.report.groups:
+            return False
     return not group.address_probe.are_unanswered(group.uncleared_ips, now_ns)
 
 
@@ -214,10 +228,31 @@ def may_stop_obsolete(state: EngineState, group: Group, now_ns: int) -> bool:
     A group that other groups wait for cannot wait for their clearance in turn. It only waits until the nodes have the
     version, after which they need nothing else to apply it.
     """
+    if any(_awaits_other_version(state, other, now_ns) for other in _list_successors(state, group)):
+        return False
     recipients = [other for other in state.groups.values() if group.name in other.donors]
     if not any(other.awaits_all_servers for other in (group, *recipients)):
         return True
     return bool(recipients) and _is_version_distributed(state, now_ns)
+
+
+def _list_successors(state: EngineState, group: Group) -> list[Group]:
+    """Return the groups that are to start again what the change stops in this one, which may be among them."""
+    stops = list_stops(group.definition, None if group.is_removed else group.configured)
+    kinds = {get_kind(resource) for resource in stops if not resource.is_notifier}
+    successors = []
+    for other in state.groups.values():
+        starts = group.configured.resources if other is group else other.uncleared_resources
+        if not other.is_removed and not kinds.isdisjoint(map(get_kind, starts)):
+            successors.append(other)
+    return successors
+
+
+def _awaits_other_version(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a server with another version may have the group's new addresses, which it has no reason to give up."""
+    servers = [peer for name, peer in state.peers.items() if name not in state.config.witnesses]
+    differing = [peer for peer in servers if peer.report.config_version != state.config.version]
+    return any(_may_have_addresses(state, peer, group, now_ns) for peer in differing)
 
 
 def _is_version_distributed(state: EngineState, now_ns: int) -> bool:

@@ -6,6 +6,7 @@ The real engine and pulse run in the simulator. The tests judge by the agents' o
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from unittest import mock
 
 import pytest
@@ -405,6 +406,35 @@ def test_address_waits_for_a_server_that_has_taken_it_over_unheard() -> None:
     assert cluster.run(8) == "-alias@3 +alias"
 
 
+@pytest.mark.parametrize("is_reported", [True, False])
+def test_address_waits_for_an_unguarded_server_that_the_majority_has_lost_much_later(is_reported: bool) -> None:
+    cluster = Cluster(build_vm_cluster(3), "ip | ip2 alias")
+    third = cluster.world.machines[2]
+    if not is_reported:
+        cut_heartbeats(cluster, cluster.first, third)
+    third.kernel.supports_guard = False
+    third.kernel.flush_ruleset()
+    cluster.run(2)
+    cut_heartbeats(cluster, cluster.first, third)
+    cluster.second.run_command(CommandVerb.MOVE, group="ip2", node=third.name)
+    cluster.run(12)
+    third.freeze()
+    cluster.commit("ip alias | ip2", without=third)
+    assert "+alias" not in cluster.run(6)
+    third.power_off()  # simulated addresses have no lifetime
+    assert "+alias" in cluster.run(11)
+
+
+@pytest.mark.parametrize("crash", [SimMachine.kill_daemon, SimMachine.kill_pulse])
+def test_address_waits_while_an_outdated_peer_probes_its_groups(crash: Callable[[SimMachine], None]) -> None:
+    cluster = Cluster(build_vm_cluster(2), "ip | ip2 alias web")
+    cluster.commit("ip alias | ip2 web", without=cluster.second)
+    cluster.run(1)
+    crash(cluster.second)
+    cluster.run(5)
+    assert sum(cluster.answers(machine, IPS["alias"]) for machine in cluster.world.machines) == 1
+
+
 def test_waiting_address_of_an_exclusive_group_needs_no_fencing_after_a_daemon_crash() -> None:
     cluster = Cluster(build_vm_cluster(2), "ip db")
     cluster.second.power_off()
@@ -422,6 +452,26 @@ def test_group_is_recovered_while_a_silent_peer_has_its_new_address() -> None:
     cluster.second.kernel.services.discard(("ip", "web"))
     assert "+alias@2" not in cluster.run(15)
     assert cluster.hosts("web") == ["node2"]
+
+
+@pytest.mark.parametrize("is_silent", [True, False])
+def test_restart_waits_while_an_outdated_peer_has_the_new_address(is_silent: bool) -> None:
+    cluster = Cluster(build_vm_cluster(2), "ip web | ip2 alias")
+    if is_silent:
+        cut_heartbeats(cluster, cluster.first, cluster.second)
+    cluster.commit("ip alias web:new | ip2", without=cluster.second)
+    assert cluster.run(4) == ""
+    cluster.world.network.heal()
+    cluster.second.load_config(cluster.config)
+    assert "+web:new" in cluster.run(6)
+
+
+def test_restart_with_a_free_address_does_not_wait_for_a_lost_peer() -> None:
+    cluster = Cluster(build_vm_cluster(2), "ip web")
+    cluster.second.power_off()
+    cluster.run(5)
+    cluster.commit("ip alias web:new", without=cluster.second)
+    assert cluster.run(3) == "-web +alias +web:new"
 
 
 class UptimeCluster(Cluster):
