@@ -1,6 +1,6 @@
 """Short random runs in which the configuration is changed by command and by hand, with a fault around each change.
 
-The clusters have two nodes, two and a witness, or three, and every node has a fence device. After the repair, the nodes
+The clusters have two nodes, two and a witness, or three, and most have fence devices. After the repair, the nodes
 must agree on a version or report a divergence, which the operator ends with `config apply --force`. Exactly the
 configured resources must then run (L1). The other invariants are in `hbcore.sim.invariants.edits`.
 
@@ -24,6 +24,7 @@ from hbcore.model.config_sync import is_ancestor
 from hbcore.model.timing import PROFILES
 from hbcore.sim.cluster.config_follower import SimConfigFollower, SimFiles, SimVersion
 from hbcore.sim.cluster.daemon import AgentBehavior, CrashPoint
+from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.edits import ADDRESSES, SERVICES, build_group, draw_edit
 from hbcore.sim.invariants.edits import EditChecker
@@ -48,10 +49,13 @@ SETTLE_TIMEOUT_S = 40
 class EditScenario:
     """One cluster and its operator."""
 
-    def __init__(self, seed: int) -> None:
+    def __init__(self, seed: int, *, has_fencing: bool = True) -> None:
         self.rng = rng = RandomStream(seed, "edits")
         size, witnesses = TOPOLOGIES[seed % len(TOPOLOGIES)]
-        base = with_fence_devices(with_ping_node(build_cluster(size, witnesses=witnesses)))
+        self._network_rng = RandomStream(seed, "cuts")
+        base = with_ping_node(build_cluster(size, witnesses=witnesses))
+        if has_fencing:
+            base = with_fence_devices(base)
         servers = base.resource_nodes
         groups = [build_group(servers, ADDRESSES[0], SERVICES["fs"][0], SERVICES["db"][0])]
         if rng.chance(0.4):
@@ -178,9 +182,7 @@ class EditScenario:
             case "reload":
                 node.reload()
             case "partition":
-                for peer in machine.peers:
-                    paths = {(DEVICE, machine.index, peer.index), (DEVICE, peer.index, machine.index)}
-                    self.world.network.heartbeats_cut |= paths
+                self._cut_heartbeats(machine)
             case "unplug":
                 self.world.network.interface_faults[machine.index, DEVICE] = "silent"
             case "power":
@@ -192,6 +194,15 @@ class EditScenario:
                         other.boot()
             case "shutdown":
                 machine.request_shutdown()
+
+    def _cut_heartbeats(self, machine: SimMachine) -> None:
+        """Drop the heartbeats between the machine and one or all of its peers, in one or both directions."""
+        rng = self._network_rng
+        peers = [rng.choice(machine.peers)] if rng.chance(0.4) else machine.peers
+        outgoing = {(DEVICE, machine.index, peer.index) for peer in peers}
+        incoming = {(DEVICE, peer.index, machine.index) for peer in peers}
+        paths = rng.choice((outgoing, incoming)) if rng.chance(0.4) else outgoing | incoming
+        self.world.network.heartbeats_cut |= paths
 
     def repair(self) -> None:
         """End all faults. The agents stay as slow as they are."""
@@ -213,7 +224,8 @@ class EditScenario:
         was_converged = False
         for node in self.nodes:
             node.has_tunnel = True
-        for _ in range(SETTLE_TIMEOUT_S + world.config.fencing[0].timeout_ns // SECOND):
+        fence_timeout_ns = max((device.timeout_ns for device in world.config.fencing), default=0)
+        for _ in range(SETTLE_TIMEOUT_S + fence_timeout_ns // SECOND):
             self.repair()
             world.run(1)
             if was_converged and self._has_converged():
@@ -271,7 +283,7 @@ def _find_newest_number(node: SimConfigFollower) -> int:
 
 def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> MajorityRunResult:
     """Boot a cluster, make up to three edits with a fault shortly before or after each, and wait for convergence."""
-    scenario = EditScenario(seed)
+    scenario = EditScenario(seed, has_fencing=RandomStream(seed, "fencing").chance(0.75))
     world = scenario.world
     checker = scenario.checker
     rng = RandomStream(seed, "course")
