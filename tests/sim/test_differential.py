@@ -77,6 +77,7 @@ EDITS = {
     "parameter-keeps-other-ban": Case(node_count=3, events=(change("fs", Result.ERR_ARGS), NEW_PARAMETER, STANDBY)),
     "timeout-keeps-failures": Case(events=(CRASH, Event(EventKind.SET_TIMEOUT, resource="db"), CRASH)),
     "removed-service-fails-to-stop": Case(faults=(fail_stop(),), events=(Event(EventKind.REMOVE, resource="db"),)),
+    "removal-restarts-in-place": Case(events=(change("fs", Result.ERR_ARGS), Event(EventKind.REMOVE, resource="fs"))),
     "reorder": Case(("fs", "db", "ip"), events=(Event(EventKind.REORDER, resource="fs"),)),
     "added-notifier": Case(("fs", "mail", "db"), events=(change("mail", Result.NOT_RUNNING, EventKind.ADD),)),
 }

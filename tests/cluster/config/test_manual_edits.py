@@ -95,6 +95,7 @@ def test_edit_found_at_startup_holds_the_group_and_diverged_histories_wait_for_a
         start_hbcored(c, "node2")
         until(lambda: {"alarm-config-invalid", "why-edited-here"} <= list_alarms(c, "node2"), 30)
         assert any("haresources:2" in alarm["text"] for alarm in c.status("node2")["alarms"])
+        until(lambda: c.status("node2")["nodes"][0]["state"] == "online")  # or it would not learn of the clean stop
         stop_hbcored(c, "node1")
         until(lambda: c.status("node2")["nodes"][0]["state"] == "offline")
         assert c.hbctl("node2", "system", "reload").code == 1

@@ -105,6 +105,7 @@ class Reference(SimulatedPacemaker):
         if action.operation is Operation.START:
             self._owner = action.node
             self._unverified.add(key)
+            self.cib.restarting_on = ""
         if action.resource == NOTIFIER and result and self._apply_rule(Rule.NOTIFIERS):
             return Result.SUCCESS
         if action.operation is Operation.START:
@@ -199,6 +200,10 @@ class Reference(SimulatedPacemaker):
         displaced = _find_first_displaced(self.cib.resources, self.resources)
         if displaced and self._apply_rule(Rule.FOLLOWERS_RESTART):
             self._first_displaced = displaced
+            return
+        is_blocked = any(history.has_failed_stop for history in self.cib.history.values())
+        if is_blocked and self.cib.resources[-1] in removed and self._apply_rule(Rule.BLOCKED):
+            self._first_displaced = self.cib.resources[-1]
             return
         follower = self._find_follower_of_adopted_service()
         if follower and self._apply_rule(Rule.INSERTION_RESTARTS):
@@ -306,6 +311,8 @@ class Reference(SimulatedPacemaker):
         stops = [action for action in actions if action.operation is Operation.STOP and action.resource not in kept]
         if not stops:
             self._first_displaced = ""
+            if not self._find_active_nodes():
+                self.cib.restarting_on = self._choose_owner()
             super().reconfigure()
         return stops
 

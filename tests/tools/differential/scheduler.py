@@ -23,6 +23,7 @@ from tests.tools.differential.cases import SAYS_STOPPED, Case, Operation, Result
 from tests.tools.differential.subject import Action, Subject
 
 INFINITY = 1_000_000
+STICKINESS = 100
 INTERVAL_MS = 1000
 DEFAULT_TIMEOUT_MS = 20_000
 MAX_TRANSITIONS = 40
@@ -100,6 +101,7 @@ class Cib(Struct):
         lost: The nodes that have disappeared and are not fenced.
         avoided: The nodes that are used only if no other is left.
         disabled: The member of the group whose target role is "Stopped", if any.
+        restarting_on: The node on which the group keeps its stickiness although it has stopped, if any.
         history: By (node, resource). A removed resource remains here until it has stopped.
         used_parameters: By (node, resource), the value at the last start or probe. The controller stops with that one.
     """
@@ -113,6 +115,7 @@ class Cib(Struct):
     avoided: frozenset[str] = frozenset()
     stopped: bool = False
     disabled: str = ""
+    restarting_on: str = ""
     parameters: Counter[str] = field(default_factory=Counter)
     long_timeouts: frozenset[str] = frozenset()
     history: dict[tuple[str, str], History] = field(default_factory=dict)
@@ -143,12 +146,14 @@ class Cib(Struct):
             element = SubElement(nodes, "node", id=str(number), uname=node)
             _add_pairs(element, "instance_attributes", node, {"standby": node in self.standby})
             score = (10 if node in self.avoided else 20) - number
+            if node == self.restarting_on:
+                score += STICKINESS
             SubElement(constraints, "rsc_location", id=f"on-{node}", rsc="group", node=node, score=str(score))
         SubElement(resources, "primitive", {"id": "power", "class": "stonith", "type": "fence_lab"})
         group = SubElement(resources, "group", id="group")
         meta = {
             "target-role": "Stopped" if self.stopped else "Started",
-            "resource-stickiness": 100,
+            "resource-stickiness": STICKINESS,
             "migration-threshold": self.migration_threshold,
         }
         _add_pairs(group, "meta_attributes", "meta", meta)
