@@ -209,7 +209,8 @@ def _find_due_cause(state: EngineState, peer: PeerView, now_ns: int) -> FenceCau
     cause = causes[0][1]
     turn_ns = attempt.due_since_ns
     if state.uses_majority:
-        turn_ns += _turn_delay_ns(state, peer, [group for group, _ in causes], now_ns)
+        waiting = [other for group, _ in causes for other in _list_waiting_groups(state, group)]
+        turn_ns += _turn_delay_ns(state, peer, waiting, now_ns)
     elif cause is FenceCause.REPLICA and not peer.left:
         # DRBD may have noticed late, but the peer's head start began with its silence.
         overdue_ns = state.unreachable_for_ns(peer, causes[0][0], now_ns) - peer.grace_ns
@@ -233,7 +234,7 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
     if peer.state(now_ns) is PeerState.LOST and replication.is_peer_booting(state, group, peer, now_ns):
         return None
     cause = None
-    if group.exclusive and _is_blocked_on(state, peer, group, now_ns):
+    if _is_blocked_on(state, peer, group, now_ns):
         cause = FenceCause.STOP_FAILED if _is_expendable(state, peer, now_ns) else None
     elif state.has_grace_expired(peer, group, now_ns) and _may_be_running_on(state, peer, group, now_ns):
         cause = FenceCause.SILENT if peer.state(now_ns) is PeerState.LOST else FenceCause.DEAF
@@ -250,16 +251,26 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
 
 def _is_wanted_here(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if this node could run the group or, for a removed one, a group that waits for its resources."""
-    groups = [other for other in state.groups.values() if other.awaits_all_servers] if group.is_removed else [group]
+    groups = _list_waiting_groups(state, group)
     return any(
         not eligibility.find_local_blocker(state, other, now_ns, ignore=NOT_STOPPED_BLOCKERS) for other in groups
     )
+
+
+def _list_waiting_groups(state: EngineState, group: Group) -> list[Group]:
+    """Return the groups that can start once `group` is known to have stopped."""
+    if group.is_removed:
+        return [other for other in state.groups.values() if other.awaits_all_servers]
+    return [group]
 
 
 def _is_blocked_on(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
     """True if the peer has failed to stop the group, and fencing it would let this node run the group."""
     report = peer.group_report(group.wire_id)
     if report is None or not report.is_blocked or not peer.is_in_contact(now_ns):
+        return False
+    # A group that is no longer exclusive here remains so on a peer that cannot complete the edit.
+    if not group.exclusive and peer.name not in clearance.list_obstacles(state, group, now_ns):
         return False
     if report.failed and _would_fail_again(group, uptime_ns=now_ns - peer.pulse_started_ns):
         return False

@@ -19,7 +19,7 @@ from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_chan
 from hbcore.engine.operator.planner import CommandRefusedError
 from hbcore.model.commands import CommandVerb, PlanStep
 from hbcore.model.config import SECOND, Address, ClusterConfig, ConfigVersion, GroupDef, Resource, ResourcePolicy
-from hbcore.model.effects import Effect, RunOperation
+from hbcore.model.effects import Effect, FenceNode, RunOperation
 from hbcore.model.timing import PROFILES
 from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.machine import SimMachine
@@ -40,11 +40,13 @@ class Cluster(MajorityChecker):
 
     Attributes:
         operations: The starts and stops since the last commit, such as "-db +db:new". Those on node2 end with "@2".
+        fencers: The node that made each fencing attempt.
     """
 
     def __init__(self, base: ClusterConfig, layout: str) -> None:
         super().__init__()
         self.operations: list[str] = []
+        self.fencers: list[str] = []
         self.config = base
         all_groups = self.build("ip alias | ip2")
         self.config = self.build(layout)
@@ -94,6 +96,7 @@ class Cluster(MajorityChecker):
         """Do nothing: services move between groups. `on_step` checks what the cluster starts."""
 
     def on_step(self, machine: SimMachine, engine: Engine, effects: list[Effect]) -> None:
+        self.fencers += [machine.name for effect in effects if isinstance(effect, FenceNode)]
         for run in effects:
             if isinstance(run, RunOperation) and run.operation != "status":
                 sign = "+" if run.operation == "start" else "-"
@@ -341,6 +344,15 @@ def test_edit_ends_the_backoff_of_a_failed_group(base: ClusterConfig) -> None:
     cluster.commit("ip fs:corrected db")
     cluster.run(7)
     assert cluster.hosts("db")
+
+
+@pytest.mark.parametrize("layout", ["ip2 db", "ip db:new ~", "ip | ip2 db"])
+def test_only_one_node_fences_an_owner_whose_stop_fails_in_an_edit(layout: str) -> None:
+    cluster = Cluster(with_fence_devices(with_ping_node(build_cluster(3))), "ip db")
+    cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
+    cluster.commit(layout)
+    cluster.run(15)
+    assert (cluster.fencers, cluster.hosts("db")) == (["node2"], ["node2"])
 
 
 def test_owner_gives_up_exclusivity_without_its_standby(base: ClusterConfig) -> None:
