@@ -19,7 +19,15 @@ from hbcore.engine.policy import eligibility, replication
 from hbcore.engine.policy.maintenance import ADOPTED
 from hbcore.engine.state import EngineState
 from hbcore.model.effects import HeldLease, PublishReport, SetLeases
-from hbcore.model.heartbeat import NOT_APPLIED, CheckHealth, Connectivity, GroupReport, NodeReport, max_groups
+from hbcore.model.heartbeat import (
+    NOT_APPLIED,
+    CheckHealth,
+    Connectivity,
+    GroupReport,
+    GroupRunState,
+    NodeReport,
+    max_groups,
+)
 
 READY_PHASES = (
     GroupPhase.IDLE,
@@ -161,10 +169,17 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         replicas_blocked=bool(replication.find_local_blocker(state, group, now_ns)),
         replicas_connected=bool(group.replicas) and all(replica.reported.connected for replica in group.replicas),
         stray=group.lifecycle.is_stray and not group.frozen,
-        unresolved=group.phase is GroupPhase.BLOCKED and group.lifecycle.is_precautionary_stop,
+        unresolved=_is_unresolved(state, group),
         holders_silent=_are_holders_silent(state, group, now_ns),
         stays_up=group.stays_up,
     )
+
+
+def _is_unresolved(state: EngineState, group: Group) -> bool:
+    """Return `GroupReport.unresolved`. The peers may no longer know the group whose stop has failed."""
+    if group.phase is GroupPhase.BLOCKED:
+        return group.lifecycle.is_precautionary_stop
+    return bool(state.blocked_donors(group)) and group.lifecycle.run_state is GroupRunState.UNKNOWN
 
 
 def _are_holders_silent(state: EngineState, group: Group, now_ns: int) -> bool:

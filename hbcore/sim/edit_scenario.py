@@ -15,10 +15,12 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
 from hbcore.engine.operator.planner import CommandRefusedError
 from hbcore.engine.policy.clearance import runs_nothing
 from hbcore.engine.policy.reconfiguration import list_node_versions
+from hbcore.model.commands import CommandVerb
 from hbcore.model.config import MS, SECOND
 from hbcore.model.config_sync import is_ancestor
 from hbcore.model.timing import PROFILES
@@ -44,6 +46,7 @@ TIMING = replace(PROFILES["vm"], keepalive_ns=500 * MS)  # heartbeats are most o
 CRASH_EFFECTS = frozenset({"persist-state", "write-record", "run-operation", "publish-report"})
 FAULTS = ("kill-daemon", "kill-pulse", "crash-point", "reload", "partition", "unplug", "power", "blackout", "shutdown")
 SETTLE_TIMEOUT_S = 40
+CLEANUP_DELAY_S = 20  # the stops work again by then, and fencing has had its turn
 
 
 class EditScenario:
@@ -204,6 +207,13 @@ class EditScenario:
         paths = rng.choice((outgoing, incoming)) if rng.chance(0.4) else outgoing | incoming
         self.world.network.heartbeats_cut |= paths
 
+    def fail_stops(self, machine: SimMachine, duration_ns: int) -> None:
+        """Make every stop of a service fail on the machine for this long."""
+        working = dict(machine.agents)
+        self.checker.count("fault failing-stop")
+        machine.agents = {key: replace(behavior, failing=frozenset({"stop"})) for key, behavior in working.items()}
+        self.world.schedule(duration_ns, lambda: machine.agents.update(working))
+
     def repair(self) -> None:
         """End all faults. The agents stay as slow as they are."""
         for machine in self.world.machines:
@@ -236,7 +246,17 @@ class EditScenario:
                 break
             if self.rng.chance(0.5):
                 self._answer_alarms()
+            if waited_s >= CLEANUP_DELAY_S:
+                self._clean_up_blocked_groups()
         return False
+
+    def _clean_up_blocked_groups(self) -> None:
+        """A failed stop needs an operator if there is no fence device, or if fencing would let nothing start."""
+        for machine in self.world.machines:
+            for group in list(machine.engine.state.groups.values()) if machine.engine else ():
+                if group.phase is GroupPhase.BLOCKED:
+                    self.checker.count("blocked until cleanup")
+                    machine.run_command(CommandVerb.CLEANUP, group=group.name)
 
     def _answer_alarms(self) -> None:
         for node in self.nodes:
@@ -291,6 +311,9 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
         on_start(world)
     scenario.repair()
     world.run(4 if world.config.uses_majority else 2)
+    stop_rng = RandomStream(seed, "stops")
+    if stop_rng.chance(0.2):
+        scenario.fail_stops(world.machines[0], stop_rng.duration_ns(3000, 15000))
     for _ in range(rng.choice((1, 2, 2, 3))):
         first, second = scenario.edit, scenario.inject_fault
         if rng.chance(0.35):

@@ -140,7 +140,8 @@ def apply_clear_overrides(state: EngineState, now_ns: int) -> None:
         override = state.overrides.get("clear", group.name)
         if override is not None and override.version > group.cleanup_version:
             group.cleanup_version = override.version
-            _clear_failures(group, now_ns, confirms_stop=override.value == STOP_CONFIRMED)
+            for failed in (group, *state.blocked_donors(group)):  # the peers see those as failures of `group`
+                _clear_failures(failed, now_ns, confirms_stop=override.value == STOP_CONFIRMED)
 
 
 def _clear_failures(group: Group, now_ns: int, *, confirms_stop: bool) -> None:

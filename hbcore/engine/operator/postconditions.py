@@ -26,7 +26,7 @@ from hbcore.model.heartbeat import GroupRunState
 
 STOPPED_STATES = (GroupRunState.STOPPED, GroupRunState.FAILED)
 # A removed group is forgotten once it has stopped, which is a success for these commands.
-VERBS_THAT_END_A_REMOVAL = (CommandVerb.STOP, CommandVerb.CLEAR, CommandVerb.MAINTENANCE_OFF)
+VERBS_THAT_END_A_REMOVAL = (CommandVerb.STOP, CommandVerb.CLEAR, CommandVerb.CLEANUP, CommandVerb.MAINTENANCE_OFF)
 
 
 class Unmet(Struct, frozen=True):

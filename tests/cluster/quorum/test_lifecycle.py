@@ -144,6 +144,18 @@ def test_rename_with_a_failing_stop_does_not_leave_the_database_stopped(topology
         assert (c.starts(), c.fence_count()) == (["node1", c.sole_writer()], 1)
 
 
+@pytest.mark.parametrize("group", [VIP, "192.168.100.102"])
+def test_rename_with_a_failing_stop_and_no_fencing_completes_after_a_cleanup(group: str) -> None:
+    with DatabaseCluster(PAIR, fencing=False, yaml=MANUAL_FAILBACK) as c:
+        start(c)
+        c.configure("node1", "db-stop-fails")
+        assert c.hbctl("node2", "group", "edit", VIP, "--set", f"{VIP}/24", "192.168.100.102/24", "--yes").code == 1
+        assert c.starts() == ["node1"]
+        (c.directory("node1", "log") / "db-stop-fails").unlink()
+        hbctl(c, "node2", "group", "cleanup", group)
+        until(lambda: c.starts()[1:] == [c.sole_writer()], 30)
+
+
 @every_topology
 def test_node_that_missed_a_rename_stops_its_leftovers_and_catches_up(topology: Topology) -> None:
     """The group is renamed on node1 before hbcored starts there, so no command has stopped it under its old name."""

@@ -30,7 +30,7 @@ def main() -> int:
             failed += 1
             print(f"seed {seed}: {violation.invariant}: {violation.text}", flush=True)
     for name, count in sorted(counts.items()):
-        if name.startswith(("boots ", "edit ", "fault ", "powered ", "version ")):
+        if name.startswith(("blocked ", "boots ", "edit ", "fault ", "powered ", "version ")):
             print(f"{count:6} {name}")
     cpu_s = (time.process_time() - started_s) / options.runs
     print(f"{options.runs} runs, {failed} with violations, {cpu_s:.2f} s of CPU per run")

@@ -355,6 +355,39 @@ def test_only_one_node_fences_an_owner_whose_stop_fails_in_an_edit(layout: str) 
     assert (cluster.fencers, cluster.hosts("db")) == (["node2"], ["node2"])
 
 
+def test_failed_stop_of_a_removed_group_is_fenced_by_a_node_that_has_forgotten_it() -> None:
+    cluster = Cluster(with_fence_devices(with_ping_node(build_cluster(2))), "ip db")
+    cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
+    cluster.commit("ip2 db")
+    cluster.run(1)
+    cluster.world.crash(cluster.second, "daemon")
+    cluster.run(14)
+    assert (cluster.fencers, cluster.hosts("db")) == (["node2"], ["node2"])
+
+
+@pytest.mark.parametrize("group", ["ip", "ip2"])
+def test_cleanup_under_either_name_completes_a_rename_whose_stop_has_failed(group: str) -> None:
+    cluster = Cluster(with_ping_node(build_cluster(2)), "ip db")
+    cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
+    cluster.commit("ip2 db")
+    cluster.run(12)
+    cluster.first.agents.clear()
+    assert "+db" not in cluster.run(2)
+    assert cluster.second.run_command("cleanup", group=group) == ""
+    assert cluster.run(4).endswith("-db -ip +ip2@2 +db@2")
+
+
+def test_edit_fences_no_node_for_the_failed_stop_of_an_unrelated_non_exclusive_group() -> None:
+    cluster = Cluster(with_fence_devices(with_ping_node(build_cluster(2))), "ip db | web")
+    cluster.first.agents["web", "web"] = AgentBehavior(failing=frozenset({"stop"}))
+    cluster.first.agents["ip", "db"] = AgentBehavior(stop_ns=3 * SECOND)
+    cluster.commit("ip db")
+    cluster.run(14)
+    cluster.commit("ip2 db")
+    cluster.run(8)
+    assert (cluster.fencers, cluster.hosts("web"), len(cluster.hosts("db"))) == ([], ["node1"], 1)
+
+
 def test_owner_gives_up_exclusivity_without_its_standby(base: ClusterConfig) -> None:
     cluster = Cluster(base, "ip db")
     cluster.second.kill_hbcored()
