@@ -109,7 +109,8 @@ def drop_removed_groups(state: EngineState, now_ns: int) -> bool:
 def _has_ended(state: EngineState, group: Group, now_ns: int) -> bool:
     if _holds_old_resources(state, group) or group.written_record is not None:
         return False
-    return not any(report.state in ACTIVE_STATES for report in state.live_reports(group, now_ns))
+    run_states = {report.state for report in state.live_reports(group, now_ns)}
+    return run_states.isdisjoint((*ACTIVE_STATES, GroupRunState.UNKNOWN))
 
 
 def _holds_old_resources(state: EngineState, group: Group) -> bool:

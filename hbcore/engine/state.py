@@ -472,9 +472,9 @@ class EngineState:
         return [self.node_name, *peers] if group.phase is GroupPhase.BLOCKED else peers
 
     def blocked_donors(self, group: Group) -> list[Group]:
-        """Return the exclusive groups that have failed to stop, on this node, resources for which `group` waits."""
+        """Return the removed, exclusive groups for which `group` waits on this node, and whose stop has failed."""
         donors = (self.groups[name] for name in group.donors if name in self.groups)
-        return [donor for donor in donors if donor.exclusive and donor.phase is GroupPhase.BLOCKED]
+        return [donor for donor in donors if donor.is_removed and donor.exclusive and donor.phase is GroupPhase.BLOCKED]
 
     def has_failed_earlier(self, node: str, group: Group) -> bool:
         """True if the group has a failure on `node` whose backoff has passed, but which has not expired yet.

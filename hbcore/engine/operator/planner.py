@@ -140,8 +140,9 @@ def apply_clear_overrides(state: EngineState, now_ns: int) -> None:
         override = state.overrides.get("clear", group.name)
         if override is not None and override.version > group.cleanup_version:
             group.cleanup_version = override.version
-            for failed in (group, *state.blocked_donors(group)):  # the peers see those as failures of `group`
-                _clear_failures(failed, now_ns, confirms_stop=override.value == STOP_CONFIRMED)
+            _clear_failures(group, now_ns, confirms_stop=override.value == STOP_CONFIRMED)
+            for donor in state.blocked_donors(group):  # the operator has not vouched for its resources
+                _clear_failures(donor, now_ns, confirms_stop=False)
 
 
 def _clear_failures(group: Group, now_ns: int, *, confirms_stop: bool) -> None:
@@ -769,7 +770,8 @@ def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPla
             PlanStep("override", group.name, pinned_node, "", -1, "plan-pin-removed", (("node", pinned_node),))
         )
     reports = state.peer_reports(group)
-    if _has_failed_locally(group) or group.hooks.failed or any(entry.failures for entry in group.lifecycle.resources):
+    has_failures = any(entry.failures for entry in group.lifecycle.resources)
+    if has_failures or _has_failed_locally(group) or group.hooks.failed or state.blocked_donors(group):
         steps.append(PlanStep("override", group.name, state.node_name, "", -1, "plan-failures-cleared"))
     for node, report in reports.items():
         if report.failed or report.is_blocked:

@@ -377,6 +377,20 @@ def test_cleanup_under_either_name_completes_a_rename_whose_stop_has_failed(grou
     assert cluster.run(4).endswith("-db -ip +ip2@2 +db@2")
 
 
+@pytest.mark.parametrize(("group", "closes_first"), [("ip", False), ("ip2", True)])
+def test_cleanup_fails_while_a_removed_group_does_not_stop(group: str, closes_first: bool) -> None:
+    cluster = Cluster(with_ping_node(build_cluster(2)), "ip db")
+    behavior = AgentBehavior(failing=frozenset({"stop"}), status_ns=SECOND // 2, closes_first=closes_first)
+    cluster.first.agents["ip", "db"] = behavior
+    cluster.commit("ip2 db")
+    cluster.run(18)
+    assert cluster.second.run_command("cleanup", group=group) == ""
+    assert "+db" not in cluster.run(18)
+    assert cluster.second.engine is not None
+    (command,) = cluster.second.engine.pending_commands.values()
+    assert command.failed_ns and command.unmet[0].code == "stop-failed-on-node"
+
+
 def test_edit_fences_no_node_for_the_failed_stop_of_an_unrelated_non_exclusive_group() -> None:
     cluster = Cluster(with_fence_devices(with_ping_node(build_cluster(2))), "ip db | web")
     cluster.first.agents["web", "web"] = AgentBehavior(failing=frozenset({"stop"}))
