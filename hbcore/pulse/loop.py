@@ -391,7 +391,7 @@ class PulseLoop:
         self._links.open()
 
     def _forward_signals(self, restart: HotRestart) -> None:
-        """Pass on the requests that are newer than the successor's files. It blocks them until it runs."""
+        """Forward the reload signals received during the handover. The successor blocks them until it is ready."""
         with contextlib.suppress(ProcessLookupError):
             if restart.has_stale_keys or signal.SIGHUP in self._pending_signals:
                 os.kill(restart.pid, signal.SIGHUP)

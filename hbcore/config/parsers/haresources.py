@@ -368,7 +368,7 @@ def is_secret(argument: str) -> bool:
 
 
 def _name_group(first: Resource) -> str:
-    """Name a group after its first resource: the address, or the agent and the first argument that is no secret.
+    """Name a group after its first resource: the address, or the agent and its first non-secret argument.
 
     The name identifies the running group, so it must not depend on other groups. Later arguments are left out, because
     they tend to be options or passwords. Notifiers keep them, because they often differ only in the subject.

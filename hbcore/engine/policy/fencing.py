@@ -269,7 +269,7 @@ def _is_blocked_on(state: EngineState, peer: PeerView, group: Group, now_ns: int
     report = peer.group_report(group.wire_id)
     if report is None or not report.is_blocked or not peer.is_in_contact(now_ns):
         return False
-    # A group that is no longer exclusive here remains so on a peer that cannot complete the edit.
+    # An edit may have made the group non-exclusive here, while the peer still runs the exclusive definition.
     if not group.exclusive and peer.name not in clearance.list_obstacles(state, group, now_ns):
         return False
     if report.failed and _would_fail_again(group, uptime_ns=now_ns - peer.pulse_started_ns):
