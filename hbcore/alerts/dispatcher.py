@@ -193,6 +193,8 @@ class AlertDispatcher:
         Returns:
             An alarm to report if the event is an unplanned takeover by this node, otherwise None.
         """
+        if any(node.witness for node in status.nodes if node.name == event.node):
+            return None  # it sends no alerts, so it must not suppress any
         if event.code in MANUAL_FENCE_CODES:
             self._state.manually_fenced |= {
                 node.name: node.incarnation for node in status.nodes if node.name == event.subject

@@ -1,6 +1,6 @@
 """Group alarms into incidents, and decide when this node must send a notification.
 
-Normally only one node sends the notification for an incident's start, and one for its end. Each reachable node waits
+Normally only one node sends the notification for an incident's start, and one for its end. Each reachable server waits
 NODE_STAGGER_S longer than the previous one, and sends only if no other node has. An incident is reported again only if
 it escalates, for example when a service stops.
 
@@ -54,6 +54,7 @@ CONSEQUENCE_CODES = (
 # Alarms about a node that form a separate incident from the loss of that node, with the incident's topic.
 SEPARATE_INCIDENT_TOPICS = {"alarm-fence-failed": "power", "alarm-not-confirmed-off": "power", "alarm-disk": "disk"}
 PEER_ALIVE_CODES = ("why-vip-answers", "why-host-answers")  # the peer sends no heartbeats, but is alive
+PEER_HOST_CODES = ("peer-alarm-host", "peer-alarm-host-critical")  # faults that only that peer can notice
 SUPPRESSED_CODES = (
     "alarm-config",
     "alarm-config-edited",
@@ -277,21 +278,27 @@ def _list_reachable_nodes(status: ClusterStatus) -> list[str]:
     return [node.name for node in status.nodes if node.contact in ("self", "two-way")]
 
 
+def _list_senders(status: ClusterStatus) -> list[str]:
+    """Return the reachable nodes that send alerts, in the order of their turns."""
+    reachable = _list_reachable_nodes(status)
+    return [node.name for node in status.nodes if node.name in reachable and not node.witness]
+
+
 def _should_notify_resolution(incident: Incident, status: ClusterStatus, now: float) -> bool:
     """True if this node must send a notification now that the incident has ended.
 
     The alarms must have stayed clear for long enough. The node that reported the start also reports the end; another
     node does so only if that one is unreachable. A node without quorum cannot know that anything has ended.
     """
-    reachable = _list_reachable_nodes(status)
+    senders = _list_senders(status)
     if incident.resolved or not incident.notified_by or not incident.cleared_at or not status.quorum.quorate:
         return False
-    if incident.notified_by != status.node and (incident.notified_by in reachable or not incident.first_seen_at):
+    if incident.notified_by != status.node and (incident.notified_by in senders or not incident.first_seen_at):
         return False
     is_unverified = any(node.unverified for node in status.nodes if node.contact == "self")
     if is_unverified and now - incident.cleared_at < MAX_RESOLVE_DELAY_S:  # the alarm may return with the next result
         return False
-    position = 0 if incident.notified_by == status.node else reachable.index(status.node)
+    position = 0 if incident.notified_by == status.node else senders.index(status.node)
     return (
         now - incident.cleared_at
         >= min(RESOLVE_DELAY_S * 4.0**incident.recurrences, MAX_RESOLVE_DELAY_S) + NODE_STAGGER_S * position
@@ -301,7 +308,7 @@ def _should_notify_resolution(incident: Incident, status: ClusterStatus, now: fl
 def _should_notify(incident: Incident, status: ClusterStatus, now: float) -> bool:
     """True if this node must send a notification now about the start or escalation of the incident.
 
-    The incident must have lasted for its alarms' delay. Each reachable node waits NODE_STAGGER_S longer than the one
+    The incident must have lasted for its alarms' delay. Each reachable server waits NODE_STAGGER_S longer than the one
     before it, so that normally only one of them reports.
     """
     if incident.resolved or incident.level <= incident.notified_level or (incident.notified_by and incident.cleared_at):
@@ -315,7 +322,7 @@ def _should_notify(incident: Incident, status: ClusterStatus, now: float) -> boo
         (DELAY_BY_CODE_S | UNAVAILABLE_DELAY_S).get(alarm.code, DELAY_BY_SEVERITY_S[alarm.severity])
         for alarm in incident.alarms
     )
-    position = _list_reachable_nodes(status).index(status.node) + any(
+    position = _list_senders(status).index(status.node) + any(
         alarm.code in PEER_ALIVE_CODES for alarm in incident.alarms
     )
     if (
@@ -347,11 +354,9 @@ def _assign_subjects(
     contact_lost = any(alarm.code in CONTACT_LOST_CODES for alarm in status.alarms)
     loss_planned = bool(lost) and set(lost) <= set(planned)
     lost_replicas = {replica.group for replica in status.replicas if replica.node in lost}
-    # Each node sends its own alarms, with details that its heartbeats omit. A failing disk may keep it from doing so.
-    peer_disks = [alarm for node in status.nodes for alarm in node.alarms if alarm.code == "alarm-disk"]
     # Pacemaker's failures name a resource, or a resource of a clone without its "@NODE".
     parents = {item.name.partition("@")[0]: g.name for g in status.groups if g.kind for item in g.resources}
-    for alarm in (*status.alarms, *peer_disks, *takeovers):
+    for alarm in (*status.alarms, *_list_unsent_peer_alarms(status), *takeovers):
         is_contact_alarm = alarm.code in CONTACT_LOST_CODES or (
             alarm.code in CONSEQUENCE_CODES and (contact_lost or alarm.code == TAKEN_OVER)
         )
@@ -369,6 +374,17 @@ def _assign_subjects(
     # A node without quorum cannot know what the majority runs. It reports the loss of quorum, unless that was planned.
     if status.quorum.quorate or loss_planned:
         yield from ((alarm.subject, alarm) for alarm in _build_unavailable_alarms(status))
+
+
+def _list_unsent_peer_alarms(status: ClusterStatus) -> Iterator[Alarm]:
+    """Yield the alarms that a peer cannot be relied on to send: those of a failing disk, and of a witness's host.
+
+    Otherwise each node sends its own alarms, with details that its heartbeats omit.
+    """
+    for node in status.nodes:
+        for alarm in node.alarms:
+            if alarm.code == "alarm-disk" or (node.witness and alarm.code in PEER_HOST_CODES):
+                yield alarm
 
 
 def _build_unavailable_alarms(status: ClusterStatus) -> Iterator[Alarm]:

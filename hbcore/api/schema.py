@@ -235,6 +235,7 @@ class NodeStatus(ApiStruct, frozen=True, kw_only=True):
         addresses: The addresses from which the node's heartbeats last came; empty for the responding node. With
             Pacemaker, the addresses in corosync.conf.
         attributes: With Pacemaker, the node attributes of an online node, with secrets masked.
+        witness: The node only votes. It runs no groups, fences no node and sends no alerts. False with Pacemaker.
     """
 
     name: str
@@ -253,6 +254,7 @@ class NodeStatus(ApiStruct, frozen=True, kw_only=True):
     unverified: list[Message] = []
     addresses: list[str] = []
     attributes: dict[str, str] = {}
+    witness: bool = False
 
 
 class LinkStatus(TextStruct, frozen=True, kw_only=True):
@@ -671,7 +673,8 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
         alarms: The responding node's own alarms. Those of its peers are in `NodeStatus.alarms`.
         acknowledged: Acknowledgments of alarms.
         settings: The timing and policy settings in effect.
-        fence_devices: The fence devices that the responding node checks. With Pacemaker, fence devices are in `groups`.
+        fence_devices: The fence devices, as the responding node has checked them; a witness checks none. With
+            Pacemaker, fence devices are in `groups`.
         checks: The health checks that the responding node runs. The method "full-status" returns those of all
             nodes, as does `hbctl status`.
         replicas: Both replicas of each DRBD resource. That of another node is as the responding node's DRBD sees it,

@@ -271,7 +271,7 @@ class DaemonLoop:
             self._migration,
         )
         self._alerts = AlertDispatcher(
-            config.alerts,
+            config.list_alert_targets(hello.node),
             self._runtime / ALERTS_FILE,
             get_status=self._build_status,
             get_generation=lambda: self._engine.generation,
@@ -350,7 +350,7 @@ class DaemonLoop:
         fence_devices = prepare_devices(config.fencing, Path(self._hello.config_dir))
         self._fencer.set_devices(fence_devices)
         self._scsi_key.set_devices(fence_devices)
-        self._alerts.set_targets(config.alerts)
+        self._alerts.set_targets(config.list_alert_targets(self._hello.node))
         if bool(config.alerts) != bool(previous.alerts):
             self._tasks.restart("alerts", self._alerts.run())
         self._recorder.load_config(replace(config, accepted_risks=()), clock.now_ns())
@@ -459,7 +459,7 @@ class DaemonLoop:
             self._follower.run(),
             self._watch_installation(),
             self._mounts.watch(),
-            self._fencer.watch(),
+            self._watch_fence_devices(),
             self._scsi_key.watch(),
             self._directors.run(),
         ):
@@ -557,6 +557,10 @@ class DaemonLoop:
         while True:
             self._inputs.install_error = await installation.check_imports()
             await asyncio.sleep(installation.CHECK_INTERVAL_S)
+
+    async def _watch_fence_devices(self) -> None:
+        if not self._engine.state.is_witness:  # it has no passwords for them
+            await self._fencer.watch()
 
     async def _watch_units(self) -> None:
         state = self._engine.state

@@ -742,11 +742,17 @@ class ClusterConfig(Struct, frozen=True):
         return tuple(node for node in self.nodes if node not in self.witnesses)
 
     def list_secret_files(self, node: str) -> tuple[str, ...]:
-        """Return the paths of the secret files that `node` needs. A witness needs none of the groups'."""
+        """Return the paths of the secret files that `node` needs. A witness needs none."""
+        if node in self.witnesses:
+            return ()
         paths = [path for device in self.fencing for _, path in device.secrets]
-        paths += [path for group in self.groups for path in group.secret_files if node not in self.witnesses]
+        paths += [path for group in self.groups for path in group.secret_files]
         paths += [target.to for target in self.alerts if is_shared_secret(target.to)]
         return tuple(dict.fromkeys(paths))
+
+    def list_alert_targets(self, node: str) -> tuple[AlertTarget, ...]:
+        """Return where `node` sends alerts. A witness sends none, because their URLs are secrets."""
+        return () if node in self.witnesses else self.alerts
 
     def has_auto_failback(self, group: GroupDef) -> bool:
         """True if the group moves back automatically once its preferred node can run it again."""

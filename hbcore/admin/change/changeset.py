@@ -547,6 +547,7 @@ def _select_changed_lines(diff: list[str]) -> list[str]:
 
 def _select_files(config_dir: Path, files: FileContents, node: str) -> dict[str, bytes | None]:
     """Return what a peer receives: the replicated files, and the secrets that it needs."""
+    shared_secrets.require_no_leak(files)
     return {**{name: files[name] for name in SHARED_FILES}, **shared_secrets.collect(config_dir, files, node)}
 
 

@@ -10,15 +10,26 @@ from __future__ import annotations
 import contextlib
 from pathlib import Path
 
+from hbcore.admin.check.secrets import find_witness_leaks
+from hbcore.api.errors import ControlError
 from hbcore.config.load import parse_draft
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.host.storage.secret_files import encode_secret, read_secret, write_secret
+from hbcore.messages.coded_text import coded
 from hbcore.model.config import is_shared_secret
 
 
 def list_needed(files: FileContents, node: str) -> list[str]:
     """Return the shared secrets that `node` needs under the configuration in `files`; all of them if `node` is ""."""
     return [path for path in parse_draft(files).list_secret_files(node) if is_shared_secret(path)]
+
+
+def require_no_leak(files: FileContents) -> None:
+    """Raise ControlError if a witness could read a secret in these files. Call this before sending them anywhere."""
+    for problem in find_witness_leaks(files):
+        location = f"{problem.location.file}:{problem.location.line}"
+        text = coded("problem-at", location=location, text=coded(problem.code, **dict(problem.args)))
+        raise ControlError(problem.code, text)
 
 
 def collect(config_dir: Path, files: FileContents, node: str) -> dict[str, bytes]:

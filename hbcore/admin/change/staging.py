@@ -23,6 +23,7 @@ from hbcore.admin.change import ha_cf_change, shared_secrets
 from hbcore.admin.check import drbd
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
 from hbcore.admin.check.preflight import get_local_node_name, run_preflight
+from hbcore.admin.check.secrets import EXPOSURE_CODES
 from hbcore.admin.diff import format_config_diff
 from hbcore.api.errors import ControlError
 from hbcore.api.local_settings import build_local_settings
@@ -99,7 +100,7 @@ def validate_files(
 ) -> ValidateConfigResult:
     """Run the checks of `hbctl check` on the configuration that would result from replacing some files.
 
-    Only new problems are reported, unless the node could not start with the result at all. A readable password is
+    Only new problems are reported, unless the node could not start with the result at all. An exposed password is
     always reported.
 
     Args:
@@ -113,7 +114,7 @@ def validate_files(
     committed = snapshot.committed
     on_disk = snapshot.files
     current = run_preflight(config_dir, node, committed=select_shared(committed.files) if committed.is_stored else None)
-    existing_problems = {(item.code, item.args) for item in current.problems if item.code != "secret-readable"}
+    existing_problems = {(item.code, item.args) for item in current.problems if item.code not in EXPOSURE_CODES}
     if on_disk[LDIRECTORD_CF] != committed.files[LDIRECTORD_CF]:  # it was checked as edited
         existing_problems -= {(p.code, p.args) for p in current.problems if p.location.file.endswith(LDIRECTORD_CF)}
     secrets = shared_secrets.select_missing(config_dir, files, "")
@@ -128,7 +129,8 @@ def validate_files(
             agent_problems = validate_ocf_resources(result.config, staging_dir, existing_resources)
             agent_problems += drbd.find_problems(result.config, config_dir, get_local_node_name(), current.config)
             old_targets = {target.to for target in current.config.alerts} if current.config else set()
-            if targets := [target for target in result.config.alerts if target.to not in old_targets]:
+            new_targets = result.config.list_alert_targets(get_local_node_name())
+            if targets := [target for target in new_targets if target.to not in old_targets]:
                 from hbcore.alerts.delivery import check_alert_targets  # slow to load
 
                 agent_problems += check_alert_targets(targets, staging_dir)

@@ -124,7 +124,7 @@ def run_preflight(
     config, draft = loaded.config, loaded.draft
     local_node = (node or os.uname().nodename).lower()
     if draft is not None:  # report as much as possible in one run, even after an error
-        local_config = _strip_groups(draft) if check_host and local_node in draft.witnesses else draft
+        local_config = _strip_server_duties(draft) if check_host and local_node in draft.witnesses else draft
         scripts, agent_problems = _check_agents(local_config, config_dir, check_host, committed or {})
         agent_problems += _check_respawn_programs(draft) if check_host else ()
         has_run = joining and state_dir is not None and config is not None and has_run_config(state_dir, config)
@@ -135,7 +135,7 @@ def run_preflight(
             problems += (
                 *_check_network(local_config, proc),
                 *mounts.find_problems(local_config),
-                *fence_agents.find_problems(draft),
+                *fence_agents.find_problems(local_config),
                 *secrets.find_unusable_files(draft, config_dir, local_node),
             )
             if any(group.all_checks or group.hooks for group in local_config.groups):
@@ -167,6 +167,9 @@ def run_preflight(
                 *_check_required_guard(local_config),
             )
     config = None if has_errors(problems) else config
+    if draft is not None and draft.witnesses:  # these refuse a change, but stopping the node would protect nothing
+        found = secrets.find_witness_leaks(secrets.read_files(config_dir) | dict(committed or {}))
+        problems += _downgrade_errors(found) if joining else found
     if draft is not None and any(group.is_director for group in draft.groups):
         from hbcore.admin.check import lvs  # imports libraries that only load balancers need
 
@@ -187,9 +190,9 @@ def _downgrade_errors(problems: Iterable[Problem]) -> list[Problem]:
     return [replace(p, severity=Severity.WARNING) if p.severity is Severity.ERROR else p for p in problems]
 
 
-def _strip_groups(config: ClusterConfig) -> ClusterConfig:
-    """Return the configuration without its groups. A witness runs none, so it needs no agents or networks for them."""
-    return replace(config, groups=())
+def _strip_server_duties(config: ClusterConfig) -> ClusterConfig:
+    """Return the configuration without groups and fence devices. A witness needs no agents or networks for them."""
+    return replace(config, groups=(), fencing=())
 
 
 def get_local_node_name() -> str:

@@ -38,10 +38,10 @@ def check_path(path: Path, node: str = "") -> list[Problem]:
     if is_local and checked.draft is not None:
         problems += validate_ocf_resources(checked.draft, config_dir)
         problems += drbd.find_problems(checked.draft, config_dir, node or get_local_node_name())
-        if checked.draft.alerts:
+        if targets := checked.draft.list_alert_targets(node or get_local_node_name()):
             from hbcore.alerts.delivery import check_alert_targets  # slow to load
 
-            problems += check_alert_targets(checked.draft.alerts, config_dir)
+            problems += check_alert_targets(targets, config_dir)
     return sorted(
         (problem for problem in problems if not path.is_file() or problem.location.file == path.name),
         key=lambda problem: (_SEVERITY_ORDER.index(problem.severity), location_sort_key(problem)),

@@ -1,4 +1,4 @@
-"""Check that this host can read its secret files, and that no password is exposed to other users."""
+"""Check that this host can read its secret files, and that no password is exposed to other users or to a witness."""
 
 from __future__ import annotations
 
@@ -7,12 +7,24 @@ import stat
 from collections.abc import Iterator
 from pathlib import Path
 
-from hbcore.config.load import HBCORE_YAML, read_config_file
+import yaml
+
+from hbcore.config.load import HBCORE_YAML, LDIRECTORD_CF, parse_draft, read_config_file
 from hbcore.config.parsers import haresources, hbcore_yaml
+from hbcore.config.parsers.alert_targets import URL
 from hbcore.config.syntax.lines import ProblemReport
+from hbcore.host.storage.config_versions import VERSIONED_FILES, FileContents
 from hbcore.host.storage.secret_files import read_secret
 from hbcore.model.config import ClusterConfig, Problem
-from hbcore.redact import find_secrets
+from hbcore.redact import find_secrets, mask_config_line
+
+EXPOSURE_CODES = (
+    "secret-readable",
+    "witness-sees-password",
+    "witness-sees-command",
+    "witness-sees-alert-url",
+    "witness-sees-lvs-password",
+)
 
 
 def find_unusable_files(config: ClusterConfig, config_dir: Path, node: str) -> tuple[Problem, ...]:
@@ -37,20 +49,62 @@ def find_exposed_secrets(config: ClusterConfig, config_dir: Path) -> tuple[Probl
         if resource.secrets and resource.agent != "ocf":
             reports["haresources"].warning(group.location.line, "secret-in-arguments", resource=resource.name)
     if any(find_secrets(resource.args) for _, resource in resources):
-        for file, line, name in dict.fromkeys(_locate_plain_secrets(config_dir)):
+        for file, line, name in dict.fromkeys(_locate_plain_secrets(read_files(config_dir))):
             with contextlib.suppress(OSError):
                 if (config_dir / file).stat().st_mode & stat.S_IROTH:
                     reports[file].warning(line, "secret-readable", resource=name, path=config_dir / file)
     return tuple(problem for report in reports.values() for problem in report.finish())
 
 
-def _locate_plain_secrets(config_dir: Path) -> Iterator[tuple[str, int, str]]:
+def find_witness_leaks(files: FileContents) -> tuple[Problem, ...]:
+    """If the cluster has a witness, return an error for each secret that is written out in the shared files.
+
+    A witness stores these files unchanged, because the nodes compare their digests.
+    """
+    config = parse_draft(files)
+    if not config.witnesses:
+        return ()
+    witness = config.witnesses[0]
+    reports = {name: ProblemReport(name) for name in ("haresources", HBCORE_YAML, LDIRECTORD_CF)}
+    for file, line, name in dict.fromkeys(_locate_plain_secrets(files)):
+        reports[file].error(line, "witness-sees-password", node=witness, resource=name)
+    for target in config.alerts:
+        if URL.fullmatch(target.to):
+            reports[HBCORE_YAML].error(target.location.line, "witness-sees-alert-url", node=witness)
+    reported = {problem.location.line for problem in reports[HBCORE_YAML].finish()}
+    for line in set(_locate_embedded_secrets(_decode(files, HBCORE_YAML))) - reported:
+        reports[HBCORE_YAML].error(line, "witness-sees-command", node=witness)
+    for line, text in enumerate(_decode(files, LDIRECTORD_CF).split("\n"), 1):
+        if not text.lstrip().startswith("#") and mask_config_line(text) != text:
+            reports[LDIRECTORD_CF].error(line, "witness-sees-lvs-password", node=witness)
+    return tuple(problem for report in reports.values() for problem in report.finish())
+
+
+def read_files(config_dir: Path) -> dict[str, bytes | None]:
+    """Return the configuration files other than the keys. One that cannot be read is empty."""
+    texts = {name: read_config_file(config_dir, name, []) or "" for name in VERSIONED_FILES}
+    return {name: text.encode("utf-8", "surrogateescape") for name, text in texts.items()}
+
+
+def _decode(files: FileContents, name: str) -> str:
+    return (files.get(name) or b"").decode("utf-8", "surrogateescape")
+
+
+def _locate_embedded_secrets(text: str) -> Iterator[int]:
+    """Yield the line of each YAML value that contains a secret, such as a hook's command or a check's URL."""
+    with contextlib.suppress(yaml.YAMLError):  # the parser reports it
+        for token in yaml.scan(text, yaml.SafeLoader):
+            if isinstance(token, yaml.ScalarToken) and find_secrets(token.value.split()):
+                yield token.start_mark.line + 1
+
+
+def _locate_plain_secrets(files: FileContents) -> Iterator[tuple[str, int, str]]:
     """Yield the file, the line and the resource's name for each secret that is written out."""
-    for group in haresources.parse(read_config_file(config_dir, "haresources", []) or "")[0]:
+    for group in haresources.parse(_decode(files, "haresources"))[0]:
         for resource, line in zip(group.resources, group.resource_lines, strict=True):
             if find_secrets(resource.args):
                 yield "haresources", line, resource.name
-    for options in hbcore_yaml.parse(read_config_file(config_dir, HBCORE_YAML, []) or "")[0].groups:
+    for options in hbcore_yaml.parse(_decode(files, HBCORE_YAML))[0].groups:
         for entry in options.policies:
             for parameter in entry.params:
                 if find_secrets([f"{parameter.key}={parameter.value}"]):

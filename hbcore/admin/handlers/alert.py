@@ -82,7 +82,10 @@ def _open_editor(context: AdminContext) -> GroupFileEditor:
 def _load_targets(context: AdminContext) -> tuple[AlertTarget, ...]:
     """Return the configured targets. Raises ControlError if they are unreadable, or no service would send to them."""
     if not context.is_pacemaker:
-        return context.load_draft()[0].alerts
+        config, _ = context.load_draft()
+        if (node := get_local_node_name()) in config.witnesses:
+            raise ControlError("witness-sends-no-alerts", node=node)
+        return config.alerts
     if not is_service_running():
         raise ControlError("pcmk-service-missing")
     targets, problem = load_alert_targets(context.config_dir)
@@ -157,7 +160,8 @@ def send_test(request: SendTestAlert, context: AdminContext) -> list[AlertRecipi
     if request.all_nodes:
         rollout = Rollout.from_config_dir(context.config_dir)
         forwarded = SendTestAlert(name=request.name, url=request.url)
-        for peer, reply in query_peers(rollout, context.load_draft()[0].peers_of(node), forwarded).items():
+        servers = [name for name in context.load_draft()[0].resource_nodes if name != node]
+        for peer, reply in query_peers(rollout, servers, forwarded).items():
             if isinstance(reply, ControlError):
                 results += [AlertRecipient(name=_derive_name(t.to), node=peer, error=reply.coded) for t in targets]
             else:

@@ -299,14 +299,16 @@ def _check_from_all_nodes(
     config: ClusterConfig,
     context: AdminContext,
 ) -> list[FenceCheck]:
-    """Check each device from every node except the one that it fences. `peer_request` has a peer do its part."""
+    """Check each device from every server except the one that it fences. `peer_request` has a peer do its part."""
     rollout = None if context.local_only else Rollout.from_config_dir(context.config_dir)
     local_node = rollout.local_node if rollout else get_local_node_name()
+    if local_node in config.witnesses:
+        raise ControlError("witness-cannot-fence", node=local_node)
     usable = [(device, info) for device, info in devices if device.node != local_node]
     if context.local_only:
         return asyncio.run(_check_locally(usable, local_node, context))
     running = {local_node, *(rollout.peers if rollout else ())}
-    peers = [peer for peer in config.nodes if peer != local_node and any(d.node != peer for d, _ in devices)]
+    peers = [peer for peer in config.resource_nodes if peer != local_node and any(d.node != peer for d, _ in devices)]
 
     async def check_everywhere() -> tuple[list[FenceCheck], dict[str, list[FenceCheck] | ControlError]]:
         remote = asyncio.to_thread(query_peers, rollout, peers, peer_request)

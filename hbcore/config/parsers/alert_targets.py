@@ -4,7 +4,7 @@
       to:
         - mailto://relay.example.com/ops@example.com?from=cluster@example.com
         - /etc/ha.d/alerts.secret        # mode 600: URLs with passwords or tokens, one per line
-        - secrets/alert-ops.3f9a1c0b7d2e # one URL, copied to all nodes; written by `hbctl alert add`
+        - secrets/alert-ops.3f9a1c0b7d2e # one URL, copied to all servers; written by `hbctl alert add`
 
 A URL with a password, or with a secret in its query, is rejected, because hbcore.yaml is displayed, versioned and
 world-readable. Only the general form of a URL is checked here. Apprise determines which services exist, and which have

@@ -25,6 +25,7 @@ from hbcore.config.syntax.lines import ProblemReport
 from hbcore.config.syntax.values import ParseFailure, parse_long_time_ns
 from hbcore.config.syntax.yaml_tree import get_line, get_text, parse_choice, parse_mapping
 from hbcore.model.config import RESET_ONLY_FENCE_AGENTS, SECOND, STORAGE_FENCE_AGENTS, FenceDevice, SourceLocation
+from hbcore.redact import is_secret_name
 
 AGENT_NAME = re.compile(r"fence_[a-z0-9_]+")
 SECRET_OPTION = re.compile(r"pass(w|phrase)|secret|token|community", re.IGNORECASE)
@@ -78,7 +79,7 @@ def _parse_device(node: str, mapping: yaml.Node, batch: int, report: ProblemRepo
     secrets = [parse_secret_file(key, value, report) for key, value in entries.items() if names_secret_file(key)]
     options = {name: get_text(value) for name, value in entries.items() if not names_secret_file(name)}
     for name, value in options.items():
-        if SECRET_OPTION.search(name):
+        if SECRET_OPTION.search(name) or is_secret_name(name):
             report.error(get_line(entries[name]), "fencing-secret", option=name)
         elif not value or "\n" in value:
             report.error(get_line(entries[name]), "fencing-value", option=name)

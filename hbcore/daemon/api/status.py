@@ -232,6 +232,7 @@ def _build_node(state: EngineState, name: str, inputs: StatusInputs, now_ns: int
         "config_digest": f"{state.config.digest() if peer is None else peer.report.config_digest:08x}",
         "config_version": msgspec.structs.asdict(version) if version.number else None,
         "edited_files": proposal.digest,
+        "witness": name in state.config.witnesses,
     }
 
 
@@ -239,7 +240,7 @@ def _unverified_checks(state: EngineState, inputs: StatusInputs, now_ns: int) ->
     """Yield a message for each local check that has no result: state disk, fence devices, groups and load balancers."""
     if not inputs.disk_probed:
         yield make_message("unverified-disk", node=state.node_name)
-    if not inputs.fencing_probed:
+    if not inputs.fencing_probed and not state.is_witness:
         yield make_message("unverified-fencing", node=state.node_name)
     for group in state.groups.values() if not state.is_witness else ():
         if not inputs.config.progress.excuses(group.name) and (names := _list_checks_without_result(state, group)):

@@ -946,6 +946,8 @@ def _plan_power_off(state: EngineState, command: Command, now_ns: int) -> Comman
     """Plan fencing a node with its device, whether or not the node is reachable."""
     if command.node not in state.config.fenceable_nodes:
         raise CommandRefusedError("fence-no-device", node=command.node)
+    if state.is_witness:
+        raise CommandRefusedError("witness-cannot-fence", node=state.node_name)
     if state.peers[command.node].fence_attempt.started_ns:
         raise CommandRefusedError("fence-in-progress", node=command.node)
     power_off_step = PlanStep("mode", command.node, command.node, "", -1, "plan-power-off", (("node", command.node),))

@@ -73,4 +73,5 @@ MESSAGES: dict[str, str] = {
     "alert-test": "Test alert from hbtui",
     "alert-test-body": "This test alert was sent from {node} with `hbctl alert test`. No action is needed.",
     "alert-none": "No alert recipients are configured. To add one, see `hbctl alert add --help`.",
+    "witness-sends-no-alerts": "{node} is a witness, and sends no alerts. Run this command on a server.",
 }

@@ -594,6 +594,14 @@ HOST_CHECKS = {
     "device-altname": "{device} is an alternative name for {primary_name}: use {primary_name}",
     "secret-readable": "{resource} has a password in {path}, which is world-readable: enter it again as NAME=- with "
     "`hbctl group edit --set`, which stores it in a private file, or run chmod 640 {path}",
+    "witness-sees-lvs-password": "the witness {node} would receive this password: use checktype=external, or give "
+    "the file another name on each server, so that it is not copied",
+    "witness-sees-alert-url": "the witness {node} would receive this URL: remove it, and add it with `hbctl alert "
+    "add`, which stores it only on the servers",
+    "witness-sees-command": "the witness {node} would receive the password or token in this line: move it to a "
+    "script on the servers",
+    "witness-sees-password": "the witness {node} would receive the password of {resource}: enter it as NAME=- with "
+    "`hbctl group edit --set`, or name a private file instead",
     "secret-in-arguments": "{resource} is a script, so it receives its password as an argument, which other users can "
     "see while it runs: use an OCF agent, or let the script read the file itself",
     "secret-file-unusable": "cannot use secret file {path}: {reason}",

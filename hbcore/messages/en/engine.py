@@ -535,6 +535,7 @@ MESSAGES: dict[str, str] = {
     "fence-probing": "{node} has just become unreachable and is still being probed. Try again in a second",
     "fence-witness-unprobed": "a witness cannot check whether {node} still responds, and no server reports that it "
     "does not. Run this command on a server",
+    "witness-cannot-fence": "{node} is a witness, and has no access to fence devices. Run this command on a server",
     "fence-vip-responds": "{node} is not off: it still responds on virtual IP {ip}",
     "fence-host-responds": "{node} responded a moment ago and may still be running {group}: failover waits until it "
     "stops responding",

@@ -113,6 +113,24 @@ def test_lost_node_is_resolved_only_once_its_group_runs_or_is_notified(
     assert [(incident.subject, incident.resolved) for _, incident in notifications] == expected
 
 
+def status_with_witness(*alarms: Alarm, on_witness: tuple[Alarm, ...] = ()) -> ClusterStatus:
+    """Return node2's status in a cluster whose first node is a witness."""
+    base = status({"arbiter": "two-way", "node2": "self", "node3": "two-way"}, *alarms)
+    witness = msgspec.structs.replace(base.nodes[0], witness=True, alarms=list(on_witness))
+    return msgspec.structs.replace(base, nodes=[witness, *base.nodes[1:]])
+
+
+def test_no_server_waits_for_a_witness_to_notify() -> None:
+    ((delay_s, _),) = IncidentCollector().observe(status_with_witness(alarm("alarm-conflict", "web")), 100)
+    assert delay_s < NODE_STAGGER_S
+
+
+def test_server_notifies_a_fault_of_the_witness() -> None:
+    observed = status_with_witness(on_witness=(alarm("peer-alarm-host-critical", "arbiter"),))
+    ((_, incident),) = IncidentCollector().observe(observed, 100)
+    assert incident.subject == "arbiter"
+
+
 def test_flapping_node_causes_few_notifications() -> None:
     collector = IncidentCollector()
     notifications = [

@@ -266,4 +266,4 @@ def test_shared_secrets_are_copied_only_to_a_node_that_needs_them(pair: ConfigPa
     result = pair.run("--all", "--yes", "node1")
     assert result.returncode == 0, result
     copied = {path.name: (path.read_text(), path.stat().st_mode & 0o777) for path in pair.there.glob("secrets/*")}
-    assert copied == dict.fromkeys(["pdu"] if is_witness else ["pdu", "db"], (f"{KEY}\n", 0o600))
+    assert copied == dict.fromkeys([] if is_witness else ["pdu", "db"], (f"{KEY}\n", 0o600))
