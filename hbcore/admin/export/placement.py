@@ -29,6 +29,8 @@ PING_ATTEMPTS, PING_TIMEOUT_S = 3, 1  # at worst, 16 silent ping nodes are tried
 
 def add_constraints(conversion: Conversion, witnesses: Sequence[str]) -> None:
     """Add the constraints of all groups. `witnesses` are the nodes of the Pacemaker cluster that must run none."""
+    for node in witnesses:
+        conversion.warning(conversion.source.locate_key("witness"), "export-witness-trusted", node=node)
     translator = _PlacementTranslator(conversion, witnesses)
     for group in conversion.config.groups:
         translator.add_group(group)

@@ -89,6 +89,8 @@ DIFFERENCES = {
     "export-two-node": "after both nodes have been down, Pacemaker starts nothing until both are up again",
     "export-arbiter": "witness {node} has no fence device, so it becomes a quorum device: run corosync-qnetd there "
     "instead of Pacemaker, and corosync-qdevice on the other nodes",
+    "export-witness-trusted": "on Pacemaker, the witness {node} becomes a full member, which gets the passwords and "
+    "can run programs as root on every node: secure it like a server",
 }
 
 MESSAGES: dict[str, str] = COMMAND_OUTPUT | REFUSALS | DIFFERENCES

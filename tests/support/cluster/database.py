@@ -60,7 +60,8 @@ class DatabaseCluster(Cluster):
     """
 
     def __init__(self, topology: Topology, *, fencing: bool = True, yaml: str = "") -> None:
-        self.servers, self.nodes = topology.servers, topology.servers + topology.witnesses
+        self.servers = topology.servers
+        self.nodes = tuple(sorted(topology.servers + topology.witnesses))
         self.fencing = fencing
         devices = "".join(f"  {node}: {{agent: fence_lab}}\n" for node in self.servers)
         self._yaml = f"schema: 1\nwitness: [{', '.join(topology.witnesses)}]\n{yaml}"
