@@ -7,7 +7,7 @@ import pwd
 import re
 import shlex
 import stat
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -91,8 +91,7 @@ def _iter_commands(config: ClusterConfig) -> Iterator[ConfiguredCommand]:
 def inspect_command(command: ConfiguredCommand, findings: ProblemReport) -> None:
     """Add to `findings` if the command's program is missing or unsafe, or if it stops keepalived."""
     argv = shlex.split(command.command)
-    candidates = [Path("/", argv[0])] if "/" in argv[0] else [Path(d, argv[0]) for d in SEARCH_PATH.split(":")]
-    codes = {path: check_executable(path) for path in candidates}
+    codes = {path: check_executable(path) for path in _list_candidates(argv[0])}
     program = next((path for path, code in codes.items() if code is None), None)
     if program is None:
         path, code = next(((path, code) for path, code in codes.items() if code), (Path(argv[0]), "program-missing"))
@@ -101,19 +100,47 @@ def inspect_command(command: ConfiguredCommand, findings: ProblemReport) -> None
     code, interpreter = check_interpreter(program)
     if code:
         findings.error(command.line, code, path=program, interpreter=interpreter)
-    files = [program]
-    if INTERPRETER.fullmatch(program.name) and argv[1:] and argv[1].startswith("/"):
-        files.append(Path(argv[1]))
     texts = [" ".join(argv)]
-    for path in files:
+    for path in _list_program_files(program, argv):
         if not os.path.isfile(path):
             findings.error(command.line, "program-missing", subject=command.subject, path=path)
             continue
         texts.append(_read_script(path))
-        if command.user in ("", "root") and _is_writable_by_others(path):
-            findings.warning(command.line, "program-writable", subject=command.subject, path=path)
+    if command.user in ("", "root") and (writable := find_writable_path(argv)):
+        findings.warning(command.line, "program-writable", subject=command.subject, path=writable)
     if stop := find_keepalived_stop("\n".join(texts)):
         findings.error(command.line, "program-stops-keepalived", subject=command.subject, command=stop)
+
+
+def find_writable_path(argv: Sequence[str]) -> Path | None:
+    """Return a file or directory through which another user can replace the program or script of a command.
+
+    The result is None if there is no such path, or if the program does not exist on this host.
+    """
+    program = next((path for path in _list_candidates(argv[0]) if check_executable(path) is None), None)
+    if program is None:
+        return None
+    files = filter(os.path.isfile, _list_program_files(program, argv))
+    return next((path for file in files for path in _iter_traversed(file) if _is_writable_by_others(path)), None)
+
+
+def _list_candidates(name: str) -> list[Path]:
+    return [Path("/", name)] if "/" in name else [Path(directory, name) for directory in SEARCH_PATH.split(":")]
+
+
+def _list_program_files(program: Path, argv: Sequence[str]) -> list[Path]:
+    """Return the program, followed by its script if it is an interpreter."""
+    if INTERPRETER.fullmatch(program.name) and argv[1:] and argv[1].startswith("/"):
+        return [program, Path(argv[1])]
+    return [program]
+
+
+def _iter_traversed(path: Path) -> Iterator[Path]:
+    """Yield an existing file, and every directory and symbolic link on the way to it (path_resolution(7))."""
+    for step in (path, *path.parents):
+        yield step
+        if step.is_symlink():
+            yield from _iter_traversed(step.parent.resolve() / step.readlink())
 
 
 def _read_script(path: Path) -> str:
@@ -127,7 +154,13 @@ def _read_script(path: Path) -> str:
 
 
 def _is_writable_by_others(path: Path) -> bool:
-    """True if a user other than root and the current one can change the file."""
-    info = path.stat()
+    """True if a user other than root and the current one can change the file, or replace the directory's entries."""
+    info = path.lstat()
+    root_uid = os.stat("/").st_uid  # not 0 in an unprivileged user namespace
+    if info.st_uid not in (0, root_uid, os.geteuid()):
+        return True
+    is_sticky_directory = stat.S_ISDIR(info.st_mode) and info.st_mode & stat.S_ISVTX
+    if is_sticky_directory or stat.S_ISLNK(info.st_mode):
+        return False
     is_group_writable = bool(info.st_mode & stat.S_IWGRP) and info.st_gid not in (0, os.getegid())
-    return bool(info.st_mode & stat.S_IWOTH) or is_group_writable or info.st_uid not in (0, os.geteuid())
+    return bool(info.st_mode & stat.S_IWOTH) or is_group_writable

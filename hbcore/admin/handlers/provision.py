@@ -20,6 +20,8 @@ from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import AdminContext, answer_query
 from hbcore.admin.doctor.collect import collect_facts
 from hbcore.admin.inventory import list_services
+from hbcore.admin.keepalived.importer import KeepalivedFile, read_node
+from hbcore.admin.keepalived.scripts import DEFAULT_SCRIPT_USER, is_local_user
 from hbcore.admin.keepalived.syntax import ImportReport, parse_file
 from hbcore.api.errors import ControlError
 from hbcore.api.node_facts import NodeFacts
@@ -27,6 +29,7 @@ from hbcore.api.requests.provision import (
     HostSubnet,
     HostSurvey,
     InspectDraft,
+    KeepalivedFiles,
     ProbeAddress,
     ProbeHeartbeats,
     ReadKeepalivedFiles,
@@ -125,11 +128,17 @@ def read_status(request: ReadStatus, context: AdminContext) -> ClusterStatus:
 
 
 @answer_query.register
-def read_keepalived_files(request: ReadKeepalivedFiles, context: AdminContext) -> dict[str, bytes]:
+def read_keepalived_files(request: ReadKeepalivedFiles, context: AdminContext) -> KeepalivedFiles:
+    node = get_local_node_name()
     report = ImportReport()
-    texts = parse_file(request.path, get_local_node_name(), report).texts
+    texts = parse_file(request.path, node, report).texts
+    read_node(node, KeepalivedFile(request.path), report)
     for problem in report.finish():
-        if problem.location.file not in texts:  # the client could not tell that an included file is missing
+        # The client could not tell that an included file is missing, or that a script is unsafe.
+        if problem.location.file not in texts or problem.code == "import-script-unsafe":
             text = coded(problem.code, **dict(problem.args))
             raise ControlError("problem-at", location=problem.location.file, text=text)
-    return {path: text.encode("utf-8", "surrogateescape") for path, text in texts.items()}
+    return KeepalivedFiles(
+        files={path: text.encode("utf-8", "surrogateescape") for path, text in texts.items()},
+        has_default_user=is_local_user(DEFAULT_SCRIPT_USER),
+    )

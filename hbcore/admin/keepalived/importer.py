@@ -10,9 +10,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.admin.check.commands import ConfiguredCommand, inspect_command
+from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.keepalived.leftovers import report_leftovers
 from hbcore.admin.keepalived.plan import ClusterPlan, NodeSetup, build_plan
 from hbcore.admin.keepalived.render import RenderedFile, render_plan
+from hbcore.admin.keepalived.scripts import DEFAULT_SCRIPT_USER, NodeAccess, ScriptHost, ScriptReader, is_local_user
 from hbcore.admin.keepalived.syntax import ImportReport, parse_file
 from hbcore.admin.keepalived.virtual_servers import read_virtual_services
 from hbcore.admin.keepalived.vrrp import VrrpReader
@@ -47,10 +49,16 @@ class ImportResult(Struct, frozen=True):
 
 
 class KeepalivedFile(Struct, frozen=True):
-    """A node's keepalived.conf. `copies` are the texts of it and its includes by path, if it is on another host."""
+    """A node's keepalived.conf.
+
+    Attributes:
+        copies: The texts of it and its includes by path, if it is on another host.
+        has_default_user: That host has keepalived's default account for scripts.
+    """
 
     path: str
     copies: Mapping[str, str] | None = None
+    has_default_user: bool = False
 
 
 def import_keepalived(files: Mapping[str, KeepalivedFile], twin: Twin | None = None) -> ImportResult:
@@ -61,9 +69,7 @@ def import_keepalived(files: Mapping[str, KeepalivedFile], twin: Twin | None = N
         twin: The second node, if there is only one file.
     """
     report = ImportReport()
-    setups = [
-        read_node(node, file.path, report, file.copies, has_twin=twin is not None) for node, file in files.items()
-    ]
+    setups = [read_node(node, file, report, has_twin=twin is not None) for node, file in files.items()]
     if report.has_errors:
         return ImportResult(report.finish())
     if twin is not None:
@@ -79,21 +85,28 @@ def import_keepalived(files: Mapping[str, KeepalivedFile], twin: Twin | None = N
     return ImportResult(report.finish(), plan, {name: file.text for name, file in rendered.items()})
 
 
-def read_node(
-    node: str, path: str, report: ImportReport, copies: Mapping[str, str] | None = None, *, has_twin: bool = False
-) -> NodeSetup:
-    """Return what keepalived does on `node` with the file at `path`, and report what is not translated."""
-    parsed = parse_file(path, node, report, copies)
+def read_node(node: str, file: KeepalivedFile, report: ImportReport, *, has_twin: bool = False) -> NodeSetup:
+    """Return what keepalived does on `node` with this file, and report what is not translated."""
+    parsed = parse_file(file.path, node, report, file.copies)
     location = parsed.root.location
     if has_twin and parsed.is_conditional:
-        report.error(location, "import-twin-conditional", node=node, path=path)
+        report.error(location, "import-twin-conditional", node=node, path=file.path)
     if report.has_errors:  # lines are missing from the tree, so further problems would be misleading
         return NodeSetup(node, location, (), (), ())
-    reader = VrrpReader(parsed.root, report)
-    units, services = reader.read_units(), read_virtual_services(parsed.root, report)
+    scripts = ScriptReader(parsed.root, _describe_host(node, file), report)
+    reader = VrrpReader(parsed.root, scripts, report)
+    units = reader.read_units()
+    services = read_virtual_services(parsed.root, scripts, report)
     alert_urls = reader.read_alert_urls(has_real_servers=bool(services))
     report_leftovers(parsed.root, report)
     return NodeSetup(node, location, units, services, alert_urls)
+
+
+def _describe_host(node: str, file: KeepalivedFile) -> ScriptHost:
+    if file.copies is not None:
+        return ScriptHost(node, NodeAccess.REMOTE, file.has_default_user)
+    access = NodeAccess.LOCAL if node == get_local_node_name() else NodeAccess.NONE
+    return ScriptHost(node, access, is_local_user(DEFAULT_SCRIPT_USER))
 
 
 def _read_twin(setup: NodeSetup, file: KeepalivedFile, twin: Twin, report: ImportReport) -> NodeSetup:
@@ -109,7 +122,8 @@ def _read_twin(setup: NodeSetup, file: KeepalivedFile, twin: Twin, report: Impor
         )
     # The file is read again because the priority decides which checks apply. Its problems are already known.
     root = parse_file(file.path, twin.node, ImportReport(), file.copies).root
-    reader = VrrpReader(root, ImportReport(), lambda priority: _get_twin_priority(priority, twin))
+    scripts = ScriptReader(root, _describe_host(setup.node, file), ImportReport())
+    reader = VrrpReader(root, scripts, ImportReport(), lambda priority: _get_twin_priority(priority, twin))
     return replace(setup, node=twin.node, units=reader.read_units())
 
 

@@ -29,7 +29,7 @@ KNOWN_KEYWORDS = (
         "import-no-equivalent",
         r"notify_(deleted|master_rx_lower_pri)|(vrrp_)?notify_priority_changes|no_accept|vrrp_strict|strict_mode"
         r"|lvs_(sync_daemon(_interface)?|timeouts)|enable_(snmp\w*|traps|dbus)|quorum|hysteresis|digest|regex_\w+"
-        r"|bindto|bind_(port|if)|fwmark|user|SSL|flag-[123]|promote_secondaries|interface_up_down_delays|host"
+        r"|bindto|bind_(port|if)|fwmark|SSL|flag-[123]|promote_secondaries|interface_up_down_delays|host"
         r"|(terminate_|fork_)?delay",
     ),
     (Severity.NOTE, "import-retry-delay", r"delay_before_retry"),

@@ -302,6 +302,8 @@ def _compare_checks(
         same = [one.check for one in planned if one.check.target == check.target]
         if not same and not tracker.dropped:
             report.error(tracker.location, "import-differs", keyword=tracker.name, node=node, other=best_node)
+        elif same and all(check.user != other.user for other in same):
+            report.error(tracker.location, "import-script-user-differs", name=tracker.name, node=node, other=best_node)
         elif same and all(replace(check, name=other.name) != other for other in same):
             report.warning(tracker.location, "import-check-timers", name=tracker.name, node=node, other=best_node)
 

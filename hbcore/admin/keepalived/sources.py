@@ -52,6 +52,6 @@ def fetch_files(paths: Mapping[str, str], open_host: ChannelFactory) -> dict[str
                     found = channel.query(ReadKeepalivedFiles(path=remote["path"]))
                 except ControlError as error:
                     raise ControlError(error.code, coded("setup-on-node", node=node, text=error.coded)) from None
-            copies = {name: data.decode("utf-8", "surrogateescape") for name, data in found.items()}
-            files[node] = KeepalivedFile(remote["path"], copies)
+            copies = {name: data.decode("utf-8", "surrogateescape") for name, data in found.files.items()}
+            files[node] = KeepalivedFile(remote["path"], copies, found.has_default_user)
     return files

@@ -172,6 +172,12 @@ def parse_file(path: str, node: str, report: ImportReport, copies: Mapping[str, 
     return ParsedFile(parser.root, parser.is_conditional, parser.texts)
 
 
+def merge_global_defs(root: Directive) -> Directive:
+    """Return one block with the settings of all `global_defs` blocks."""
+    settings = [child for block in root.take("global_defs") for child in block.children]
+    return Directive("global_defs", (), root.location, settings)
+
+
 def split_words(text: str) -> list[str] | None:
     """Split text at whitespace, and remove quotes and escapes. Return None if a quote is not closed."""
     words = _split_raw(text)

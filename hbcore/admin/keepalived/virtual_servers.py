@@ -14,8 +14,8 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.admin.keepalived.scripts import ScriptReader
 from hbcore.admin.keepalived.syntax import Directive, ImportReport
-from hbcore.admin.keepalived.vrrp import read_command
 from hbcore.config.lvs.model import ForwardingMethod, format_endpoint
 from hbcore.model.config import SourceLocation
 
@@ -57,7 +57,7 @@ class _RealServer(Struct, frozen=True):
     location: SourceLocation
 
 
-def read_virtual_services(root: Directive, report: ImportReport) -> tuple[VirtualService, ...]:
+def read_virtual_services(root: Directive, scripts: ScriptReader, report: ImportReport) -> tuple[VirtualService, ...]:
     """Translate the `virtual_server` blocks under `root`. A `virtual_server_group` gives one service per entry."""
     groups = {block.args[0]: block for block in root.take("virtual_server_group") if block.args}
     services = []
@@ -77,7 +77,7 @@ def read_virtual_services(root: Directive, report: ImportReport) -> tuple[Virtua
         else:
             report.reject_value(block, " ".join(block.args))
             targets = [("", 0)]
-        services += [_read_service(block, ip, number, report) for ip, number in targets]
+        services += [_read_service(block, ip, number, scripts, report) for ip, number in targets]
     for block in root.take("virtual_server_group"):
         if not any(entry.handled for entry in block.children):
             report.warning(block.location, "import-unused", keyword=block.keyword, name=" ".join(block.args))
@@ -104,13 +104,16 @@ def _format_server(ip: str, port: int) -> str:
     return format_endpoint(ip, port) if port else f"[{ip}]" if ":" in ip else ip
 
 
-def _read_service(block: Directive, ip: str, number: int, report: ImportReport) -> VirtualService:
+def _read_service(
+    block: Directive, ip: str, number: int, scripts: ScriptReader, report: ImportReport
+) -> VirtualService:
     method = _read_method(block, "NAT", report)
     timers = _read_timers(block, _CheckTimers(), report)
     weight = report.read_int(block, "weight", default=1, high=MAX_PORT)
     virtualhost = report.read_word(block, "virtualhost")
     servers = [
-        _read_real_server(child, method, weight, virtualhost, timers, report) for child in block.take("real_server")
+        _read_real_server(child, method, weight, virtualhost, timers, scripts, report)
+        for child in block.take("real_server")
     ]
     first = servers[0]
     for server in servers[1:]:
@@ -177,7 +180,13 @@ def _read_timers(block: Directive, inherited: _CheckTimers, report: ImportReport
 
 
 def _read_real_server(
-    block: Directive, method: str, weight: int, virtualhost: str, timers: _CheckTimers, report: ImportReport
+    block: Directive,
+    method: str,
+    weight: int,
+    virtualhost: str,
+    timers: _CheckTimers,
+    scripts: ScriptReader,
+    report: ImportReport,
 ) -> _RealServer:
     ip, port = _parse_target(block, block.args, report)
     words = [
@@ -201,14 +210,14 @@ def _read_real_server(
     timers = _read_timers(checker, replace(timers, timeout_s=timers.interval_s) if is_script else timers, report)
     if timers.retries < 0:
         timers = replace(timers, retries=0 if is_script else 1)
-    check = tuple(_read_checker(checker, ip, port, virtualhost, report))
+    check = tuple(_read_checker(checker, ip, port, virtualhost, scripts, report))
     if any(re.search(r'[#"]', value) or not value.isprintable() for _, value in check):
         report.error(checker.location, "import-checker-quoting")
     return _RealServer(" ".join(words), check, timers, block.location)
 
 
 def _read_checker(
-    block: Directive, ip: str, port: int, virtualhost: str, report: ImportReport
+    block: Directive, ip: str, port: int, virtualhost: str, scripts: ScriptReader, report: ImportReport
 ) -> Iterator[tuple[str, str]]:
     target = report.find(block, "connect_ip")
     if target and report.parse_ip(target, "".join(target.args[:1])) != ip:
@@ -221,7 +230,10 @@ def _read_checker(
         case "SMTP_CHECK":
             yield from (("checktype", "negotiate"), ("service", "smtp"))
         case "MISC_CHECK":
-            yield from (("checktype", "external"), ("checkcommand", _read_check_command(block, ip, port, report)))
+            yield from (
+                ("checktype", "external"),
+                ("checkcommand", _read_check_command(block, ip, port, scripts, report)),
+            )
         case _:
             yield from (("checktype", "negotiate"), ("service", "http" if block.keyword == "HTTP_GET" else "https"))
             yield from _read_url(block, report.read_word(block, "virtualhost", default=virtualhost), report)
@@ -229,23 +241,28 @@ def _read_checker(
         yield "checkport", str(check_port)
 
 
-def _read_check_command(block: Directive, ip: str, port: int, report: ImportReport) -> str:
+def _read_check_command(block: Directive, ip: str, port: int, scripts: ScriptReader, report: ImportReport) -> str:
     """Translate `misc_path` into one command for all real servers.
 
     `checkcommand` gets the arguments VIP VPORT RIP RPORT, which the script does not expect. A shell therefore passes
     on only the real server's address and port, in the places where the original command had them.
+    ldirectord.cf has no option for the user, so setpriv(1) drops the privileges.
     """
     path = report.find(block, "misc_path")
     if path is None:
         report.error(block.location, "import-missing", keyword="misc_path")
         return ""
+    script = scripts.read_check(block, path)
     address = re.compile(rf"(?<![\w.]){re.escape(ip)}(?![\w.])")
     words = [
         "$4" if word == str(port) else "${3}".join(part and shlex.quote(part) for part in address.split(word)) or "''"
-        for word in read_command(path, report)
+        for word in script.argv
     ]
-    script = " ".join(("exec", *words)).replace("'", r"'\''")
-    return f"/bin/sh -c '{script}' check"
+    if script.user:
+        user = shlex.quote(script.user)
+        words = ["setpriv", f"--reuid={user}", f"--regid=$(id -g -- {user})", "--init-groups", "--", *words]
+    command = " ".join(("exec", *words)).replace("'", r"'\''")
+    return f"/bin/sh -c '{command}' check"
 
 
 def _read_url(block: Directive, virtualhost: str, report: ImportReport) -> Iterator[tuple[str, str]]:

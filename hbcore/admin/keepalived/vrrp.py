@@ -7,7 +7,6 @@ reported, because the administrator may believe that the setting works.
 from __future__ import annotations
 
 import os
-import pwd
 import re
 import shlex
 from collections.abc import Callable, Iterator, Sequence
@@ -17,17 +16,16 @@ from urllib.parse import quote
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.admin.keepalived.syntax import Directive, ImportReport, split_words
+from hbcore.admin.keepalived.scripts import ScriptReader
+from hbcore.admin.keepalived.syntax import Directive, ImportReport, merge_global_defs
 from hbcore.config.syntax.values import split_label
 from hbcore.model.config import SECOND, Address, CheckDef, CheckKind, SourceLocation
 
 OWNER_PRIORITY = 255  # the address owner (RFC 5798, 5.2.4), whose priority no weight changes
 MAX_WEIGHT = 254
 MAX_PROCESS_NAME_BYTES = 15  # the kernel truncates the name that pgrep(1) compares
-DEFAULT_SCRIPT_USER = "keepalived_script"
 NOTIFY_KEYWORDS = ("notify_master", "notify_backup", "notify_fault", "notify_stop", "notify")
 DEVICE_PATTERN = r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,14}"
-_SHELL_SYNTAX = re.compile(r"[|&;]{1,2}|[0-9&]?[<>].*|`.*|\$\(.*")
 _ROUTE_PARAMETERS = {
     "to": "destination", "dev": "device", "via": "gateway", "gw": "gateway", "src": "source", "table": "table",
 }  # fmt: skip
@@ -115,33 +113,22 @@ class _Definition(Struct, frozen=True):
     block: Directive
 
 
-def read_command(directive: Directive, report: ImportReport) -> tuple[str, ...]:
-    """Return the program and arguments in a directive's first value, or () if they are invalid."""
-    argv = split_words(directive.args[0]) if directive.args else None
-    if not argv or not argv[0] or not all(word.isprintable() for word in argv):
-        report.error(directive.location, "import-bad-command", keyword=directive.keyword)
-        return ()
-    if any(_SHELL_SYNTAX.fullmatch(word) for word in argv):
-        report.error(directive.location, "import-shell-syntax")
-        return ()
-    return tuple(argv)
-
-
 class VrrpReader:
     """A reader of the VRRP part of one node's configuration.
 
     Args:
         root: The parsed file. Directives that are translated or reported are marked as handled.
+        scripts: Reads its commands.
         report: Receives the problems.
         adjust_priority: Maps each instance's priority in the file to the one that this node has.
     """
 
-    def __init__(self, root: Directive, report: ImportReport, adjust_priority: Callable[[int], int] = int) -> None:
+    def __init__(
+        self, root: Directive, scripts: ScriptReader, report: ImportReport, adjust_priority: Callable[[int], int] = int
+    ) -> None:
         self._root, self._report, self._adjust_priority = root, report, adjust_priority
-        settings = [child for block in root.take("global_defs") for child in block.children]
-        self._globals = Directive("global_defs", (), root.location, settings)
-        self._script_security = report.find(self._globals, "enable_script_security")
-        self._script_user = report.find(self._globals, "script_user", max_args=2)
+        self._scripts = scripts
+        self._globals = merge_global_defs(root)
         self._down_adverts = report.read_int(self._globals, "vrrp_down_timer_adverts", default=3, low=1, high=100)
         self._sends_mail = self._read_smtp_alert(self._globals)
         self._definitions: dict[tuple[str, str], _Definition] = {}
@@ -210,21 +197,6 @@ class VrrpReader:
 
     # -- Scripts -------------------------------------------------------------------------------------------------------
 
-    def _resolve_user(self, words: Sequence[str], location: SourceLocation) -> str:
-        """Return the user that runs a script, or "" for root. `words` are the user and group given for the script."""
-        if not words and self._script_user is not None:
-            words, location = self._script_user.args, self._script_user.location
-        if len(words) > 1 and words[1] != words[0]:
-            self._report.warning(location, "import-script-group", user=words[0], group=words[1])
-        if words:
-            return "" if words[0] == "root" else words[0]
-        try:
-            return pwd.getpwnam(DEFAULT_SCRIPT_USER).pw_name
-        except KeyError:
-            if self._script_security is not None:
-                self._report.warning(self._script_security.location, "import-script-security")
-            return ""
-
     def _define_check(self, block: Directive) -> None:
         report = self._report
         is_script = block.keyword == "vrrp_script"
@@ -242,20 +214,20 @@ class VrrpReader:
             return
         block.dismiss()
 
-    def _read_script(self, block: Directive, script: Directive) -> CheckDef:
+    def _read_script(self, block: Directive, command: Directive) -> CheckDef:
         report = self._report
         interval_s = report.read_number(block, "interval", default=1) or 1
         timeout_s = report.read_number(block, "timeout", default=0) or interval_s
-        user = report.find(block, "user", max_args=2)
+        script = self._scripts.read_check(block, command)
         return CheckDef(
             block.args[0],
             CheckKind.RUN,
-            shlex.join(read_command(script, report)),
+            shlex.join(script.argv),
             round(interval_s * SECOND),
             round(timeout_s * SECOND),
             rise=report.read_int(block, "rise", default=1) or 1,
             fall=report.read_int(block, "fall", default=1) or 1,
-            user=self._resolve_user(user.args if user else (), (user or block).location),
+            user=script.user,
         )
 
     def _read_process(self, block: Directive, process: Directive) -> CheckDef:
@@ -279,11 +251,9 @@ class VrrpReader:
                     later.location, "import-repeated", keyword=keyword, other=directives[0].location.line
                 )
             for directive in directives[:1]:
-                user = self._resolve_user(directive.args[1:], directive.location)
-                if user and directive.args[1:] and not _is_local_user(user):
-                    self._report.warning(directive.location, "import-notify-user", user=user)
-                if argv := read_command(directive, self._report):
-                    yield NotifyScript(keyword, argv, user, directive.location)
+                script = self._scripts.read_notify(directive)
+                if script.argv:
+                    yield NotifyScript(keyword, script.argv, script.user, directive.location)
 
     # -- Tracking ------------------------------------------------------------------------------------------------------
 
@@ -461,14 +431,6 @@ class VrrpReader:
 def make_link_check(device: str) -> CheckDef:
     """Return the check for a tracked interface. Like keepalived, it acts on the first change of the carrier."""
     return CheckDef(f"link-{device}", CheckKind.LINK, device, SECOND, SECOND, rise=1, fall=1)
-
-
-def _is_local_user(name: str) -> bool:
-    try:
-        pwd.getpwnam(name)
-    except (KeyError, ValueError):
-        return False
-    return True
 
 
 def _quote_mailbox(mailbox: str) -> str:

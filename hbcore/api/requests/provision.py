@@ -92,7 +92,19 @@ class ReadStatus(QueryRequest[ClusterStatus], frozen=True, kw_only=True):
     """Return the status from the host's daemon."""
 
 
-class ReadKeepalivedFiles(QueryRequest[dict[str, bytes]], frozen=True, kw_only=True):
-    """Return the keepalived.conf at `path` and the files that it includes, without their passwords, by path."""
+class KeepalivedFiles(ApiStruct, frozen=True, kw_only=True):
+    """A host's keepalived configuration.
+
+    Attributes:
+        files: keepalived.conf and the files that it includes, without their passwords, by path.
+        has_default_user: The host has the account keepalived_script, which runs the scripts that name no user.
+    """
+
+    files: dict[str, bytes]
+    has_default_user: bool
+
+
+class ReadKeepalivedFiles(QueryRequest[KeepalivedFiles], frozen=True, kw_only=True):
+    """Return the keepalived configuration at `path`. It is refused if `enable_script_security` disables a script."""
 
     path: Annotated[str, Meta(pattern=r"\A/", max_length=4096)]

@@ -504,8 +504,8 @@ HEALTH_CHECKS = {
     "program-missing": "{subject} runs {path}, which does not exist on this node: install it, or correct the path",
     "program-no-user": "{subject} runs as user {user}, who does not exist on this node: create the user, or correct "
     "the name",
-    "program-writable": "{subject} runs {path} as root, but other users can change that file: run `chown root:root "
-    "{path}` and `chmod go-w {path}`, or set `user`",
+    "program-writable": "{subject} runs as root, but other users can replace its program because they can change "
+    "{path}: move the program, make that path writable only by root, or set `user`",
     "program-stops-keepalived": "{subject} stops keepalived (`{command}`), which causes no failover with hbcored: "
     "remove that command, and let a check exit with a nonzero status instead",
     "check-user-unused": "`user` applies only to `run` checks, not to `{kind}`: remove it",

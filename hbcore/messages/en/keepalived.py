@@ -102,8 +102,18 @@ PROBLEMS = {
     "import-state": "keepalived takes the unknown state {value} for BACKUP, and so does the translation",
     "import-sync-member": "{name} is ignored, as in keepalived: it is undefined, or already in a sync group",
     "import-script-group": "the script will run with the groups of user {user}, not with group {group}",
-    "import-script-security": "scripts will run as root. keepalived runs those without a user as keepalived_script, "
-    "or not at all if the node lacks that user: set `user` in hbcore.yaml, and test them",
+    "import-script-security": "unlike keepalived, hbcored runs a script as root even if another user can replace it: "
+    "run `hbctl check` on every node, which warns about such checks and hooks",
+    "import-script-unsafe": "keepalived refuses to run a script as root because other users can change {path}, but "
+    "hbcored would run it: make that path writable only by root, or give the script another user",
+    "import-script-root": "the script will run as root. If {node} has the user keepalived_script, keepalived runs it "
+    "as that user instead: set script_user, or read the file from the node with {node}=HOST:/PATH",
+    "import-script-user-assumed": "the script will run as keepalived_script. If {node} has no such user, keepalived "
+    "ignores the script, but with hbcored it fails: create the user, or remove the script",
+    "import-script-user-missing": "keepalived does not run this script, because {node} has no user keepalived_script: "
+    "create that user, set script_user, or remove the script",
+    "import-script-user-differs": "check {name} runs as different users on {node} and {other}, but all nodes share one "
+    "configuration: set the same `user` in each file",
     "import-notify-user": "keepalived takes `{user}` for a user name, and this machine has no such user. If it is an "
     "argument, put the whole command in quotes",
     "import-notify-priority": "the script's last argument, the priority, will be {priority} on every node",

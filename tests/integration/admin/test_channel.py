@@ -122,8 +122,16 @@ def test_keepalived_files_are_imported_over_ssh_with_their_includes(place: SshNo
     main, text = place.dir / "keepalived.conf", (ROOT / "tests/data/keepalived/01-checks.conf").read_text()
     main.write_text(f"include {place.dir}/*.vrrp\n")
     (place.dir / "web.vrrp").write_text(text)
+    script = place.dir / "check"
+    script.touch()
+    script.chmod(0o777)
+    unsafe = place.dir / "unsafe.conf"
+    unsafe.write_text(f"global_defs {{ enable_script_security }}\nvrrp_script a {{\nscript {script}\nuser root\n}}\n")
     with open_channel(NODE) as channel:
-        copies = channel.query(ReadKeepalivedFiles(path=str(main)))
+        copies = channel.query(ReadKeepalivedFiles(path=str(main))).files
+        with pytest.raises(ControlError) as refusal:
+            channel.query(ReadKeepalivedFiles(path=str(unsafe)))
+        assert refusal.value.code == "problem-at"
         with pytest.raises(ControlError):
             channel.query(ReadKeepalivedFiles(path=str(place.dir / "absent")))
     assert len(copies) == 2 and "example1" in text and b"example1" not in b"".join(copies.values())

@@ -51,6 +51,22 @@ def test_program_is_inspected(
     assert [(problem.code, problem.severity) for problem in problems] == expected
 
 
+@pytest.mark.parametrize("command", ["{}/shared/bin/script", "sh {}/shared/bin/script", "{}/link"])
+@pytest.mark.parametrize(("mode", "count"), [(0o755, 0), (0o1777, 0), (0o777, 1)])
+def test_writable_directory_on_the_way_to_a_program_is_reported(
+    command: str, mode: int, count: int, tmp_path: Path
+) -> None:
+    shared = tmp_path / "shared"
+    (shared / "bin").mkdir(parents=True)
+    (shared / "bin/script").touch(0o755)
+    (shared / "link").symlink_to("/bin/true")
+    (tmp_path / "link").symlink_to("shared/link")
+    shared.chmod(mode)
+    config = parse_valid("", USES["check"].format(f"run: {command.format(tmp_path)}"))
+    problems = commands.find_problems(config, tmp_path, Path("/proc"))
+    assert [problem.code for problem in problems] == ["program-writable"] * count
+
+
 @pytest.mark.parametrize(("definition", "count"), [("link: lo", 0), ("link: nosuch0", 1), ("systemd: nosuchunit", 1)])
 def test_missing_interface_or_unit_is_reported(definition: str, count: int, tmp_path: Path) -> None:
     problems = commands.find_problems(parse_valid("", USES["check"].format(definition)), tmp_path, Path("/proc"))

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from hbcore.admin.keepalived.importer import read_node
+from hbcore.admin.keepalived.importer import KeepalivedFile, Twin, import_keepalived, read_node
 from hbcore.admin.keepalived.syntax import ImportReport
 from hbcore.cli import hbctl
 from hbcore.config.load import load_config
@@ -116,7 +116,7 @@ def virtual_server(*checkers: str, settings: str = "protocol TCP") -> str:
 @pytest.mark.parametrize("name", [name for name in NAMES if name != "19-plain"])
 def test_effective_settings_match_keepalived(name: str) -> None:
     facts = json.loads((CASES / f"{name}.json").read_text())
-    setup = read_node("lb1", str(CASES / f"{name}.conf"), ImportReport())
+    setup = read_node("lb1", KeepalivedFile(str(CASES / f"{name}.conf")), ImportReport())
     instances = [one for unit in setup.units for one in unit.instances]
     assert [[one.name for one in unit.instances] for unit in setup.units if len(unit.instances) > 1] == [
         group["members"] for group in facts["sync_groups"]
@@ -286,6 +286,79 @@ def test_script_that_stops_keepalived_is_an_error_and_an_absent_one_a_warning(ru
     path.unlink()
     outcome = run(text)
     assert outcome.code == 0 and "import-script-absent" in outcome.codes
+
+
+# -- Privileges of scripts ---------------------------------------------------------------------------------------------
+
+SCRIPT_USES = {
+    "check": script(command="COMMAND") + instance("track_script { ok }"),
+    "hook": instance('notify_master "COMMAND"'),
+    "misc-check": instance() + virtual_server('MISC_CHECK {\nmisc_path "COMMAND"\n}'),
+}
+SECURITY = "global_defs { enable_script_security }\n"
+
+
+@pytest.mark.parametrize("use", SCRIPT_USES)
+@pytest.mark.parametrize(
+    ("settings", "node_has_user", "is_unprivileged", "codes"),
+    [
+        ("", True, True, set()),
+        ("", False, False, set()),
+        ("", None, False, {"import-script-root"}),
+        (SECURITY, True, True, set()),
+        (SECURITY, False, False, {"import-script-user-missing"}),
+        (SECURITY, None, True, {"import-script-user-assumed"}),
+    ],
+)
+def test_default_user_is_that_of_the_node(
+    tmp_path: Path, use: str, settings: str, node_has_user: bool | None, is_unprivileged: bool, codes: set[str]
+) -> None:
+    """`node_has_user` is None if there is only a copy of the node's file."""
+    path = tmp_path / "keepalived.conf"
+    path.write_text(settings + SCRIPT_USES[use].replace("COMMAND", "/bin/true"))
+    copies = None if node_has_user is None else {str(path): path.read_text()}
+    result = import_keepalived({"lb1": KeepalivedFile(str(path), copies, bool(node_has_user))}, Twin("lb2"))
+    assert {problem.code for problem in result.problems if problem.code.startswith("import-script")} == codes
+    assert ("keepalived_script" in "".join(result.texts.values())) is is_unprivileged
+    assert (result.plan is None) is ("import-script-user-missing" in codes)
+
+
+@pytest.mark.parametrize("use", SCRIPT_USES)
+def test_script_that_keepalived_disables_as_unsafe_is_refused(run: Importer, tmp_path: Path, use: str) -> None:
+    path = tmp_path / "shared/check"
+    path.parent.mkdir()
+    path.touch(0o755)
+    text = SECURITY + "global_defs { script_user root }\n" + SCRIPT_USES[use].replace("COMMAND", str(path))
+    path.parent.chmod(0o777)
+    assert [code for code, _ in run(text).errors] == ["import-script-unsafe"]
+    path.parent.chmod(0o755)
+    outcome = run(text)
+    assert outcome.code == 0 and "import-script-security" in outcome.codes
+
+
+def test_check_that_runs_as_root_only_on_the_preferred_node_is_refused(run: Importer) -> None:
+    preferred = script() + instance("track_script { ok }", priority=101)
+    backup = "global_defs { script_user nobody }\n" + script() + instance("track_script { ok }")
+    assert run(preferred, backup).errors == [("import-script-user-differs", 7)]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can change its user")
+@pytest.mark.parametrize(("settings", "option"), [("script_user nobody", ""), ("script_user root", "user nobody")])
+def test_misc_check_runs_as_its_user(run: Importer, settings: str, option: str) -> None:
+    checker = f"MISC_CHECK {{\nmisc_path /usr/bin/id\n{option}\n}}"
+    outcome = run(f"global_defs {{ {settings} }}\n" + instance() + virtual_server(checker))
+    (service,) = lvs_load.load(outcome.directory, "ldirectord.cf")[0].services
+    assert subprocess.check_output(shlex.split(service.checkcommand)) == subprocess.check_output(["id", "nobody"])
+
+
+def test_arguments_are_not_interpreted_by_a_shell(run: Importer) -> None:
+    words = ["a b", "a;id", "a$(id)", "a`id`", "a: b, c}", "*", "a&b<c>"]
+    command = shlex.join(["/usr/bin/printf", "%s,", *words])
+    checker = f'MISC_CHECK {{\nmisc_path "{command}"\n}}'
+    outcome = run(script(command=command) + instance("track_script { ok }") + virtual_server(checker))
+    (service,) = lvs_load.load(outcome.directory, "ldirectord.cf")[0].services
+    for imported in (outcome.group.checks[0].target, service.checkcommand):
+        assert subprocess.check_output(shlex.split(imported), text=True) == ",".join(words) + ","
 
 
 # -- Syntax and refusals -----------------------------------------------------------------------------------------------
