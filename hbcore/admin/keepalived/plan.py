@@ -11,6 +11,7 @@ import re
 import shlex
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import permutations
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -104,6 +105,7 @@ def build_plan(setups: Sequence[NodeSetup], report: ImportReport) -> ClusterPlan
     titles: dict[object, str] = {}
     check_names: dict[object, str] = {}
     groups = [_plan_group(units, titles, check_names, report) for units in matched]
+    _report_stopped_scripts(groups, report)
     return ClusterPlan(
         nodes,
         _plan_links(matched, report),
@@ -186,6 +188,31 @@ def _find_obstacle(master: Instance, backups: Sequence[Instance], failing: Seque
     return "" if takes_over else "import-weight-too-small"
 
 
+def _report_weight_differences(
+    nodes: Sequence[str], instances: Sequence[Instance], check: CheckDef, report: ImportReport, *, enabled: bool
+) -> None:
+    """Report each pair of nodes between which keepalived treats a failure of `check` differently from hbcored.
+
+    The arguments are ordered by rank. An enabled check moves the group from any node to any other, and at once.
+    """
+    for source, target in permutations(range(len(nodes)), 2):
+        owner = instances[source]
+        backup = instances[target]
+        for tracker in owner.trackers:
+            if tracker.dropped or tracker.check is None or tracker.check.target != check.target:
+                continue
+            if tracker.weight and target < source and backup.preempt:  # a failback, whatever the check's result
+                continue
+            moves = not tracker.weight or not _find_obstacle(owner, [backup], [tracker])
+            args = {"name": tracker.name, "node": nodes[source], "other": nodes[target]}
+            if enabled and not moves:
+                report.warning(tracker.location, "import-failover-added", **args)
+            elif moves and not enabled:
+                report.warning(tracker.location, "import-failover-lost", **args)
+            elif moves and tracker.weight and backup.preempt_delay_s:
+                report.warning(tracker.location, "import-failover-earlier", **args)
+
+
 # -- Groups ------------------------------------------------------------------------------------------------------------
 
 
@@ -199,13 +226,19 @@ def _plan_group(
         for keyword, value in _list_shared_settings(unit).items():
             if value != _list_shared_settings(best)[keyword]:
                 report.error(unit.location, "import-differs", keyword=keyword, node=node, other=ranking[0])
-    addresses = _merge_addresses(ranked)
+    addresses = _merge_addresses(ranked, report)
     if not addresses:
         report.warning(best.location, "import-no-address", name=best.name)
     checks, all_fail = _plan_checks(ranking, ranked, report)
     hooks = tuple(_plan_hooks(best, report))
     if hooks:
         report.warning(hooks[0][1], "import-hooks")
+    # No group fails back to the last node, so its settings do not matter.
+    if len({(one.preempt, one.preempt_delay_s) for unit in ranked[:-1] for one in unit.instances}) > 1:
+        report.warning(best.location, "import-preemption-differs", name=best.name, node=ranking[0])
+    for instance in best.instances:
+        if not instance.tracks_interface and any(address.device == instance.interface for address in best.addresses):
+            report.warning(instance.location, "import-no-equivalent", keyword="dont_track_primary")
     preempts = all(instance.preempt for instance in best.instances)
     return PlannedGroup(
         title=_allocate_name(best.name, len(titles), titles),
@@ -234,13 +267,18 @@ def _list_shared_settings(unit: FailoverUnit) -> dict[str, object]:
     }
 
 
-def _merge_addresses(units: Sequence[FailoverUnit]) -> tuple[Address, ...]:
+def _merge_addresses(units: Sequence[FailoverUnit], report: ImportReport) -> tuple[Address, ...]:
     """Return the addresses. If the nodes name an interface differently, hbcored selects it by the subnet."""
     counts = Counter(ip for ip, _ in {(address.ip, address.device) for unit in units for address in unit.addresses})
-    return tuple(
-        address if counts[address.ip] == 1 else Address(address.ip, address.prefix)
+    merged = tuple(
+        address if counts[address.ip] == 1 else replace(address, device=None, label=None)
         for address in dict.fromkeys(units[0].addresses)
     )
+    for unit in units:
+        for address in unit.addresses:
+            if address.label and address not in merged:
+                report.warning(unit.location, "import-label", label=address.labeled_device)
+    return merged
 
 
 def _list_trackers(unit: FailoverUnit, instance: Instance) -> Iterator[tuple[Tracker, CheckDef]]:
@@ -281,8 +319,14 @@ def _plan_checks(
         if ineffective and not _find_obstacle(master, backups, ineffective):
             names = ", ".join(tracker.name for tracker in ineffective)
             report.error(ineffective[0].location, "import-weights-combined", names=names)
+        for _, check in _list_trackers(best, master):
+            _report_weight_differences(nodes, [master, *backups], check, report, enabled=check in weights)
+        weighted = [tracker for tracker, _ in _list_trackers(best, master) if tracker.weight and not tracker.dropped]
+        if len(weighted) > 1 and any(backup.preempt for backup in backups):
+            names = ", ".join(tracker.name for tracker in weighted)
+            report.warning(weighted[0].location, "import-weights-several", names=names)
     for node, unit in zip(nodes[1:], units[1:], strict=True):
-        _compare_checks(list(checks.values()), nodes[0], node, unit, report)
+        _compare_checks(list(checks.values()), weights, nodes[0], node, unit, report)
     # Scripts decide if there are any: an interface is rarely down on all nodes while they can still communicate.
     deciding = [weight for check, weight in weights.items() if check.kind is not CheckKind.LINK] or [*weights.values()]
     if any(deciding) and not all(deciding):
@@ -290,13 +334,27 @@ def _plan_checks(
     return list(checks.values()), AllFail.STOP if deciding and not any(deciding) else AllFail.KEEP
 
 
+def _report_stopped_scripts(groups: Sequence[PlannedGroup], report: ImportReport) -> None:
+    """Report the scripts that keepalived runs and hbcored will not. They may have side effects, such as a restart."""
+    scripts = [one for group in groups for one in group.checks if one.runs and one.check.kind is CheckKind.RUN]
+    enabled = {one.check for one in scripts if one.enabled}
+    for one in scripts:
+        if one.check not in enabled:
+            report.warning(one.location, "import-check-not-run", name=one.check.name)
+
+
 def _compare_checks(
-    planned: Sequence[PlannedCheck], best_node: str, node: str, unit: FailoverUnit, report: ImportReport
+    planned: Sequence[PlannedCheck],
+    weights: Mapping[CheckDef, int],
+    best_node: str,
+    node: str,
+    unit: FailoverUnit,
+    report: ImportReport,
 ) -> None:
     """Report how the checks of a backup differ from those of the preferred node, which all nodes will run."""
     trackers = [pair for instance in unit.instances for pair in _list_trackers(unit, instance)]
     for one in planned:
-        if one.enabled and all(check.target != one.check.target for _, check in trackers):
+        if one.enabled and all(tracker.dropped or check.target != one.check.target for tracker, check in trackers):
             report.warning(one.location, "import-check-spreads", name=one.check.name, node=node)
     for tracker, check in trackers:
         same = [one.check for one in planned if one.check.target == check.target]
@@ -306,6 +364,8 @@ def _compare_checks(
             report.error(tracker.location, "import-script-user-differs", name=tracker.name, node=node, other=best_node)
         elif same and all(replace(check, name=other.name) != other for other in same):
             report.warning(tracker.location, "import-check-timers", name=tracker.name, node=node, other=best_node)
+        elif any(bool(weights[other]) != bool(tracker.weight) for other in same if other in weights):
+            report.warning(tracker.location, "import-check-weight", name=tracker.name, node=node, other=best_node)
 
 
 def _plan_hooks(unit: FailoverUnit, report: ImportReport) -> Iterator[tuple[Hook, SourceLocation]]:

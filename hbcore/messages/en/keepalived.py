@@ -136,6 +136,21 @@ PROBLEMS = {
     "It is written as a comment; enabling it changes the behavior",
     "import-weights-combined": "the checks {names} cause a failover only if several fail together, which hbcored "
     "cannot express: give one of them a larger weight, or combine them in one script",
+    "import-weights-several": "keepalived adds up the weights of {names}, but for hbcored a node is either healthy or "
+    "not. If different checks fail on different nodes, the two may choose different owners; while no node is healthy, "
+    "hbcored leaves the group where it is",
+    "import-failover-added": "if check {name} fails on {node}, hbcored can move the group to {other}. keepalived does "
+    "not, because of that node's priority or nopreempt",
+    "import-failover-lost": "if check {name} fails on {node}, keepalived can move the address to {other}, but hbcored "
+    "will not, because the check is not enabled",
+    "import-failover-earlier": "if check {name} fails on {node}, hbcored moves the group to {other} at once, whereas "
+    "keepalived waits for preempt_delay",
+    "import-check-not-run": "keepalived runs check {name}, but hbcored will not. If the script also does something, "
+    "such as restarting a service, enable the check or run the script from a timer",
+    "import-check-weight": "check {name} has a weight on only one of {node} and {other}. If it fails on all nodes, the "
+    "setting of {other} decides whether the address stays up",
+    "import-preemption-differs": "nopreempt or preempt_delay differs among the nodes or instances of {name}, but a "
+    "group has one failback setting: the most restrictive one on {node} is used",
     "import-mixed-weights": "{name} has checks with and without a weight. If one without a weight fails on all nodes, "
     "keepalived releases the address, but hbcored keeps it; `all_fail: stop` would release it for any check",
     "import-check-spreads": "check {name} will also run on {node}, where keepalived does not use it",

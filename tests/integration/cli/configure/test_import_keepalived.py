@@ -240,6 +240,37 @@ def test_check_is_enabled_only_if_it_changes_the_winner(
     assert outcome.group.all_fail is (AllFail.KEEP if weight else AllFail.STOP)
 
 
+def tracking(priority: int, *weights: int, option: str = "") -> str:
+    """Return a node's file with a script of each weight."""
+    names = [f"check{number}" for number in range(len(weights))]
+    scripts = (script(name, weight, f"/bin/true {name}") for name, weight in zip(names, weights, strict=True))
+    tracker = instance("track_script {", *names, "}", option, priority=priority)
+    return "global_defs { script_user root }\n" + "".join(scripts) + tracker
+
+
+@pytest.mark.parametrize(
+    ("texts", "expected"),
+    [
+        ([tracking(100, -20), tracking(90, -20)], ""),
+        ([tracking(100, 0, 0, option="nopreempt"), tracking(90, 0, 0)], ""),
+        ([tracking(100, -20, -50), tracking(90, -20, -50)], "weights-several"),
+        ([tracking(100, 2), tracking(90, 2)], "weight-too-small check-not-run"),
+        ([tracking(100, -20, option="nopreempt"), tracking(90, -20)], "failover-added"),
+        ([tracking(100, -20), tracking(90, -20), tracking(50, -20)], "majority failover-added"),
+        ([tracking(100, -2), tracking(90, 0)], "weight-too-small check-not-run failover-lost"),
+        ([tracking(100, -20), tracking(90, -20, option="preempt_delay 60")], "failover-earlier"),
+        ([tracking(100, 0), tracking(90, -20)], "check-weight"),
+        ([tracking(100), tracking(90, option="nopreempt"), tracking(80)], "majority preemption-differs"),
+        ([tracking(100, option="dont_track_primary"), tracking(90)], "no-equivalent"),
+        ([tracking(101), instance(address="10.0.0.100/24 label eth0:1")], "label"),
+    ],
+)
+def test_each_difference_from_keepalived_is_a_warning(run: Importer, texts: list[str], expected: str) -> None:
+    outcome = run(*texts)
+    warnings = {problem["code"] for problem in outcome.problems if problem["severity"] == "warning"}
+    assert outcome.code == 0 and warnings == {f"import-{code}" for code in expected.split()}
+
+
 def test_highest_effective_priority_wins_whatever_the_state(run: Importer) -> None:
     outcome = run(
         instance("state MASTER", priority=110),
