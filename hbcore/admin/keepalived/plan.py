@@ -16,6 +16,7 @@ from itertools import permutations
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.admin.keepalived.routes import Route
 from hbcore.admin.keepalived.syntax import ImportReport
 from hbcore.admin.keepalived.virtual_servers import VirtualService
 from hbcore.admin.keepalived.vrrp import OWNER_PRIORITY, FailoverUnit, Instance, Tracker, make_link_check
@@ -63,7 +64,7 @@ class PlannedGroup(Struct, frozen=True):
     location: SourceLocation
     prefer: tuple[str, ...]
     addresses: tuple[Address, ...]
-    routes: tuple[str, ...]
+    routes: tuple[Route, ...]
     checks: tuple[PlannedCheck, ...]
     all_fail: AllFail
     failback_delay_s: float | None
@@ -245,7 +246,7 @@ def _plan_group(
         location=best.location,
         prefer=ranking,
         addresses=addresses,
-        routes=tuple(route for instance in best.instances for route in instance.routes),
+        routes=tuple(dict.fromkeys(route for instance in best.instances for route in instance.routes)),
         checks=tuple(
             replace(one, check=replace(one.check, name=_allocate_name(one.check.name, one.check, check_names)))
             for one in checks

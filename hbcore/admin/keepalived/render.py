@@ -9,6 +9,7 @@ import yaml
 from msgspec import Struct, field
 
 from hbcore.admin.keepalived.plan import ClusterPlan, PlannedGroup, PlannedLink
+from hbcore.admin.keepalived.routes import list_route_resources
 from hbcore.admin.new_config import format_comment, render_authkeys
 from hbcore.config.load import HBCORE_YAML, LDIRECTORD_CF
 from hbcore.config.parsers import haresources
@@ -44,13 +45,13 @@ def render_plan(plan: ClusterPlan) -> dict[str, RenderedFile]:
         group.title: LDIRECTORD_CF if len(directors) == 1 else f"ldirectord-{group.title}.cf" for group in directors
     }
     resources = _render_haresources(plan, director_files)
-    # hbcore.yaml refers to groups by the names that the parser derives. An invalid group is reported by the caller.
-    names = [group.name for group in haresources.parse(resources.text)[0]]
+    # hbcore.yaml uses the names that the parser derives. An invalid group is reported by the caller.
+    parsed = haresources.parse(resources.text)[0]
     return {
         "ha.cf": _render_ha_cf(plan),
         "authkeys": RenderedFile(render_authkeys()),
         "haresources": resources,
-        HBCORE_YAML: _render_yaml(plan, names if len(names) == len(plan.groups) else []),
+        HBCORE_YAML: _render_yaml(plan, parsed if len(parsed) == len(plan.groups) else []),
         **{director_files[group.title]: _render_ldirectord(group) for group in directors},
     }
 
@@ -99,7 +100,7 @@ def _list_resources(group: PlannedGroup) -> Iterator[str]:
     yield from (address.spec for address in group.addresses)
     if not group.addresses:
         yield f"ocf:heartbeat:Dummy::state=/run/hbcore-{group.title}.state"
-    yield from group.routes
+    yield from list_route_resources(group.routes)
 
 
 def _quote(text: str) -> str:
@@ -107,7 +108,7 @@ def _quote(text: str) -> str:
     return yaml.safe_dump([text], default_flow_style=True, width=sys.maxsize, allow_unicode=True).strip()[1:-1]
 
 
-def _render_yaml(plan: ClusterPlan, group_names: Sequence[str]) -> RenderedFile:
+def _render_yaml(plan: ClusterPlan, parsed_groups: Sequence[haresources.GroupLine]) -> RenderedFile:
     file = RenderedFile()
     file.add(*format_comment("file-import-yaml"), "schema: 1")
     if plan.alert_urls:
@@ -124,8 +125,8 @@ def _render_yaml(plan: ClusterPlan, group_names: Sequence[str]) -> RenderedFile:
         else:
             file.add(*(f"  {comment}" for comment in format_comment("file-import-check-disabled")), f"  # {line}")
     file.add("", "groups:")
-    for name, group in zip(group_names, plan.groups, strict=False):
-        _render_group(file, name, group)
+    for parsed, group in zip(parsed_groups, plan.groups, strict=False):
+        _render_group(file, parsed, group)
     return file
 
 
@@ -141,7 +142,7 @@ def _format_check(check: CheckDef) -> str:
     return "{" + ", ".join(f"{key}: {value}" for key, value in settings.items() if value) + "}"
 
 
-def _render_group(file: RenderedFile, name: str, group: PlannedGroup) -> None:
+def _render_group(file: RenderedFile, parsed: haresources.GroupLine, group: PlannedGroup) -> None:
     delay_s = group.failback_delay_s
     lines = [f"name: {_quote(group.title)}"]
     if len(group.prefer) > 2:
@@ -155,7 +156,12 @@ def _render_group(file: RenderedFile, name: str, group: PlannedGroup) -> None:
     if enabled := [planned.check.name for planned in group.checks if planned.enabled]:
         lines.append(f"checks: [{', '.join(map(_quote, enabled))}]")
         lines += [*format_comment(f"file-import-all-fail-{group.all_fail}"), f"all_fail: {group.all_fail}"]
-    file.add(f"  {_quote(name)}:", *(f"    {line}" for line in lines), origin=group.location)
+    if group.routes:
+        lines += [*format_comment("file-import-routes"), "resources:"]
+        names = [resource.name for resource in parsed.resources if resource.kind == "heartbeat:Route"]
+        for name, route in zip(names, group.routes, strict=True):
+            lines.append(f"  {_quote(name)}: {{params: {{table: {_quote(route.table)}}}}}")
+    file.add(f"  {_quote(parsed.name)}:", *(f"    {line}" for line in lines), origin=group.location)
     if group.hooks:
         file.add("    hooks:")
     for event in HookEvent:

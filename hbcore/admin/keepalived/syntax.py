@@ -11,7 +11,7 @@ import glob
 import os
 import re
 from collections.abc import Iterator, Mapping
-from ipaddress import ip_address
+from ipaddress import ip_interface
 from itertools import islice
 from pathlib import Path
 
@@ -135,9 +135,9 @@ class ImportReport:
         return None
 
     def parse_ip(self, directive: Directive, word: str) -> str:
-        """Return an IP address in canonical form, or report it and return ""."""
+        """Return an IP address in canonical form, or report it and return "". Like keepalived, ignore a prefix."""
         try:
-            return str(ip_address(word.replace("%", " ")))
+            return str(ip_interface(word.replace("%", " ")).ip)
         except ValueError:
             self.error(directive.location, "import-bad-address", value=word)
             return ""

@@ -16,6 +16,7 @@ from urllib.parse import quote
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.admin.keepalived.routes import Route, read_route
 from hbcore.admin.keepalived.scripts import ScriptReader
 from hbcore.admin.keepalived.syntax import Directive, ImportReport, merge_global_defs
 from hbcore.config.syntax.values import split_label
@@ -26,9 +27,6 @@ MAX_WEIGHT = 254
 MAX_PROCESS_NAME_BYTES = 15  # the kernel truncates the name that pgrep(1) compares
 NOTIFY_KEYWORDS = ("notify_master", "notify_backup", "notify_fault", "notify_stop", "notify")
 DEVICE_PATTERN = r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,14}"
-_ROUTE_PARAMETERS = {
-    "to": "destination", "dev": "device", "via": "gateway", "gw": "gateway", "src": "source", "table": "table",
-}  # fmt: skip
 
 
 class DropReason(StrEnum):
@@ -70,7 +68,6 @@ class Instance(Struct, frozen=True):
     """A `vrrp_instance` on one node.
 
     Attributes:
-        routes: The `virtual_routes`, as resources in haresources syntax.
         master_down_s: How long a backup waits for an advertisement before it takes over.
         trackers: Its own, followed by those of its sync group.
         tracks_interface: A failure of `interface` puts the instance into FAULT.
@@ -83,7 +80,7 @@ class Instance(Struct, frozen=True):
     priority: int
     starts_as_master: bool
     addresses: tuple[Address, ...]
-    routes: tuple[str, ...]
+    routes: tuple[Route, ...]
     preempt: bool
     preempt_delay_s: float
     master_down_s: float
@@ -328,6 +325,7 @@ class VrrpReader:
             report.note(source.location, "import-not-needed", keyword=source.keyword)
         self._sends_mail |= self._read_smtp_alert(block)
         addresses = block.take_entries("virtual_ipaddress") + block.take_entries("virtual_ipaddress_excluded")
+        routes = [read_route(entry, report) for entry in block.take_entries("virtual_routes")]
         return Instance(
             name=name,
             location=block.location,
@@ -336,7 +334,7 @@ class VrrpReader:
             priority=priority,
             starts_as_master=is_master,
             addresses=tuple(self._read_address(entry, interface) for entry in addresses),
-            routes=tuple(self._read_route(entry) for entry in block.take_entries("virtual_routes")),
+            routes=tuple(route for route in routes if route is not None),
             preempt=preempt,
             preempt_delay_s=delay_s,
             master_down_s=advert_s * (down_adverts + (256 - priority) / 256),  # RFC 5798, 6.1
@@ -382,27 +380,6 @@ class VrrpReader:
         if label:
             report.warning(entry.location, "import-label", label=label)
         return address
-
-    def _read_route(self, entry: Directive) -> str:
-        """Translate a line of `virtual_routes`, which has the syntax of ip-route(8), into a Route resource."""
-        parameters: dict[str, str] = {}
-        words = iter((entry.keyword, *entry.args))
-        for word in words:
-            if word in _ROUTE_PARAMETERS:
-                parameters[_ROUTE_PARAMETERS[word]] = next(words, "")
-            elif "destination" not in parameters and re.fullmatch(r"default|[0-9./]+", word):
-                parameters["destination"] = word
-            else:
-                self._report.error(entry.location, "import-route-option", value=word)
-                return ""
-        if parameters.get("destination") == "default":
-            parameters["destination"] = "0.0.0.0/0"
-        invalid = next((value for value in parameters.values() if not re.fullmatch(r"[\w./-]+", value)), None)
-        if invalid is not None or "destination" not in parameters or not parameters.keys() & {"device", "gateway"}:
-            self._report.error(entry.location, "import-route-option", value=invalid or entry.keyword)
-            return ""
-        self._report.warning(entry.location, "import-route", destination=parameters["destination"])
-        return "::".join(("ocf:heartbeat:Route", *(f"{name}={value}" for name, value in parameters.items())))
 
     # -- Sync groups ---------------------------------------------------------------------------------------------------
 

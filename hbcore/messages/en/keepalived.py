@@ -18,6 +18,8 @@ FILE_COMMENTS = {
     "it to the group's `checks`.",
     "file-import-all-fail-keep": "If the checks fail on all nodes, the group keeps running, as with a weighted check.",
     "file-import-all-fail-stop": "If the checks fail on all nodes, the group stops, as with keepalived's FAULT state.",
+    "file-import-routes": "The Route agent passes the words after the table's name to ip-route(8). The protocol "
+    "distinguishes these routes from the node's own.",
     "file-import-ldirectord": "The virtual services of group {group}, translated from virtual_server blocks. See "
     "docs/guide/load-balancer.md.",
 }
@@ -95,9 +97,9 @@ PROBLEMS = {
     "See `alerts` in hbcore.yaml",
     "import-label": "the label {label} is not kept: update any firewall rule or script that uses it",
     "import-route": "the route to {destination} is added by ocf:heartbeat:Route, which fails if the node already has "
-    "such a route: remove it from haresources in that case",
-    "import-route-option": "`{value}` cannot be translated: a route needs an IPv4 destination and `dev` or `via`, and "
-    "may have `src` and `table`",
+    "one with the same destination and metric: give it another `metric` in that case",
+    "import-route-option": "`{value}` cannot be translated: a route needs a destination and `dev` or `via`, and may "
+    "have `table`, `metric`, `scope`, `protocol` and, for IPv4, `src`",
     "import-cleared-by-master": "keepalived ignores {keyword} with `state MASTER`, so it is omitted",
     "import-state": "keepalived takes the unknown state {value} for BACKUP, and so does the translation",
     "import-sync-member": "{name} is ignored, as in keepalived: it is undefined, or already in a sync group",

@@ -101,7 +101,8 @@ def c(tmp_path: Path) -> Iterator[Cluster]:
         yield cluster
 
 
-def test_live_migration_and_rollback_have_one_owner_and_a_short_outage(c: Cluster) -> None:
+def import_and_install(c: Cluster) -> None:
+    """Import both files on node1, copy the result to node2, and check it on both nodes."""
     sources = ("lb1=/var/log/keepalived.conf", "lb2=/var/log/node2.conf")
     result = c.hbctl("node1", "import", "keepalived", *sources, "--output", "/etc/ha.d")
     assert result.code == 0, result
@@ -112,9 +113,67 @@ def test_live_migration_and_rollback_have_one_owner_and_a_short_outage(c: Cluste
             copy.chmod(path.stat().st_mode)
     for node in ("node1", "node2"):
         assert (result := c.hbctl(node, "check")).code == 0, result
+
+
+def test_live_migration_and_rollback_have_one_owner_and_a_short_outage(c: Cluster) -> None:
+    import_and_install(c)
     assert find_keepalived_findings(c) == {"keepalived-master"}
 
     migration_ms = run_procedure(c, "Switch over")
     assert is_running_on_node1(c) and not c.status("node1")["alarms"]
     rollback_ms = run_procedure(c, "Roll back")
     assert migration_ms < MAX_OUTAGE_MS and rollback_ms < MAX_OUTAGE_MS
+
+
+ROUTES_CONFIG = """vrrp_instance web {
+    interface eth0
+    virtual_router_id 51
+    priority PRIORITY
+    virtual_ipaddress {
+        192.168.100.100/24 brd 192.168.100.100
+    }
+    virtual_routes {
+        default via 192.168.100.254 dev eth0 src 192.168.100.100 metric 50
+        10.1.0.0/16 via 192.168.100.254 dev eth0
+        10.1.0.0/16 via 192.168.100.254 dev eth0 table 7
+        10.2.0.0/16 dev eth0 scope link metric 9
+        fd00:1::/64 dev eth0 metric 60
+    }
+}
+"""
+HOST_ROUTES = ("default", "10.1.0.0/16")  # like the virtual routes, except for their metric
+
+
+def list_routes(c: Cluster, node: str) -> set[str]:
+    return {
+        line for line in c.run(node, "ip", "route", "show", "table", "all").out.splitlines() if "kernel" not in line
+    }
+
+
+@pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat")
+def test_imported_routes_equal_keepaliveds_and_spare_those_of_the_host(tmp_path: Path) -> None:
+    with Cluster(command=(), config=tmp_path, nodes=("lb1", "lb2")) as c:
+        c.start()
+        for name, priority in (("keepalived.conf", "101"), ("node2.conf", "100")):
+            (c.directory("node1", "log") / name).write_text(ROUTES_CONFIG.replace("PRIORITY", priority))
+        for node in ("node1", "node2"):
+            c.run(node, "ip", "route", "del", "default")
+            for destination in HOST_ROUTES:
+                assert (
+                    c.run(node, "ip", "route", "add", destination, "via", "192.168.100.254", "metric", "99").code == 0
+                )
+        standby = list_routes(c, "node1")
+        run_step(c, "node1", ["systemctl", "enable", "--now", "keepalived"])
+        until(lambda: len(list_routes(c, "node1") - standby) == 5)
+        active = list_routes(c, "node1")
+        run_step(c, "node1", ["systemctl", "disable", "--now", "keepalived"])
+        assert list_routes(c, "node1") == standby
+
+        import_and_install(c)
+        for node in ("node2", "node1"):
+            run_step(c, node, ["systemctl", "enable", "--now", "hbcored"])
+        assert list_routes(c, "node1") == active
+        assert list_routes(c, "node2") == standby
+        run_step(c, "node1", ["systemctl", "disable", "--now", "hbcored"])
+        until(lambda: list_routes(c, "node2") == active, 60)
+        assert list_routes(c, "node1") == standby

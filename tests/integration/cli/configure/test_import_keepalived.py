@@ -407,6 +407,8 @@ def test_arguments_are_not_interpreted_by_a_shell(run: Importer) -> None:
         (instance("virtual_ipaddress_excluded { 10.0.0.100/25 }"), "vip-duplicate", 1),
         (instance("track_file { state }"), "import-tracker", 2),
         (instance("virtual_routes { blackhole 10.1.0.0/16 }"), "import-route-option", 2),
+        (instance("virtual_routes { default via 10.0.0.9 metric low }"), "import-route-option", 2),
+        (instance("virtual_routes { default via fd00::9 src fd00::5 }"), "import-route-option", 2),
         (instance("track_scripts { ok }"), "import-misplaced-block", 2),
         (instance().rstrip("}\n") + " }\n" + instance(), "import-misplaced-block", 6),
         (instance("unicast_peer { 10.0.0.2 }"), "import-fewer-peers", 1),
@@ -422,6 +424,20 @@ def test_arguments_are_not_interpreted_by_a_shell(run: Importer) -> None:
 def test_error_names_its_line(run: Importer, text: str, code: str, line: int) -> None:
     outcome = run(text)
     assert outcome.code == 1 and (code, line) in outcome.errors
+
+
+def test_prefix_length_of_a_host_address_is_ignored(run: Importer) -> None:
+    unicast = instance("unicast_src_ip 10.0.0.1/24", "unicast_peer { 10.0.0.2/24 }")
+    outcome = run(unicast + virtual_server("").replace(" 80", "/24 80"))
+    assert [link.target for link in outcome.config.links] == ["10.0.0.1", "10.0.0.2"]
+    (service,) = lvs_load.load(outcome.directory, "ldirectord.cf")[0].services
+    assert service.real_servers[0].endpoint.host == "10.0.0.1"
+
+
+@pytest.mark.parametrize("option", ["preempt", "nopreempt"])
+def test_group_with_services_keeps_keepaliveds_preemption(run: Importer, option: str) -> None:
+    outcome = run(instance(option, "virtual_routes { default via 10.0.0.9 metric 50 }") + virtual_server(""))
+    assert outcome.config.has_auto_failback(outcome.group) is (option == "preempt")
 
 
 def test_every_untranslated_directive_is_reported_without_its_password(run: Importer) -> None:
