@@ -361,7 +361,10 @@ class VrrpReader:
                     report.reject_value(entry, f"dev {address.device}")
             elif option in ("brd", "broadcast"):
                 value = next(words, "")
-                address = replace(address, broadcast=None if value in ("+", "-") else report.parse_ip(entry, value))
+                if ":" in ip or ":" in value:  # IPv6 has no broadcast address
+                    report.warning(entry.location, "import-no-equivalent", keyword=option)
+                elif value not in ("+", "-"):
+                    address = replace(address, broadcast=report.parse_ip(entry, value))
             elif option == "label":
                 label = next(words, "")
             elif option in ("scope", "preferred_lft"):

@@ -149,7 +149,4 @@ def _validate_in_subnet(address: Address) -> Address | ParseFailure:
         return make_failure("ip-is-broadcast", ip=ip, net=net)
     if ip == net.network_address:
         return make_failure("ip-is-network", ip=ip, net=net)
-    # The kernel would treat that host's address as a broadcast address, which makes the host unreachable.
-    if find_expected_broadcast(address) and address.broadcast not in (str(net.network_address), "255.255.255.255"):
-        return make_failure("ip-broadcast-mismatch", value=address.broadcast, net=net, suggestion=net.broadcast_address)
     return address

@@ -388,8 +388,8 @@ HARESOURCES = {
     "ip-label-long": "label {value} is longer than {limit} characters: shorten it",
     "ip-is-broadcast": "{ip} is the broadcast address of subnet {net}: use a host address",
     "ip-is-network": "{ip} is the network address of subnet {net}: use a host address",
-    "ip-broadcast-mismatch": "{value} is not the broadcast address of {net}: use {suggestion}, or omit it",
-    "ip-broadcast-unusual": "{value} is not the subnet's usual broadcast address: use {suggestion}, or omit it",
+    "ip-broadcast-unusual": "{value} is not the subnet's usual broadcast address, and the group's owner cannot reach a "
+    "host that has it: use {suggestion}, or omit it",
     "vip-duplicate": "{ip} is already used on line {other}, and a virtual IP can appear only once: remove one",
     "disk-duplicate": "{device} is already mounted by the group on line {other}. The two groups could mount it on "
     "different nodes and corrupt it: merge them, or use another device",

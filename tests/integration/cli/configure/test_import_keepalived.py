@@ -440,6 +440,12 @@ def test_group_with_services_keeps_keepaliveds_preemption(run: Importer, option:
     assert outcome.config.has_auto_failback(outcome.group) is (option == "preempt")
 
 
+@pytest.mark.parametrize("broadcast", ["10.0.0.100", "10.0.0.254", "10.0.255.255", "0.0.0.0"])
+def test_unusual_broadcast_address_is_kept_with_a_warning(run: Importer, broadcast: str) -> None:
+    outcome = run(instance(address=f"10.0.0.100/24 brd {broadcast}"))
+    assert outcome.group.addresses[0].broadcast == broadcast and "ip-broadcast-unusual" in outcome.codes
+
+
 def test_every_untranslated_directive_is_reported_without_its_password(run: Importer) -> None:
     lines = ("garp_master_delay 1", f"auth_pas {PASSWORD}", "no_accept")
     outcome = run(instance(*lines, f"authentication {{ auth_pass {PASSWORD}\"' }}", "advert_int 1 2"))

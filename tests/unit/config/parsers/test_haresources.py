@@ -68,7 +68,6 @@ def test_valid_address_is_parsed(spec: str, expected: Address) -> None:
         ("10.0.0.1/+", "ip-prefix"),
         ("10.0.0.1/0.0.0.255", "ip-prefix"),
         ("10.0.0.1/24/eth0:a-very-long-label", "ip-label-long"),
-        ("10.0.0.1/24/eth0/10.0.0.254", "ip-broadcast-mismatch"),
         ("10.0.0.1/24/a-device-with-a-long-name", "device-bad"),
         ("1.2.3.4.5", "ipv4-parts"),
         ("300.1.2.3", "ipv4-octet"),
