@@ -30,6 +30,7 @@ NOTIFY_STATES = {
     HookEvent.FAULT: ("notify_fault", "FAULT"),
     HookEvent.STOP: ("notify_stop", "STOP"),
 }
+MAX_SKEW_FACTOR = 4 / 3  # priorities alone vary the detection time between three and four advertisement intervals
 MAX_NAME_CHARS = 28  # leaves room for a number that makes the name unique
 
 
@@ -81,7 +82,7 @@ class PlannedLink(Struct, frozen=True):
 
 
 class ClusterPlan(Struct, frozen=True):
-    """The settings of the new cluster. `deadtime_ns` is 0 for the default."""
+    """The settings of the new cluster."""
 
     nodes: tuple[str, ...]
     links: tuple[PlannedLink, ...]
@@ -443,20 +444,22 @@ def _plan_links(matched: Sequence[UnitByNode], report: ImportReport) -> tuple[Pl
 
 
 def _plan_deadtime(matched: Sequence[UnitByNode], groups: Sequence[PlannedGroup], report: ImportReport) -> int:
-    """Return keepalived's detection time if any group has hooks, and otherwise 0.
-
-    A needless failover of an address is harmless, but a hook may promote a database. Its site has chosen how long a
-    node may be silent before that happens.
-    """
-    times_s = [
-        instance.master_down_s
+    """Return the longest time for which a backup waits for the master, rounded up to 100 ms."""
+    backups = [
+        instance
         for units, group in zip(matched, groups, strict=True)
         for node in group.prefer[1:]
         for instance in units[node].instances
-        if group.hooks
     ]
-    if times_s:
-        return max(STANDARD.deadtime_ns, math.ceil(max(times_s) * 10) * 100 * MS)
-    if groups:
-        report.note(groups[0].location, "import-deadtime", seconds=f"{STANDARD.deadtime_ns / SECOND:g}")
-    return 0
+    longest_s = max((instance.master_down_s for instance in backups), default=0)
+    deadtime_ns = max(STANDARD.deadtime_ns, math.ceil(longest_s * 10) * 100 * MS)
+    for instance in backups:
+        if deadtime_ns > instance.master_down_s * SECOND * MAX_SKEW_FACTOR:
+            report.warning(
+                instance.location,
+                "import-deadtime",
+                seconds=f"{deadtime_ns / SECOND:g}",
+                other=f"{instance.master_down_s:.2f}",
+                min=f"{STANDARD.deadtime_ns / SECOND:g}",
+            )
+    return deadtime_ns

@@ -17,6 +17,7 @@ from hbcore.config.parsers.ha_cf_links import MCAST6_EXAMPLE, MCAST_EXAMPLE
 from hbcore.config.syntax.lines import shorten
 from hbcore.config.syntax.values import format_config_time
 from hbcore.model.config import SECOND, CheckDef, CheckKind, HookEvent, SourceLocation
+from hbcore.model.timing import STANDARD
 
 MAX_LINE_CHARS = 100  # a longer group is written with one resource per line
 
@@ -64,10 +65,8 @@ def _render_ha_cf(plan: ClusterPlan) -> RenderedFile:
     file = RenderedFile()
     file.add(*format_comment("file-import-header", nodes=", ".join(plan.nodes)), "")
     file.add(*format_comment("file-ha-log"), "logfile /var/log/ha-log", "")
-    if plan.deadtime_ns:
-        file.add(*format_comment("file-import-deadtime"), f"deadtime {format_config_time(plan.deadtime_ns)}", "")
-    else:
-        file.add(*format_comment("file-import-timers"), "")
+    file.add(*format_comment("file-import-deadtime"), f"deadtime {format_config_time(plan.deadtime_ns)}")
+    file.add(f"keepalive {format_config_time(STANDARD.keepalive_ns)}", "")
     file.add(*format_comment("file-ha-ucast" if plan.links[0].addresses else "file-ha-mcast"))
     file.add(*(line for link in plan.links for line in _format_link(link)), "")
     file.add(*format_comment("file-import-ping"), "")

@@ -4,10 +4,8 @@ FILE_COMMENTS = {
     "file-import-header": "Cluster configuration for {nodes}, translated from keepalived.conf by `hbctl config "
     "import`. Use the same file on every node, and validate it with `hbctl check`. All directives are described in "
     "docs/reference/ha.cf.md.",
-    "file-import-deadtime": "keepalived's detection time, from advert_int. It is kept because every failover runs "
-    "hooks.",
-    "file-import-timers": "No timers are set, so the standard profile applies. For virtual machines that are "
-    "sometimes paused, add `profile: vm` to hbcore.yaml.",
+    "file-import-deadtime": "keepalived's detection time, from advert_int. The short heartbeat interval lets the "
+    "takeover follow promptly. Remove both lines to use the faster standard profile.",
     "file-import-ping": "Add `ping ADDRESS` with a host outside the cluster that is always reachable, usually the "
     "gateway. It lets a node distinguish its own network failure from a failure of the other node.",
     "file-import-no-address": "The instance has no virtual IP. This placeholder gives its checks and hooks a group.",
@@ -124,7 +122,7 @@ PROBLEMS = {
     "password into a file that the script reads",
     "import-hooks": "hooks give no mutual exclusion: the new owner runs `active` even if the old one has not finished "
     "`standby`, or cannot be reached. If they promote a database, make it a resource and configure fencing. hbcored "
-    "keeps keepalived's detection time, and ends a hook after 30 s unless it has a `timeout`",
+    "ends a hook after 30 s unless it has a `timeout`",
     "import-dropped-undefined": "keepalived ignores check {name} because it is not defined, so it is omitted",
     "import-dropped-defined-later": "keepalived ignores check {name} because it is defined after its use. Enabling it "
     "changes the behavior",
@@ -184,7 +182,8 @@ PROBLEMS = {
     "import-fewer-peers": "unicast heartbeats need the addresses of all {count} nodes, but only these are known: "
     "{addresses}. Add unicast_src_ip, or give every node's file",
     "import-multicast": "VRRP over multicast does not list its nodes; the cluster will consist of {nodes}",
-    "import-deadtime": "advert_int is not kept: hbcored detects a failed node after {seconds} s; see ha.cf",
+    "import-deadtime": "a failed node will be detected after {seconds} s instead of {other} s: the cluster has one "
+    "deadtime, which is that of the slowest instance and at least {min} s. See ha.cf",
     "import-no-real-server": "keepalived ignores a virtual_server without a real_server, so it is omitted",
     "import-no-protocol": "without `protocol`, keepalived 2.2 uses UDP, and so does the translation: add `protocol "
     "TCP` if that was meant",

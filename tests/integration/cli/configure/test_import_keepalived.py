@@ -297,6 +297,17 @@ def test_sync_group_drops_weighted_checks_and_gets_group_arguments(run: Importer
     assert outcome.group.hooks[0].command == "/bin/true GROUP both MASTER 0"
 
 
+@pytest.mark.parametrize(
+    ("intervals_s", "deadtime_ms", "is_slower"),
+    [([1], 3700, False), ([5], 18100, False), ([0.2], 800, False), ([1, 5], 18100, True), ([0.01], 500, True)],
+)
+def test_detection_time_is_kept(run: Importer, intervals_s: list[float], deadtime_ms: int, is_slower: bool) -> None:
+    texts = (instance(f"advert_int {s}", name=f"i{n}", address=f"10.0.0.10{n}") for n, s in enumerate(intervals_s))
+    outcome = run("".join(texts))
+    assert outcome.config.timing.deadtime_ns == deadtime_ms * MS
+    assert ("import-deadtime" in outcome.codes) is is_slower
+
+
 def test_hooks_keep_the_detection_time_and_their_users(run: Importer) -> None:
     hooks = ("""notify_master "/bin/echo 'a: b' #1" nobody""", "notify_master /bin/false", "notify /bin/true")
     outcome = run(instance(*hooks, "advert_int 2", "preempt_delay 30", priority=129))
