@@ -51,6 +51,9 @@ class FloodDetector:
         while len(self._trusted) > MAX_TRUSTED_SOURCES:
             del self._trusted[next(iter(self._trusted))]
 
+    def is_trusted(self, source: str) -> bool:
+        return source in self._trusted
+
     def update(self, now_ns: int, rejected: int) -> bool:
         """Count the datagrams rejected since the last call, and return True if `allowlist` has changed."""
         self._count += rejected

@@ -62,6 +62,7 @@ class LinkSet:
         self._flood_detector = FloodDetector()
         self._rejected_count = 0  # valid heartbeats that the caller has not accepted since the last `drain`
         self._rejections: dict[str, tuple[int, str, dict[str, str]]] = {}  # by link: time, message code, arguments
+        self._heard_links: set[str] = set()  # those that have ever carried an accepted heartbeat
         self._poll = select.epoll()
         for transport in (self._udp, self._serial):
             self._poll.register(transport.fileno(), select.EPOLLIN)
@@ -134,10 +135,18 @@ class LinkSet:
         """
         if accepted:
             self._flood_detector.trust(received.source)
+            self._heard_links.add(received.link)
         else:
             self._rejected_count += 1
 
     def _record_rejection(self, datagram: Datagram, code: str, *, key_id: bytes) -> None:
+        """Record why input was rejected, unless it is unrelated to this cluster and so cannot explain a silent link.
+
+        The peers' addresses are known once the link has worked. A sender that has this cluster's key always counts.
+        """
+        is_other_host = datagram.link in self._heard_links and not self._flood_detector.is_trusted(datagram.source)
+        if is_other_host and code != "link-foreign-cluster":
+            return
         details = {"source": datagram.source, "key": str(int.from_bytes(key_id, "big"))}
         self._rejections[datagram.link] = (datagram.at_ns, code, details)
 
