@@ -330,8 +330,8 @@ def _choose_default_timing(links: Sequence[LinkConfig], group_count: int) -> tup
     times, name = STANDARD, "standard"
     for link in links:
         if link.media is Media.SERIAL and not serial_timing.can_sustain_lease(times, group_count, link.baud):
-            minimum = serial_timing.min_timing(times, group_count, link.baud)
-            times = replace(times, keepalive_ns=minimum.keepalive_ns, deadtime_ns=minimum.deadtime_ns)
+            nearest = serial_timing.find_nearest_timing(times, group_count, link.baud)
+            times = replace(times, keepalive_ns=nearest.keepalive_ns, deadtime_ns=nearest.deadtime_ns)
             name = f"standard, adjusted for {link.device} at {link.baud} baud"
     return times, name
 
@@ -345,10 +345,8 @@ def _check_serial_speed(links: Sequence[LinkConfig], group_count: int, times: Ti
     for link in links:
         if link.media is not Media.SERIAL or serial_timing.can_sustain_lease(times, group_count, link.baud):
             continue
-        minimum, min_baud = (
-            serial_timing.min_timing(times, group_count, link.baud),
-            serial_timing.min_baud(times, group_count),
-        )
+        nearest = serial_timing.find_nearest_timing(times, group_count, link.baud)
+        min_baud = serial_timing.min_baud(times, group_count)
         report.error(
             link.location.line,
             "serial-slow" if min_baud else "serial-slow-max-baud",
@@ -357,8 +355,8 @@ def _check_serial_speed(links: Sequence[LinkConfig], group_count: int, times: Ti
             groups=group_count,
             keepalive=format_config_time(times.keepalive_ns),
             deadtime=format_config_time(times.deadtime_ns),
-            min_keepalive=format_config_time(minimum.keepalive_ns),
-            min_deadtime=format_config_time(minimum.deadtime_ns),
+            min_keepalive=format_config_time(nearest.keepalive_ns),
+            min_deadtime=format_config_time(nearest.deadtime_ns),
             min_baud=min_baud,
         )
 

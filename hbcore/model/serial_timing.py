@@ -6,6 +6,8 @@ sustain. On average at most half of the line's capacity is used, so a backlog ca
 
 from __future__ import annotations
 
+from itertools import chain, count
+
 from hbcore.model.config import MS, SECOND, Timing
 from hbcore.model.timing import compute_lease_timing
 
@@ -58,19 +60,21 @@ def min_baud(timing: Timing, groups: int) -> int | None:
     return next((baud for baud in BAUD_RATES if can_sustain_lease(timing, groups, baud)), None)
 
 
-def min_timing(timing: Timing, groups: int, baud: int) -> Timing:
-    """Return the timing with the shortest heartbeat interval, in steps of 10 ms, that the line sustains.
+def find_nearest_timing(timing: Timing, groups: int, baud: int) -> Timing:
+    """Return the timing closest to `timing` that the line sustains, with a heartbeat interval in steps of 10 ms.
 
-    The deadtime is the configured one or five heartbeat intervals, whichever is longer. All other fields have their
-    default values.
+    The deadtime is kept if possible, and is at least five heartbeat intervals. All other fields have their default
+    values.
     """
     step = 10 * MS
-    keepalive = step
-    while True:
-        deadtime = max(timing.deadtime_ns, 5 * keepalive)
-        if _is_usable(candidate := Timing(keepalive_ns=keepalive, deadtime_ns=deadtime), groups, baud):
-            return candidate
-        keepalive += step
+    within_deadtime = range(step, timing.deadtime_ns // 5 + 1, step)
+    nearest_first = sorted(within_deadtime, key=lambda interval: abs(interval - timing.keepalive_ns))
+    longer = count((len(within_deadtime) + 1) * step, step)
+    candidates = (
+        Timing(keepalive_ns=interval, deadtime_ns=max(timing.deadtime_ns, 5 * interval))
+        for interval in chain(nearest_first, longer)
+    )
+    return next(candidate for candidate in candidates if _is_usable(candidate, groups, baud))
 
 
 def _is_usable(timing: Timing, groups: int, baud: int) -> bool:

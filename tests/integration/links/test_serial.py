@@ -407,15 +407,21 @@ def test_override_reaches_the_peer_over_a_serial_link(pair: tuple[NullModem, lis
 @pytest.mark.parametrize("baud", serial_timing.BAUD_RATES)
 @pytest.mark.parametrize("groups", [1, 2, 5, 20, 64])
 def test_suggested_timing_and_baud_rate_sustain_the_lease(baud: int, groups: int) -> None:
-    minimum = serial_timing.min_timing(TIMING, groups, baud)
-    assert serial_timing.can_sustain_lease(minimum, groups, baud)
+    nearest = serial_timing.find_nearest_timing(TIMING, groups, baud)
+    assert serial_timing.can_sustain_lease(nearest, groups, baud)
     assert 2 * serial_timing.transmit_time_ns(
         serial_timing.frame_bytes(groups), baud
-    ) <= serial_timing.send_interval_ns(serial_timing.frame_bytes(groups), baud, minimum.keepalive_ns)
+    ) <= serial_timing.send_interval_ns(serial_timing.frame_bytes(groups), baud, nearest.keepalive_ns)
     min_baud = serial_timing.min_baud(TIMING, groups)
     if min_baud is not None:
         assert serial_timing.can_sustain_lease(TIMING, groups, min_baud)
         assert serial_timing.can_sustain_lease(TIMING, groups, baud) is (baud >= min_baud)
+
+
+def test_suggested_interval_is_the_nearest_that_keeps_the_deadtime() -> None:
+    configured = replace(TIMING, keepalive_ns=2000 * MS, deadtime_ns=5000 * MS)
+    nearest = serial_timing.find_nearest_timing(configured, 1, serial_timing.DEFAULT_BAUD)
+    assert (nearest.keepalive_ns, nearest.deadtime_ns) == (1000 * MS, 5000 * MS)
 
 
 def test_standard_profile_works_at_the_default_baud_rate() -> None:
