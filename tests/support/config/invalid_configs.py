@@ -327,8 +327,6 @@ HARESOURCES = [
     _replace("haresources", 1, "node1 192.168.100.010/24 httpd", "192.168.100.10", "an octal octet"),
     _replace("haresources", 1, "node1 192.168.100.100/eth0 httpd", "192.168.100.100/24/eth0", "a device for the mask"),
     _replace("haresources", 1, "node1 192.168.100.100/33 httpd", "1 to 32", "a mask too long"),
-    _replace("haresources", 1, "node1 192.168.100.100/24/eth0/10.0.0.255 httpd", "192.168.100.255",
-         "another broadcast"),
     _replace("haresources", 1, "node1 192.168.100.255/24 httpd", "broadcast", "the subnet's broadcast address"),
     _replace("haresources", 1, "node1 192.168.100.0/24 httpd", "subnet", "the subnet itself"),
     _replace("haresources", 1, "node1 192.168.100.254/24 httpd", "ping node", "the ping node's address"),

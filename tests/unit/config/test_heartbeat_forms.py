@@ -100,6 +100,7 @@ def test_authkeys_form_selects_heartbeats_key(text: str, secret: str, code: str)
         ("24//10.0.0.255", Address("10.0.0.1", 24, None, "10.0.0.255"), []),
         ("24/10.0.0.255/eth1", Address("10.0.0.1", 24, None, "10.0.0.255"), ["ip-fields-ignored"]),
         ("24/eth0/10.0.0.254", Address("10.0.0.1", 24, "eth0", "10.0.0.254"), ["ip-broadcast-unusual"]),
+        ("24/eth0/10.9.9.255", Address("10.0.0.1", 24, "eth0", "10.9.9.255"), ["ip-broadcast-unusual"]),
         ("24/eth0/255.255.255.255", Address("10.0.0.1", 24, "eth0", "255.255.255.255"), ["ip-broadcast-unusual"]),
     ],
 )
