@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import sys
 from collections.abc import Iterator
 
 import pytest
@@ -142,6 +143,30 @@ def test_legacy_iptables_rule_that_drops_heartbeats_is_identified(c: Cluster) ->
 def test_loss_in_the_network_is_not_blamed_on_the_local_firewall(c: Cluster) -> None:
     c.cut_heartbeats()
     wait_diagnosis(c, "node1", "The local firewall does not drop them")
+
+
+SEND_NOISE = """
+import socket, sys, time
+sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+sock.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
+sock.setsockopt(socket.SOL_IP, socket.IP_TRANSPARENT, 1)
+sock.bind((sys.argv[1], 4000))
+for _ in range(70):
+    sock.sendto(b"not a heartbeat", ("192.168.100.255", 694))
+    time.sleep(0.1)
+"""
+
+
+@pytest.mark.slow
+def test_rejected_traffic_explains_silence_only_if_it_comes_from_the_peer(c: Cluster) -> None:
+    chain = "chain output { type filter hook output priority 0;\nudp sport != 4000 udp dport 694 drop\n}\n"
+    assert c.run("node2", "nft", "-f", "-", stdin=f"table inet fw {{\n{chain}}}\n").code == 0
+    for source, is_named in (("192.168.100.77", False), ("192.168.100.2", True)):
+        assert c.run("node2", sys.executable, "-c", SEND_NOISE, source).code == 0
+        link = links(c, "node1")["eth0.2"]
+        assert link["state"] == "down" and (source in str(link["reason"])) is is_named
+    assert c.run("node2", "nft", "delete", "table", "inet", "fw").code == 0
+    wait_two_way(c)
 
 
 def test_unplugged_cable_is_diagnosed_as_no_carrier(c: Cluster) -> None:
