@@ -58,6 +58,7 @@ from hbcore.api.schema import (
 )
 from hbcore.api.server.auth import CallerCredentials
 from hbcore.api.server.fair_queue import FairQueue
+from hbcore.api.tasks import run_until_first_done
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.model.heartbeat import MAX_NAME, MAX_REASON
@@ -227,18 +228,15 @@ class ClientConnection:
 
     async def serve(self) -> None:
         """Handle requests until the client disconnects, is dropped or sends an overlong line."""
-        write_task = asyncio.create_task(self._write_loop())
+        self.send(msgspec.json.encode(self._build_hello()) + b"\n")
         try:
-            self.send(msgspec.json.encode(self._build_hello()) + b"\n")
-            await self._read_requests()
-            if not self._writer.is_closing():
-                await self._flush_and_close()
+            # The reader may be waiting for the writer, so it must not outlive it.
+            if error := await run_until_first_done(self._write_loop(), self._read_requests()):
+                raise error
         finally:
-            write_task.cancel()
+            self._queue.clear()
             for task in self._in_flight:
                 task.cancel()
-            with contextlib.suppress(asyncio.CancelledError, OSError):
-                await write_task
 
     async def _read_requests(self) -> None:
         while (line := await self._read_line()).endswith(b"\n"):
@@ -252,6 +250,8 @@ class ClientConnection:
             self._send_response(
                 None, error=_RequestError(_PARSE_ERROR, "line-too-long", max=MAX_REQUEST_BYTES[self.role]).error
             )
+        if not self._writer.is_closing():
+            await self._flush_and_close()
 
     async def _read_line(self) -> bytes:
         """Read the next request line, or return b"" at end of file.

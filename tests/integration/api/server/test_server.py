@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import gc
 import json
 import os
 import shutil
@@ -14,6 +15,7 @@ import stat
 import subprocess
 import tempfile
 import time
+import weakref
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 from typing import Any
@@ -443,6 +445,25 @@ async def test_client_that_sends_without_reading_is_throttled_not_dropped(server
         client.writer.transport.resume_reading()  # type: ignore[attr-defined]
         numbers = [(await client.read())["id"] for _ in range(4_000)]
     assert numbers == list(range(4_000)) and server.dropped_clients == 0
+
+
+@pytest.mark.parametrize("is_evicted", [False, True])
+async def test_client_with_unread_responses_releases_its_slot_and_memory(
+    server: ApiServer, path: Path, is_evicted: bool
+) -> None:
+    async with raw_client(path) as client:
+        connections = weakref.WeakSet(server._connections)
+        client.writer.transport.pause_reading()  # type: ignore[attr-defined]
+        client.writer.write(b'{"id":1,"method":"subscribe"}\n' * 1000)
+        await async_until(lambda: server._connections[0]._queued_bytes > ClientConnection.PAUSE_READING_BYTES)
+        if is_evicted:
+            server._connections[0].abort()
+        else:
+            client.writer.transport.abort()
+        await async_until(lambda: server.client_count == 0)
+    await asyncio.sleep(0.01)
+    gc.collect()
+    assert not connections
 
 
 async def test_responses_are_sent_after_the_client_half_closes(
