@@ -17,9 +17,9 @@ from itertools import chain
 from pathlib import Path
 
 import msgspec
-from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.api.rate_limit import RATE_LIMIT_PERIOD_S, EventRateLimiter
 from hbcore.api.schema import ActorInfo, ClusterEvent
 from hbcore.host.process import async_writer
 from hbcore.messages import CATALOG, format_message
@@ -28,54 +28,10 @@ from hbcore.messages.group_names import name_groups
 from hbcore.model import events as engine_events
 from hbcore.model.effects import LogEvent
 
-MAX_REPEATS = 10  # events with the same code and subject per RATE_LIMIT_PERIOD_S
-MAX_OPERATOR_REPEATS = 100  # events caused by the same operator per RATE_LIMIT_PERIOD_S
-RATE_LIMIT_PERIOD_S = 60.0
-MAX_RATE_LIMIT_KEYS = 1000  # beyond this, events with new subjects share one limit per code
-
 MAX_EVENTS = 2000
 FAILURE_CODES = ("start-failed", "resource-failed", "stop-failed")
 ALARM_ACK_CODE = "alarm-acknowledged"  # an operator acknowledged an alarm
 MAX_ACKS = 100
-
-
-class _Burst(Struct):
-    started_s: float
-    last: LogEvent
-    count: int = 0
-
-
-class EventRateLimiter:
-    """A rate limiter for repeated log events. Times are monotonic seconds."""
-
-    def __init__(self) -> None:
-        self._bursts: dict[tuple[str, str], _Burst] = {}
-
-    def admit(self, entry: LogEvent, now_s: float) -> bool:
-        """Count the event and return whether it may be logged."""
-        key = (entry.code, entry.about) if entry.actor is None else ("ordered", str(entry.actor.uid))
-        if key not in self._bursts and len(self._bursts) >= MAX_RATE_LIMIT_KEYS:
-            key = (entry.code, "")
-        burst = self._bursts.setdefault(key, _Burst(now_s, entry))
-        burst.last, burst.count = entry, burst.count + 1
-        return burst.count <= _repeat_limit(entry)
-
-    def pop_suppressed(self, now_s: float) -> list[tuple[LogEvent, int]]:
-        """Return (last event, number suppressed) for each series of repeated events whose rate limit period has ended.
-
-        All ended series are forgotten, but only those that exceeded the limit are returned.
-        """
-        expired = [key for key, burst in self._bursts.items() if now_s - burst.started_s >= RATE_LIMIT_PERIOD_S]
-        bursts = [self._bursts.pop(key) for key in expired]
-        return [
-            (burst.last, burst.count - _repeat_limit(burst.last))
-            for burst in bursts
-            if burst.count > _repeat_limit(burst.last)
-        ]
-
-
-def _repeat_limit(entry: LogEvent) -> int:
-    return MAX_REPEATS if entry.actor is None else MAX_OPERATOR_REPEATS
 
 
 class EventLog:
@@ -126,9 +82,12 @@ class EventLog:
         self.display_names.update(display_names)
 
     def write(self, entry: LogEvent) -> None:
-        """Store, log and publish a local event, unless the rate limit suppresses it."""
+        """Store, log and publish a local event, unless the rate limit suppresses it.
+
+        The record of a user's command is never suppressed. The API server limits the commands instead.
+        """
         self.flush_suppressed()
-        if self._limiter.admit(entry, time.monotonic()):
+        if entry.actor is not None or self._limiter.admit(entry, time.monotonic()):
             self._emit(entry)
 
     def flush_suppressed(self) -> None:

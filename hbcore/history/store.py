@@ -247,7 +247,8 @@ def read_segment(directory: Path, node: str, at: float) -> msgspec.Raw:
     names = _list_segments(directory)
     if not names:
         return msgspec.Raw(msgspec.json.encode(HistorySegment(node=node, now=time.time())))
-    index = max((n for n, name in enumerate(names) if int(name) <= round(at * 1000)), default=0)
+    at_ms = round(at * 1000, 0)  # stays a float, because the product may be infinite
+    index = max((n for n, name in enumerate(names) if int(name) <= at_ms), default=0)
     lines = list(_iter_valid_lines((directory / names[index]).read_bytes()))
     next_start = int(names[index + 1]) / 1000 if index + 1 < len(names) else None
     previous_start = int(names[index - 1]) / 1000 if index else None

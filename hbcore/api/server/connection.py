@@ -58,6 +58,7 @@ from hbcore.api.schema import (
 )
 from hbcore.api.server.auth import CallerCredentials
 from hbcore.api.server.fair_queue import FairQueue
+from hbcore.api.server.log_quota import MAX_COMMANDS_PER_MINUTE, LogQuota
 from hbcore.api.tasks import run_until_first_done
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
@@ -134,6 +135,7 @@ class ClientConnection:
         backend: ClusterBackend,
         status_cache: StatusCache,
         fair_queue: FairQueue,
+        log_quota: LogQuota,
         reader: asyncio.StreamReader,
         writer: asyncio.StreamWriter,
         caller: CallerCredentials,
@@ -152,6 +154,7 @@ class ClientConnection:
         self._backend = backend
         self._status_cache = status_cache
         self._fair_queue = fair_queue
+        self._log_quota = log_quota
         self._reader = reader
         self._writer = writer
         self._tool = ""
@@ -400,6 +403,9 @@ class ClientConnection:
         """
         if action.verb in ADMIN_VERBS and self.role != "admin":
             raise ControlError("role-too-low", method=action.verb, role=self.role, required_role="admin")
+        # An admin can fill the disk anyway, and a configuration change may need a command for every group.
+        if method == "act" and self.role != "admin" and not self._log_quota.admit_command(self.caller, action.verb):
+            raise ControlError("too-many-commands", max=MAX_COMMANDS_PER_MINUTE)
         backend = self._backend
         async with self._fair_queue:
             task: asyncio.Task[ActionPlan | ActionResponse] = asyncio.create_task(
@@ -411,7 +417,8 @@ class ClientConnection:
         return await task
 
     def _log_internal_error(self, method: str) -> _RequestError:
-        _log.exception(format_message("control-internal", method=method))
+        if self._log_quota.admit_diagnostic("control-internal", method):
+            _log.exception(format_message("control-internal", method=method))
         return _RequestError(_INTERNAL_ERROR, "control-internal", method=method)
 
     # -- Identity and client input -------------------------------------------------------------------------------------

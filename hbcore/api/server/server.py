@@ -31,6 +31,7 @@ from hbcore.api.server.auth import CallerCredentials
 from hbcore.api.server.connection import ClientConnection, StatusCache
 from hbcore.api.server.fair_queue import FairQueue
 from hbcore.api.server.listener import accept
+from hbcore.api.server.log_quota import LogQuota
 from hbcore.api.tasks import run_until_first_done
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
@@ -74,6 +75,7 @@ class ApiServer:
         self.dropped_clients = 0
         self._connections: list[ClientConnection] = []  # oldest first
         self._fair_queue = FairQueue()
+        self._log_quota = LogQuota()
         self._status_cache = StatusCache(backend.get_status)
         self._node_and_cluster = ("", "")
         self._tasks: set[asyncio.Task[None]] = set()
@@ -196,7 +198,15 @@ class ApiServer:
         """
         reader, writer = await asyncio.open_unix_connection(sock=sock, limit=min(MAX_REQUEST_BYTES.values()))
         client = ClientConnection(
-            self.backend, self._status_cache, self._fair_queue, reader, writer, caller, role, *self._node_and_cluster
+            self.backend,
+            self._status_cache,
+            self._fair_queue,
+            self._log_quota,
+            reader,
+            writer,
+            caller,
+            role,
+            *self._node_and_cluster,
         )
         self._connections.append(client)
         task = asyncio.create_task(self._serve_connection(client))
@@ -250,7 +260,8 @@ class ApiServer:
                 self._connections.remove(client)
             if client.too_slow:
                 self.dropped_clients += 1
-                _log.warning(format_message("control-client-dropped", pid=client.caller.pid, uid=client.caller.uid))
+                if self._log_quota.admit_diagnostic("control-client-dropped"):
+                    _log.warning(format_message("control-client-dropped", pid=client.caller.pid, uid=client.caller.uid))
 
 
 def _encode_notification(method: str, params: ClusterStatus | ClusterEvent) -> bytes:

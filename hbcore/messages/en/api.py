@@ -39,6 +39,7 @@ MESSAGES: dict[str, str] = {
     "role-too-low": "Permission denied: this request ({method}) requires the role {required_role}, and your role is "
     "{role}. Members of haclient are operators; root is an admin (--sudo).",
     "too-many-clients": "The daemon has reached its limit of {max} clients. Close one and try again.",
+    "too-many-commands": "The limit of {max} commands per minute is reached. Try again in a minute.",
     "too-many-requests": "The limit of {max} concurrent requests is reached. Wait for one to finish.",
     "line-too-long": "A message exceeded {max} bytes.",
     "bad-request": "Invalid request: {error}.",

@@ -6,15 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.history import event_log
-from hbcore.history.event_log import (
-    MAX_OPERATOR_REPEATS,
-    MAX_RATE_LIMIT_KEYS,
-    MAX_REPEATS,
-    RATE_LIMIT_PERIOD_S,
-    EventLog,
-    EventRateLimiter,
-)
+from hbcore.api import rate_limit
+from hbcore.api.rate_limit import MAX_RATE_LIMIT_KEYS, MAX_REPEATS, RATE_LIMIT_PERIOD_S, EventRateLimiter
+from hbcore.history.event_log import EventLog
 from hbcore.host.process import async_writer
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import Actor
@@ -33,7 +27,7 @@ def test_flood_of_conflicts_with_new_macs_fills_neither_log_nor_memory(
     for number in range(50_000):
         log.write(conflict(number))
     assert [event.code for event in log.events] == ["leaving", *["vip-conflict"] * MAX_REPEATS]
-    monkeypatch.setattr(event_log, "RATE_LIMIT_PERIOD_S", 0.0)
+    monkeypatch.setattr(rate_limit, "RATE_LIMIT_PERIOD_S", 0.0)
     log.flush_suppressed()
     last = log.events[-1]
     assert (last.code, last.severity, last.subject) == ("message-repeated", "error", "web")
@@ -41,17 +35,21 @@ def test_flood_of_conflicts_with_new_macs_fills_neither_log_nor_memory(
     assert async_writer.flush_all(60) and (tmp_path / "ha-log").stat().st_size < 4096
 
 
-def test_limit_is_per_subject_and_higher_for_operator_events() -> None:
+def test_record_of_a_command_is_never_suppressed() -> None:
+    log = EventLog("node1", None, lambda event: None)
+    for _ in range(500):
+        log.write(LogEvent("asked-standby", (("about", "node1"), ("scope", "all")), actor=Actor(uid=0)))
+    assert len(log.events) == 500
+
+
+def test_limit_is_per_subject() -> None:
     limiter = EventRateLimiter()
-    operator_event = LogEvent("asked-standby", actor=Actor(uid=0))
-    assert sum(limiter.admit(operator_event, 0.0) for _ in range(2 * MAX_OPERATOR_REPEATS)) == MAX_OPERATOR_REPEATS
     assert all(
-        limiter.admit(conflict(0, f"group{n}"), 0.0) for n in range(MAX_RATE_LIMIT_KEYS - 1) for _ in range(MAX_REPEATS)
+        limiter.admit(conflict(0, f"group{n}"), 0.0) for n in range(MAX_RATE_LIMIT_KEYS) for _ in range(MAX_REPEATS)
     )
     assert sum(limiter.admit(conflict(0, f"stranger{n}"), 0.0) for n in range(MAX_RATE_LIMIT_KEYS)) == MAX_REPEATS
     assert limiter.pop_suppressed(RATE_LIMIT_PERIOD_S - 1) == []
     assert sorted(count for _, count in limiter.pop_suppressed(RATE_LIMIT_PERIOD_S)) == [
-        MAX_OPERATOR_REPEATS,
         MAX_RATE_LIMIT_KEYS - MAX_REPEATS,
     ]
     assert limiter.admit(conflict(0), RATE_LIMIT_PERIOD_S)

@@ -19,17 +19,20 @@ import weakref
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import msgspec
 import pytest
 
 from hbcore.api.client.public import ControlError, connect
 from hbcore.api.methods import MAX_REQUEST_BYTES, METHODS
+from hbcore.api.rate_limit import MAX_REPEATS, RATE_LIMIT_PERIOD_S
 from hbcore.api.schema import Action, ClusterEvent, ClusterStatus, Role, RpcResponse
 from hbcore.api.server import auth
 from hbcore.api.server.auth import CallerCredentials, resolve_role
 from hbcore.api.server.connection import ClientConnection
 from hbcore.api.server.listener import listen
+from hbcore.api.server.log_quota import MAX_COMMANDS_PER_MINUTE, LogQuota
 from hbcore.api.server.server import MAX_CLIENTS, RESERVED_ADMIN_SLOTS, SOCKET_CHECK_INTERVAL_S, ApiServer
 from hbcore.redact import KNOWN_SECRETS
 from tests.support.api.client_probe import PROBE_SOURCE
@@ -139,6 +142,40 @@ async def test_backend_exception_is_an_internal_error_and_the_connection_stays_u
         assert error.value.code == "control-internal" and "secret" not in str(error.value)
         await client.ping()
     assert "secret detail" in caplog.text
+
+
+async def test_repeated_internal_error_is_logged_only_a_few_times(
+    server: ApiServer, path: Path, cluster: FakeBackend, caplog: pytest.LogCaptureFixture
+) -> None:
+    cluster.get_events = Mock(side_effect=RuntimeError)  # type: ignore[method-assign]
+    for _ in range(3 * MAX_REPEATS):
+        async with raw_client(path) as client:
+            assert (await client.request('{"id":1,"method":"events"}'))["error"]["data"] == "control-internal"
+    assert caplog.text.count("Traceback") == MAX_REPEATS
+
+
+async def test_excess_commands_of_an_operator_are_refused(server: ApiServer, path: Path, cluster: FakeBackend) -> None:
+    async def execute(role: Role, verb: str = "standby", count: int = 1) -> None:
+        async with connect(str(path), role=role) as client:
+            for _ in range(count):
+                await client.execute_action(Action(verb=verb))
+
+    for verb in ("acknowledge", "standby"):
+        await execute("operator", verb, MAX_COMMANDS_PER_MINUTE)
+        executed = len(cluster.actions)
+        with pytest.raises(ControlError) as error:
+            await execute("operator", verb)
+        assert error.value.code == "too-many-commands" and len(cluster.actions) == executed
+    await execute("admin")
+    advance_loop_clock(RATE_LIMIT_PERIOD_S)
+    await execute("operator")
+
+
+async def test_each_user_of_sudo_has_a_separate_command_limit() -> None:
+    quota = LogQuota()
+    for login_uid in (1000, 1001):
+        caller = CallerCredentials(1, 0, frozenset(), login_uid, "")
+        assert sum(quota.admit_command(caller, "standby") for _ in range(200)) == MAX_COMMANDS_PER_MINUTE
 
 
 # -- authorization -----------------------------------------------------------------------------------------------------
