@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from hbcore.links.codec import envelope, serial_payload, tcp_flows
 from hbcore.links.codec.envelope import RejectReason
-from hbcore.links.flood_filter import FloodDetector
+from hbcore.links.flood_filter import FloodDetector, UdpSource
 from hbcore.links.serial import SerialLinks
 from hbcore.links.sockets import LinkClock
 from hbcore.links.stats import Datagram, LinkStats
@@ -29,12 +29,14 @@ class ReceivedMessage(Struct, frozen=True):
         at_ns: Its arrival time on CLOCK_BOOTTIME.
         message: Its authenticated content, or the reason why it was rejected.
         source: The sender's IP address, or the path of the serial device.
+        port: The sender's UDP port, or None on a serial link.
     """
 
     link: str
     at_ns: int
     message: Heartbeat | FlowPage | RejectReason
     source: str
+    port: int | None = None
 
 
 class LinkSet:
@@ -62,7 +64,7 @@ class LinkSet:
         self._flood_detector = FloodDetector()
         self._rejected_count = 0  # valid heartbeats that the caller has not accepted since the last `drain`
         self._rejections: dict[str, tuple[int, str, dict[str, str]]] = {}  # by link: time, message code, arguments
-        self._heard_links: set[str] = set()  # those that have ever carried an accepted heartbeat
+        self._heard_links: set[str] = set()  # the UDP links that have ever carried an accepted heartbeat
         self._poll = select.epoll()
         for transport in (self._udp, self._serial):
             self._poll.register(transport.fileno(), select.EPOLLIN)
@@ -110,10 +112,9 @@ class LinkSet:
         """
         datagrams, frames = self._udp.drain(limit), self._serial.drain(limit)
         udp_messages = [(d, decode_datagram(d.data, keys, self._cluster, self._node_count)) for d in datagrams]
-        rejected, self._rejected_count = (
-            self._rejected_count + sum(isinstance(message, RejectReason) for _, message in udp_messages),
-            0,
-        )
+        rejected = self._rejected_count + self._udp.stray_count
+        rejected += sum(isinstance(message, RejectReason) for _, message in udp_messages)
+        self._rejected_count = 0
         if self._flood_detector.update(self._clock.now_ns(), rejected):
             self._udp.set_flood_filter(self._flood_detector.allowlist)
         for datagram, message in udp_messages:
@@ -126,25 +127,28 @@ class LinkSet:
             if isinstance(message, RejectReason):
                 key_id = bytes([frame.data[0] & 15]) if frame.data else b""
                 self._record_rejection(frame, _SERIAL_REJECT_CODES.get(message, "link-serial-noise"), key_id=key_id)
-        return [ReceivedMessage(d.link, d.at_ns, message, d.source) for d, message in (*udp_messages, *serial_messages)]
+        return [
+            ReceivedMessage(d.link, d.at_ns, message, d.source, d.port)
+            for d, message in (*udp_messages, *serial_messages)
+        ]
 
     def record_verdict(self, received: ReceivedMessage, *, accepted: bool) -> None:
         """Record whether the caller accepted a heartbeat.
 
         The source of an accepted heartbeat is exempt from the flood filter. Other heartbeats count toward a flood.
         """
-        if accepted:
-            self._flood_detector.trust(received.source)
-            self._heard_links.add(received.link)
-        else:
+        if not accepted:
             self._rejected_count += 1
+        elif received.port is not None:
+            self._flood_detector.trust(UdpSource(received.source, received.port))
+            self._heard_links.add(received.link)
 
     def _record_rejection(self, datagram: Datagram, code: str, *, key_id: bytes) -> None:
         """Record why input was rejected, unless it is unrelated to this cluster and so cannot explain a silent link.
 
         The peers' addresses are known once the link has worked. A sender that has this cluster's key always counts.
         """
-        is_other_host = datagram.link in self._heard_links and not self._flood_detector.is_trusted(datagram.source)
+        is_other_host = datagram.link in self._heard_links and not self._flood_detector.has_address(datagram.source)
         if is_other_host and code != "link-foreign-cluster":
             return
         details = {"source": datagram.source, "key": str(int.from_bytes(key_id, "big"))}

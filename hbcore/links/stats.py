@@ -15,12 +15,14 @@ class Datagram(Struct, frozen=True):
         data: Its content. UDP data is truncated to MAX_BYTES + 1, so that an oversized datagram stays oversized.
         at_ns: The CLOCK_BOOTTIME time at which the kernel received the datagram, or at which the frame was read.
         source: The sender's IP address, or the path of the serial device.
+        port: The sender's UDP port, or None on a serial link.
     """
 
     link: str
     data: bytes
     at_ns: int
     source: str
+    port: int | None = None
 
 
 class LinkStats(Struct):

@@ -105,6 +105,7 @@ class UdpLinks:
         self._broadcast_devices = {
             link.device for members in by_socket.values() for link in members if link.media is Media.BCAST
         }
+        self.stray_count = 0  # datagrams that the last `drain` discarded
         self.is_drained = True
         self._clock = clock
         self._next_check_ns = self._next_poll_ns = 0
@@ -177,28 +178,30 @@ class UdpLinks:
             for sock in self._sockets:
                 sock.update_local_addresses(addresses, broadcasts)
 
-    def set_flood_filter(self, allowlist: Collection[str] | None) -> None:
+    def set_flood_filter(self, allowlist: Collection[flood_filter.UdpSource] | None) -> None:
         """Filter all sockets with `flood_filter`, exempting `allowlist`. None removes the filter."""
         for sock in self._sockets:
             sock.set_flood_filter(allowlist)
 
     def drain(self, limit: int = 10_000) -> list[Datagram]:
-        """Return the queued datagrams, in order of arrival for each socket, and update `is_drained`.
+        """Return the queued datagrams, in order of arrival for each socket. Update `is_drained` and `stray_count`.
 
         At most `limit` datagrams are read, including stray ones.
         """
         floor_ns = self._clock.now_ns()
         datagrams: list[Datagram] = []
         pending = list(self._sockets)
-        while pending and limit > 0:
+        read_count = 0
+        while pending and read_count < limit:
             for sock in tuple(pending):
-                batch = min(BATCH_DATAGRAMS, limit)
+                batch = min(BATCH_DATAGRAMS, limit - read_count)
                 count = sock.read(batch, self._clock, datagrams)
-                limit -= count
+                read_count += count
                 if count < batch:  # the socket was empty at some time after floor_ns
                     sock.floor_ns = floor_ns
                     pending.remove(sock)
         self.is_drained = not pending
+        self.stray_count = read_count - len(datagrams)
         return datagrams
 
 
@@ -238,7 +241,7 @@ class _UdpSocket:
         self._stats = {link.name: stats[link.name] for link in links}
         self._poll = poll
         self._sock: socket.socket | None = None
-        self._allowlist: Collection[str] | None = None
+        self._allowlist: Collection[flood_filter.UdpSource] | None = None
         self._ifindex = 0
         self._dropped = 0
         self._family: IpFamily = Ipv6Family() if _is_ipv6(links[0]) else Ipv4Family()
@@ -334,7 +337,7 @@ class _UdpSocket:
             self._sock = None
         self._set_error(LinkError("link-closed"))
 
-    def set_flood_filter(self, allowlist: Collection[str] | None) -> None:
+    def set_flood_filter(self, allowlist: Collection[flood_filter.UdpSource] | None) -> None:
         self._allowlist = allowlist
         if self._sock is not None:
             flood_filter.set_filter(self._sock, allowlist)
@@ -371,7 +374,7 @@ class _UdpSocket:
             return 0
         for count in range(limit):
             try:
-                data, ancillary, _, (source, *_) = self._sock.recvmsg(MAX_BYTES + 1, ANCILLARY_BYTES)
+                data, ancillary, _, (source, port, *_) = self._sock.recvmsg(MAX_BYTES + 1, ANCILLARY_BYTES)
             except BlockingIOError:
                 return count
             except OSError:  # a pending socket error, which this call has cleared
@@ -387,7 +390,7 @@ class _UdpSocket:
                 stats.stray += 1
             else:
                 stats.received += 1
-                datagrams.append(Datagram(link, data, metadata.compute_arrival_ns(clock, self.floor_ns), source))
+                datagrams.append(Datagram(link, data, metadata.compute_arrival_ns(clock, self.floor_ns), source, port))
         return limit
 
     def _find_link(self, source: str, metadata: PacketMetadata) -> str | None:
