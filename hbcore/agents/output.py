@@ -64,13 +64,15 @@ class OutputCapture:
     running. Without one, or if it cannot be opened, a memfd is used, which is freed when its last user closes it.
 
     Attributes:
-        fd: The descriptor to pass to the child.
+        fd: The descriptor to pass to the child. For a file it is write-only, because the file also holds the unmasked
+            output of earlier commands, which may have run as another user.
     """
 
     def __init__(self, path: Path | None = None) -> None:
-        self.fd = _try_open(path) if path else -1
-        if self.fd < 0:
-            self.fd = os.memfd_create("hbcore-output", os.MFD_CLOEXEC | os.MFD_ALLOW_SEALING)
+        if path and (descriptors := _try_open(path)):
+            self._read_fd, self.fd = descriptors
+        else:
+            self._read_fd = self.fd = os.memfd_create("hbcore-output", os.MFD_CLOEXEC | os.MFD_ALLOW_SEALING)
             fcntl.fcntl(self.fd, fcntl.F_SETFL, os.O_APPEND)  # otherwise a write after truncation would leave a hole
         self._start_offset = os.fstat(self.fd).st_size
         self._saved_tail = b""
@@ -100,23 +102,31 @@ class OutputCapture:
         """Close the descriptor. Remaining processes can still write to a regular file, but cannot grow a memfd."""
         with contextlib.suppress(OSError):
             fcntl.fcntl(self.fd, fcntl.F_ADD_SEALS, fcntl.F_SEAL_GROW)
-        os.close(self.fd)
+        for fd in {self.fd, self._read_fd}:
+            os.close(fd)
 
     def _read(self) -> bytes:
         size = os.fstat(self.fd).st_size
         start = max(self._start_offset if self._start_offset <= size else 0, size - TAIL_BYTES)
-        return os.pread(self.fd, TAIL_BYTES, start)
+        return os.pread(self._read_fd, TAIL_BYTES, start)
 
 
-def _try_open(path: Path) -> int:
-    """Open an output file, or return -1. A missing directory or a full disk must not prevent a service's start."""
+def _try_open(path: Path) -> tuple[int, int] | None:
+    """Open an output file, and return one descriptor for reading and one for appending.
+
+    Returns None on failure, because a missing directory or a full disk must not prevent a service's start.
+    """
     try:
-        fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
+        write_fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
     except OSError:
-        return -1
+        return None
     with contextlib.suppress(OSError):  # tells `remove_unused_files` that a process still has the file open
-        fcntl.flock(fd, fcntl.LOCK_SH | fcntl.LOCK_NB)
-    return fd
+        fcntl.flock(write_fd, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    try:
+        return os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC), write_fd
+    except OSError:
+        os.close(write_fd)
+        return None
 
 
 def build_path(directory: Path, name: str) -> Path:

@@ -43,6 +43,17 @@ async def test_hook_gets_the_documented_variables(tmp_path: Path) -> None:
     assert record.read_text().split() == ["active", "shop", "web", "node1"]
 
 
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+@pytest.mark.parametrize("source", ["<&1", "<&2", "/proc/self/fd/1"])
+async def test_hook_with_a_user_cannot_read_the_output_of_other_hooks(tmp_path: Path, source: str) -> None:
+    runner = make_runner(tmp_path, [0])
+    await runner.run(RunHook(1, "web", Hook(HookEvent.ACTIVE, "/bin/echo CANARY"), 0))
+    spy = Hook(HookEvent.ACTIVE, f"/bin/sh -c 'head -n 1 {source}; id -un'", user="nobody")
+    await runner.run(RunHook(2, "web", spy, 0))
+    (output,) = (path.read_text() for path in list(tmp_path.glob("*.out")))  # noqa: ASYNC240
+    assert output.count("CANARY") == 1 and "nobody" in output
+
+
 def test_active_hook_runs_although_every_lookup_outlasts_its_deadline(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
