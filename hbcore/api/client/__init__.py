@@ -2,8 +2,8 @@
 
 `target` parses where to connect. `connection.connect` opens a transport to that target and yields an `ApiClient`, which
 has a method for each API call. The transport is a Unix socket (`transport`), or `hbctl stdio` run over SSH (`ssh`,
-`ssh_paramiko`, `ssh_config`). On a Pacemaker host, `pacemaker_launcher` starts a backend process in place of the
-missing daemon. Responses are sanitized, and `translate` renders their messages in the user's language.
+`ssh_paramiko`, `ssh_config`, `known_hosts`). On a Pacemaker host, `pacemaker_launcher` starts a backend process in
+place of the missing daemon. Responses are sanitized, and `translate` renders their messages in the user's language.
 
 `session` adds automatic reconnection for long-running clients, and `peer_sessions` polls the other nodes to detect a
 split brain. `relay` opens the control socket on behalf of a remote client.

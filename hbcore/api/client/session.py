@@ -29,6 +29,8 @@ MANUAL_RETRY_CODES = frozenset(
     {
         "bad-target",
         "no-ssh",
+        "ssh-required",
+        "host-key-too-short",
         "host-key-unknown",
         "host-key-untrusted",
         "host-key-refused",

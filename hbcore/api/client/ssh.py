@@ -6,7 +6,8 @@ place of SSH for --sudo.
 
 Environment variables:
 
-- HBCORE_SSH: "paramiko" or "ssh". The default is paramiko if it is installed.
+- HBCORE_SSH: "paramiko" or "ssh". The default is paramiko if it is installed, and ssh for hosts with host key settings
+  that only ssh implements.
 - HBCORE_SSH_CONFIG: The path of an alternative ssh_config.
 - HBCORE_REMOTE: The program to run on the node, such as "/opt/hbtui/bin/hbctl". The default is "hbctl".
 """
@@ -18,11 +19,14 @@ import contextlib
 import importlib.util
 import os
 import shlex
+import shutil
 import sys
 from collections import deque
 from collections.abc import Sequence
 
 from hbcore import python_argv
+from hbcore.api.client.known_hosts import find_known_host, hbtui_known_hosts_path
+from hbcore.api.client.ssh_config import load_ssh_settings
 from hbcore.api.client.target import ConnectionTarget
 from hbcore.api.client.transport import (
     MAX_REPLY_BYTES,
@@ -56,10 +60,59 @@ def create_ssh_transport(target: ConnectionTarget, command: str, host_key_prompt
     if preference != "ssh" and importlib.util.find_spec("paramiko") is not None:
         from hbcore.api.client.ssh_paramiko import ParamikoTransport
 
-        return ParamikoTransport(target, command, host_key_prompt)
+        built_in = ParamikoTransport(target, command, host_key_prompt)
+        if preference == "paramiko" or shutil.which("ssh") is None:
+            return built_in
+        return _FallbackTransport(built_in, target, command)
     if preference == "paramiko":
         raise ControlError("no-ssh", host=target)
     return OpenSshTransport(target, command)
+
+
+class _FallbackTransport:
+    """A transport that uses the built-in client, and hands over to ssh if that client cannot verify a host."""
+
+    def __init__(self, built_in: ApiTransport, target: ConnectionTarget, command: str) -> None:
+        self._current = built_in
+        self._target = target
+        self._command = command
+
+    async def open(self) -> asyncio.StreamReader:
+        try:
+            return await self._current.open()
+        except ControlError as error:
+            if error.code != "ssh-required":
+                raise
+        options = await asyncio.to_thread(_build_host_key_options, self._target)
+        self._current = OpenSshTransport(self._target, self._command, options)
+        return await self._current.open()
+
+    def write(self, data: bytes) -> None:
+        self._current.write(data)
+
+    def get_exit_error(self) -> ControlError | None:
+        return self._current.get_exit_error()
+
+    def close(self) -> None:
+        self._current.close()
+
+    async def wait_closed(self) -> None:
+        await self._current.wait_closed()
+
+
+def _build_host_key_options(target: ConnectionTarget) -> list[str]:
+    """Return the arguments with which ssh knows the same keys as the built-in client, and refuses a changed one."""
+    settings = load_ssh_settings(target)
+    known = find_known_host(target, settings)
+    options = []
+    if any(key.path == hbtui_known_hosts_path() for key in known.keys):
+        paths = " ".join(f'"{path}"' for path in (*settings.global_known_hosts, hbtui_known_hosts_path()))
+        options += ["-o", f"GlobalKnownHostsFile={paths}"]
+    if target.address:
+        options += ["-o", f"HostKeyAlias={known.name}"]
+    if settings.accept_new:  # with "no", ssh would only warn about a changed or revoked key
+        options += ["-o", "StrictHostKeyChecking=accept-new"]
+    return options
 
 
 class ProcessTransport:
@@ -138,9 +191,9 @@ class OpenSshTransport(ProcessTransport):
     It supports all of ssh_config, including ControlMaster and hardware keys, but never prompts (BatchMode).
     """
 
-    def __init__(self, target: ConnectionTarget, command: str) -> None:
+    def __init__(self, target: ConnectionTarget, command: str, options: Sequence[str] = ()) -> None:
         config = os.environ.get("HBCORE_SSH_CONFIG")
-        argv = ["ssh", "-T", *(["-F", config] if config else []), "-o", "BatchMode=yes"]
+        argv = ["ssh", "-T", *(["-F", config] if config else []), "-o", "BatchMode=yes", *options]
         argv += ["-o", f"ConnectTimeout={SSH_CONNECT_TIMEOUT_S:.0f}", "-o", f"ServerAliveInterval={SSH_KEEPALIVE_S}"]
         argv += [*(["-p", str(target.port)] if target.port else []), *(["-l", target.user] if target.user else [])]
         if target.address:  # a shared connection to `target.host` would lead to another node

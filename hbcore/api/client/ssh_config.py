@@ -16,6 +16,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hbcore.api.client.target import ConnectionTarget
 
@@ -24,6 +25,25 @@ MAX_INCLUDE_DEPTH = 3  # also ends Include loops
 _DEFAULT_IDENTITIES = ("id_ed25519", "id_ecdsa", "id_rsa")
 _UNSET_VALUES = ("", "none", "no")
 _ACCEPT_NEW_VALUES = ("accept-new", "no", "off", "false")  # `ssh -G` prints "no" and "off" as "false"
+# Those of OpenSSH's default host key algorithms that paramiko implements.
+_HOST_KEY_ALGORITHMS = (
+    "ssh-ed25519",
+    "ecdsa-sha2-nistp256",
+    "ecdsa-sha2-nistp384",
+    "ecdsa-sha2-nistp521",
+    "rsa-sha2-512",
+    "rsa-sha2-256",
+)
+# These affect which host keys are trusted, and only ssh implements them.
+_OPENSSH_ONLY_KEYWORDS = (
+    "CheckHostIP",
+    "GSSAPIKeyExchange",
+    "Include",  # seen only by the fallback parser, which does not follow it
+    "KnownHostsCommand",
+    "NoHostAuthenticationForLocalhost",
+    "RevokedHostKeys",
+    "VerifyHostKeyDNS",
+)
 
 
 class SshSettings(Struct, frozen=True):
@@ -34,10 +54,15 @@ class SshSettings(Struct, frozen=True):
         host_key_name: The name to look up in known_hosts: HostKeyAlias, or else `host`.
         identities: The private key files (IdentityFile).
         identities_only: Offer only those of the agent's keys that are in `identities` (IdentitiesOnly).
-        known_hosts: The user's and the system's known_hosts files.
+        user_known_hosts: The files of UserKnownHostsFile.
+        global_known_hosts: The files of GlobalKnownHostsFile.
+        host_key_algorithms: Those of HostKeyAlgorithms that the built-in client implements, in order of preference.
+        min_rsa_bits: The size of the smallest acceptable RSA host key (RequiredRSASize).
         jump_hosts: The ProxyJump hosts, nearest first.
         proxy_command: The ProxyCommand, or "".
         accept_new: Trust and save the key of an unknown host without asking (StrictHostKeyChecking accept-new or no).
+        refuse_new: Refuse an unknown host without asking (StrictHostKeyChecking yes).
+        unsupported: The name of a host key setting that the built-in client cannot honor, or "".
     """
 
     host: str
@@ -46,15 +71,25 @@ class SshSettings(Struct, frozen=True):
     host_key_name: str
     identities: tuple[Path, ...]
     identities_only: bool
-    known_hosts: tuple[Path, ...]
+    user_known_hosts: tuple[Path, ...]
+    global_known_hosts: tuple[Path, ...]
+    host_key_algorithms: tuple[str, ...]
+    min_rsa_bits: int
     jump_hosts: tuple[str, ...] = ()
     proxy_command: str = ""
     accept_new: bool = False
+    refuse_new: bool = False
+    unsupported: str = ""
 
 
 def load_ssh_settings(target: ConnectionTarget) -> SshSettings:
     """Return the settings for `target`. Its own user and port take precedence over ssh_config."""
-    return _build_settings(target, _query_ssh(target) or _parse_with_paramiko(target))
+    if options := _query_ssh(target):
+        return _build_settings(target, options)
+    settings = _build_settings(target, _parse_with_paramiko(target))
+    if shutil.which("ssh"):  # it has rejected the configuration, so the effective settings are unknown
+        return replace(settings, unsupported="ssh_config")
+    return settings
 
 
 def list_ssh_hosts() -> list[str]:
@@ -135,11 +170,24 @@ def _build_settings(target: ConnectionTarget, options: Mapping[str, list[str]]) 
         value = options.get(keyword, [default])[0]
         return default if value in _UNSET_VALUES else value
 
+    def get_paths(keyword: str, default: str) -> tuple[Path, ...]:
+        return tuple(_expand_path(value) for value in options.get(keyword, [default])[0].split() if value != "none")
+
     host = target.address or get_option("hostname", target.host)
     ssh_dir = Path.home() / ".ssh"
     identities = [_expand_path(value) for value in options.get("identityfile", []) if value not in _UNSET_VALUES]
-    known_hosts = get_option("userknownhostsfile", str(ssh_dir / "known_hosts")).split()
-    known_hosts += get_option("globalknownhostsfile", "/etc/ssh/ssh_known_hosts").split()
+    user_files = get_paths("userknownhostsfile", "~/.ssh/known_hosts ~/.ssh/known_hosts2")
+    global_files = get_paths("globalknownhostsfile", "/etc/ssh/ssh_known_hosts /etc/ssh/ssh_known_hosts2")
+    algorithm_list = get_option("hostkeyalgorithms", ",".join(_HOST_KEY_ALGORITHMS))
+    algorithms = tuple(name for name in algorithm_list.split(",") if name in _HOST_KEY_ALGORITHMS)
+    strictness = options.get("stricthostkeychecking", [""])[0].lower()
+    unsupported = [name for name in _OPENSSH_ONLY_KEYWORDS if get_option(name.lower(), "false") != "false"]
+    if not algorithms or algorithm_list.startswith(("+", "-", "^")):
+        unsupported.append("HostKeyAlgorithms")
+    if not all(map(_is_literal_path, user_files)):
+        unsupported.append("UserKnownHostsFile")
+    if not all(map(_is_literal_path, global_files)):
+        unsupported.append("GlobalKnownHostsFile")
     return SshSettings(
         host=host,
         port=int(get_option("port", "22")),
@@ -147,13 +195,23 @@ def _build_settings(target: ConnectionTarget, options: Mapping[str, list[str]]) 
         host_key_name=target.address or get_option("hostkeyalias", host),
         identities=tuple(identities or [ssh_dir / name for name in _DEFAULT_IDENTITIES]),
         identities_only=get_option("identitiesonly") == "yes",
-        known_hosts=tuple(_expand_path(value) for value in known_hosts),
+        user_known_hosts=user_files,
+        global_known_hosts=global_files,
+        host_key_algorithms=algorithms,
+        min_rsa_bits=int(get_option("requiredrsasize", "1024")),
         jump_hosts=tuple(
             hop.strip().removeprefix("ssh://") for hop in get_option("proxyjump").split(",") if hop.strip()
         ),
         proxy_command=get_option("proxycommand"),
-        accept_new=options.get("stricthostkeychecking", [""])[0].lower() in _ACCEPT_NEW_VALUES,
+        accept_new=strictness in _ACCEPT_NEW_VALUES,
+        refuse_new=strictness in ("yes", "true"),
+        unsupported=next(iter(unsupported), ""),
     )
+
+
+def _is_literal_path(path: Path) -> bool:
+    """False if a path has unexpanded tokens, or may be part of a name with spaces, which `ssh -G` does not quote."""
+    return path.is_absolute() and not set(str(path)) & set("%$")
 
 
 def _expand_path(text: str) -> Path:

@@ -1,8 +1,8 @@
 """The SSH transport that uses paramiko, including host key checks, authentication and jump hosts.
 
 paramiko runs in daemon threads, so it never blocks the event loop and exiting does not wait for it. An unknown host key
-is accepted only if the user confirms it or ssh_config says so, and a changed one is always rejected. This module is
-imported only when an SSH target is used.
+is accepted only if the user confirms it or ssh_config says so, and a changed one is always rejected. A host key setting
+that is not implemented here causes the error "ssh-required". This module is imported only when an SSH target is used.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import asyncio
 import base64
 import concurrent.futures
 import contextlib
-import fnmatch
+import functools
 import logging
 import os
 import queue
@@ -19,14 +19,14 @@ import shlex
 import socket
 import subprocess
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 import paramiko
-from msgspec.structs import replace
 from paramiko.auth_strategy import AuthSource, AuthStrategy, InMemoryPrivateKey, OnDiskPrivateKey
 
+from hbcore.api.client.known_hosts import KnownHost, find_known_host, hbtui_known_hosts_path
 from hbcore.api.client.ssh_config import SshSettings, load_ssh_settings
 from hbcore.api.client.target import ConnectionTarget, parse_host
 from hbcore.api.client.transport import (
@@ -50,12 +50,6 @@ _CHUNK_BYTES = 65536
 # Otherwise paramiko would log to stderr and corrupt the TUI's display.
 logging.getLogger("paramiko").addHandler(logging.NullHandler())
 logging.getLogger("paramiko").propagate = False
-
-
-def hbtui_known_hosts_path() -> Path:
-    """Return the file in which accepted host keys are saved. ~/.ssh/known_hosts is never modified."""
-    state_dir = os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state"
-    return Path(state_dir) / "hbtui" / "known_hosts"
 
 
 class ParamikoTransport:
@@ -175,22 +169,18 @@ class ParamikoTransport:
         if hops_left < 0:
             raise ControlError("too-many-jumps", host=target, max=_MAX_HOPS)
         settings = load_ssh_settings(target)
+        known = find_known_host(target, settings)
+        if unsupported := settings.unsupported or next((key.marker for key in known.keys if key.marker), ""):
+            raise ControlError("ssh-required", host=target, setting=unsupported)
         sock = via if via is not None else self._open_socket(settings, target, hops_left)
         client = paramiko.SSHClient()
         self._clients.append(client)
-        for path in (*settings.known_hosts, hbtui_known_hosts_path()):
-            with contextlib.suppress(OSError):
-                client.load_system_host_keys(str(path))
-        # A known_hosts entry includes the port only if it is not 22 and there is no HostKeyAlias.
-        port = settings.port if settings.host_key_name == settings.host else 22
-        if known_name := _find_known_name(target.known_as, settings):
-            settings = replace(settings, host_key_name=known_name)
-        client.set_missing_host_key_policy(_PromptHostKeyPolicy(self, settings))
+        client.set_missing_host_key_policy(_HostKeyPolicy(self, settings, known))
         auth = _PublicKeyAuth(settings)
         try:
             client.connect(
                 settings.host_key_name,
-                port,
+                settings.port,
                 username=settings.user,
                 sock=sock,
                 timeout=SSH_CONNECT_TIMEOUT_S,
@@ -198,11 +188,10 @@ class ParamikoTransport:
                 auth_timeout=AUTH_TIMEOUT_S,
                 channel_timeout=SSH_CONNECT_TIMEOUT_S,
                 auth_strategy=auth,
+                transport_factory=functools.partial(_create_transport, settings, known),
             )
-        except paramiko.BadHostKeyException as error:
-            name = settings.host_key_name if port == 22 else f"[{settings.host_key_name}]:{port}"
-            fix = coded("host-key-fix-remove", command=_format_key_removal(name, settings))
-            raise ControlError("host-key-changed", name=name, fingerprint=error.key.fingerprint, fix=fix) from None
+        except paramiko.ssh_exception.IncompatiblePeer:  # ssh implements more algorithms
+            raise ControlError("ssh-required", host=target, setting="HostKeyAlgorithms/KexAlgorithms/Ciphers") from None
         except paramiko.AuthenticationException:
             raise _make_auth_error(settings, auth) from None
         finally:
@@ -250,10 +239,10 @@ class ParamikoTransport:
         Raises:
             ControlError: There is no prompt, the user did not accept the key in time, or it could not be saved.
         """
-        if settings.accept_new and not _matches_known_hosts_pattern(settings, name):
+        if settings.accept_new:
             _save_host_key(name, key)
             return
-        if self._host_key_prompt is None:
+        if self._host_key_prompt is None or settings.refuse_new:
             raise ControlError("host-key-unknown", name=name, kind=key.get_name(), fingerprint=key.fingerprint)
         unknown_key = UnknownHostKey(
             host=settings.host_key_name, port=settings.port, key_type=key.get_name(), fingerprint=key.fingerprint
@@ -285,13 +274,34 @@ class _ProxyCommand(paramiko.ProxyCommand):
                 self.process.kill()
 
 
-class _PromptHostKeyPolicy(paramiko.MissingHostKeyPolicy):
-    def __init__(self, transport: ParamikoTransport, settings: SshSettings) -> None:
+def _create_transport(settings: SshSettings, known: KnownHost, sock: Any, **options: Any) -> paramiko.Transport:
+    """Return a transport that offers the permitted host key algorithms, starting with those of the known keys."""
+    known_types = {key.key_type for key in known.keys}
+    if "ssh-rsa" in known_types:
+        known_types |= {"rsa-sha2-512", "rsa-sha2-256"}  # RFC 8332
+    transport = paramiko.Transport(sock, **options)
+    algorithms = sorted(settings.host_key_algorithms, key=lambda name: name not in known_types)
+    transport.get_security_options().key_types = algorithms
+    return transport
+
+
+class _HostKeyPolicy(paramiko.MissingHostKeyPolicy):
+    """The check of a host's key. paramiko is given no keys, so it calls this for every host, before authenticating."""
+
+    def __init__(self, transport: ParamikoTransport, settings: SshSettings, known: KnownHost) -> None:
         self._transport = transport
         self._settings = settings
+        self._known = known
 
     def missing_host_key(self, client: paramiko.SSHClient, hostname: str, key: paramiko.PKey) -> None:
-        self._transport.confirm_host_key(self._settings, hostname, key)
+        known = self._known
+        if isinstance(key, paramiko.RSAKey) and key.get_bits() < self._settings.min_rsa_bits:
+            raise ControlError("host-key-too-short", name=known.name, bits=self._settings.min_rsa_bits)
+        if not known.keys:
+            self._transport.confirm_host_key(self._settings, known.name, key)
+        elif all(entry.key_base64 != key.get_base64() for entry in known.keys):
+            fix = coded("host-key-fix-remove", command=_format_key_removal(known))
+            raise ControlError("host-key-changed", name=known.name, fingerprint=key.fingerprint, fix=fix)
 
 
 class _PublicKeyAuth(AuthStrategy):
@@ -345,35 +355,10 @@ def _make_auth_error(settings: SshSettings, auth: _PublicKeyAuth) -> ControlErro
     return ControlError("ssh-auth", user=settings.user, host=settings.host_key_name, tried=", ".join(auth.tried) or "-")
 
 
-def _find_known_name(names: Sequence[str], settings: SshSettings) -> str:
-    """Return the first of a host's names for which known_hosts has a key, or ""."""
-    known = paramiko.HostKeys()
-    for path in (*settings.known_hosts, hbtui_known_hosts_path()) if names else ():
-        with contextlib.suppress(OSError):
-            known.load(str(path))
-    return next(
-        (name for name in names if known.lookup(name if settings.port == 22 else f"[{name}]:{settings.port}")), ""
-    )
-
-
-def _format_key_removal(name: str, settings: SshSettings) -> str:
+def _format_key_removal(known: KnownHost) -> str:
     """Return a shell command that removes a host from every known_hosts file that lists it."""
-    commands = []
-    for path in (*settings.known_hosts, hbtui_known_hosts_path()):
-        with contextlib.suppress(OSError):
-            if paramiko.HostKeys(str(path)).lookup(name):
-                commands.append(shlex.join(["ssh-keygen", "-f", str(path), "-R", name]))
-    return " && ".join(commands)
-
-
-def _matches_known_hosts_pattern(settings: SshSettings, name: str) -> bool:
-    """True if a wildcard in known_hosts covers a host (sshd(8)). paramiko ignores those, but the host is not new."""
-    patterns: list[str] = []
-    for path in settings.known_hosts:
-        with contextlib.suppress(OSError):
-            for fields in map(str.split, path.read_text(errors="replace").splitlines()):
-                patterns += next((field for field in fields if not field.startswith("@")), "").split(",")
-    return any(fnmatch.fnmatchcase(name.lower(), pattern.lower().replace("[", "[[]")) for pattern in patterns)
+    paths = dict.fromkeys(key.path for key in known.keys)
+    return " && ".join(shlex.join(["ssh-keygen", "-f", str(path), "-R", known.name]) for path in paths)
 
 
 def _save_host_key(name: str, key: paramiko.PKey) -> None:

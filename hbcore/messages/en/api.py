@@ -78,6 +78,8 @@ MESSAGES: dict[str, str] = {
     "tunnel-process-exited": "The management tunnel process exited ({reason}); restarting it every few seconds.",
     # SSH
     "no-ssh": "Cannot connect to {host}: neither paramiko nor ssh is installed.",
+    "ssh-required": "The built-in SSH client cannot apply {setting} for {host}. Install ssh, and unset HBCORE_SSH.",
+    "host-key-too-short": "The RSA host key of {name} has fewer than {bits} bits (RequiredRSASize). Replace the key.",
     "ssh-failed": "SSH to {host} failed: {output}.",
     "unknown-host": "Cannot resolve the host name {host}.",
     "unreachable": "Cannot connect to {host} port {port}: {error}.",

@@ -17,9 +17,11 @@ import time
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
+from hbcore.api.client.known_hosts import hbtui_known_hosts_path
 from hbcore.api.client.public import (
     ClientSession,
     Connected,
@@ -29,9 +31,10 @@ from hbcore.api.client.public import (
     UnknownHostKey,
     connect,
 )
+from hbcore.api.client.ssh import create_ssh_transport
 from hbcore.api.client.ssh_config import load_ssh_settings
 from hbcore.api.client.ssh_paramiko import AUTH_TIMEOUT_S
-from hbcore.api.client.target import parse_host
+from hbcore.api.client.target import ConnectionTarget, parse_host
 from hbcore.api.client.transport import SSH_CONNECT_TIMEOUT_S
 from hbcore.api.schema import Action
 from tests.support.api.memory_backend import sample_status
@@ -176,7 +179,7 @@ async def test_accept_new_does_not_override_a_wildcard_in_known_hosts(place: Ssh
     with pytest.raises(ControlError) as error:
         async with connect("node1"):
             pass
-    assert error.value.code == ("host-key-unknown" if way == "paramiko" else "ssh-failed")
+    assert error.value.code == ("host-key-changed" if way == "paramiko" else "ssh-failed")
 
 
 @pytest.mark.parametrize("answer", ["once", "save", "abort"])
@@ -243,6 +246,89 @@ async def test_suggested_command_removes_changed_key_that_hbtui_saved(place: Ssh
     assert error.value.code == "host-key-unknown"
 
 
+NODE1 = ConnectionTarget(host="node1")
+HAND_OVER = "RevokedHostKeys /dev/null"
+
+
+async def _connects(target: ConnectionTarget = NODE1) -> bool:
+    """True if a remote command runs for a user who would accept any unknown host key."""
+    transport = create_ssh_transport(target, "echo connected", AsyncMock(return_value="once"))
+    try:
+        return await (await transport.open()).read() == b"connected\n"
+    except ControlError:
+        return False
+    finally:
+        transport.close()
+        await transport.wait_closed()
+
+
+@pytest.mark.parametrize(
+    ("known", "setting", "expected"),
+    [
+        ("", "", False),
+        ("{name} {key}", "RevokedHostKeys {dir}/host.pub", False),
+        ("{name} {key}", "RevokedHostKeys {dir}/key.pub", True),
+        ("{name} {key}@revoked * {key}", "", False),
+        ("{name} {key}@revoked * {other}", "", True),
+        ("* {key}@revoked [127.0.0.2]:* {key}", "ProxyJump 127.0.0.2:{port}", False),
+        ("@cert-authority *.example.com {other}{name} {key}", "", True),
+        ("@cert-authority * {key}", "", False),
+        ("|1|damaged ssh-ed25519 A\n{name} {other}{name} {key}", "", True),
+        ("[127.0.?.*]:{port} {key}", "", True),
+        ("[*,!{name} {key}", "", False),
+        ("#,{name} {key}", "", False),
+        ("", "KnownHostsCommand /bin/echo {name} {key}", True),
+        ("", "NoHostAuthenticationForLocalhost yes", True),
+        ("{name} {key}", "HostKeyAlgorithms -ssh-ed25519", False),
+        ("{name} {key}", "MisspelledKeyword yes", False),
+    ],
+)
+async def test_host_key_decision_is_that_of_openssh(place: SshNode, known: str, setting: str, expected: bool) -> None:
+    values = {
+        "name": f"[127.0.0.1]:{place.port}",
+        "port": place.port,
+        "dir": place.dir,
+        "key": (place.dir / "host.pub").read_text(),
+        "other": (place.dir / "key.pub").read_text(),
+    }
+    place.known_hosts.write_text(known.format_map(values))
+    place.write_ssh_config(f"StrictHostKeyChecking yes\n{setting.format_map(values)}")
+    ssh = subprocess.run(["ssh", "-nF", place.config, "node1", "true"], capture_output=True, check=False)
+    assert (await _connects(), ssh.returncode == 0) == (expected, expected)
+
+
+async def test_hashed_rsa_key_is_trusted_unless_it_is_too_short(place: SshNode, way: str) -> None:
+    place.kill_sshd()
+    (place.dir / "host").unlink()
+    _keygen(place.dir / "host", "-t", "rsa", "-b", "2048")
+    place.start_sshd()
+    place.trust_host_key()
+    subprocess.run(["ssh-keygen", "-Hf", place.known_hosts], capture_output=True, check=True)
+    for bits in (2048, 3072):
+        place.write_ssh_config(f"StrictHostKeyChecking yes\nRequiredRSASize {bits}")
+        assert await _connects() is (bits == 2048)
+
+
+@pytest.mark.parametrize("target", [NODE1, ConnectionTarget(host="node1", address="127.0.0.2", known_as=("node2",))])
+async def test_key_that_hbtui_saved_still_counts_when_ssh_takes_over(place: SshNode, target: ConnectionTarget) -> None:
+    place.write_ssh_config(f"{HAND_OVER}\nStrictHostKeyChecking no")
+    place.known_hosts.write_text("")
+    saved = hbtui_known_hosts_path()
+    saved.parent.mkdir(parents=True)
+    for key in ("key.pub", "host.pub"):
+        saved.write_text(f"[127.0.0.1]:{place.port},[node2]:{place.port} {(place.dir / key).read_text()}")
+        assert await _connects(target) is (key == "host.pub")
+
+
+async def test_unsupported_setting_is_refused_without_ssh(place: SshNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    place.write_ssh_config(HAND_OVER)
+    with monkeypatch.context() as without_ssh:
+        without_ssh.setenv("PATH", "/nonexistent")
+        with pytest.raises(ControlError) as error:
+            await create_ssh_transport(NODE1, "true", None).open()
+    assert error.value.code == "ssh-required"
+
+
 async def test_ssh_agent_key_is_used_and_named_when_rejected(place: SshNode, monkeypatch: pytest.MonkeyPatch) -> None:
     agent = place.dir / "agent.sock"
     process = subprocess.Popen(["ssh-agent", "-D", "-a", str(agent)], stdout=subprocess.DEVNULL)
@@ -282,7 +368,7 @@ async def test_proxy_jump_is_honored(place: SshNode, way: str) -> None:
 
 
 async def test_proxy_jump_loop_is_rejected(place: SshNode) -> None:
-    place.write_ssh_config("  ProxyJump node1")
+    place.write_ssh_config("  ProxyJump node2\nHost node2\n  ProxyJump node1")
     with pytest.raises(ControlError) as error:
         async with connect("node1"):
             pass
