@@ -104,9 +104,7 @@ def plan_install_service(request: InstallService, context: AdminContext) -> Chan
     if components.is_packaged() and not request.remove:
         return _plan_install(request, context, [])
     entries = [*components.list_service_files(pacemaker=request.pacemaker), *components.list_documentation_files()]
-    needs_groups = request.prefix == "/" and not request.remove
-    groups = [name for name in GROUP_ROLES if needs_groups and lookup_gid(name) is None]
-    return _plan_install(request, context, entries, groups)
+    return _plan_install(request, context, entries, _list_missing_groups(request))
 
 
 @plan_change.register
@@ -118,7 +116,14 @@ def plan_install_compat(request: InstallCompat, context: AdminContext) -> Change
 @plan_change.register
 @plan_pacemaker_change.register
 def plan_install_monitoring(request: InstallMonitoring, context: AdminContext) -> ChangePlan:
-    return _plan_install(request, context, components.list_monitoring_files())
+    entries = components.list_monitoring_files(pacemaker=context.is_pacemaker)
+    return _plan_install(request, context, entries, () if context.is_pacemaker else _list_missing_groups(request))
+
+
+def _list_missing_groups(request: InstallService | InstallMonitoring) -> list[str]:
+    if request.prefix != "/" or request.remove:
+        return []
+    return [name for name in GROUP_ROLES if lookup_gid(name) is None]
 
 
 def _plan_install(

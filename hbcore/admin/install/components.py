@@ -14,6 +14,7 @@ import msgspec
 from hbcore import python_argv
 from hbcore.admin.install.files import LEGACY_DIRS, MARKER, SHARE_DIR, InstallFile
 from hbcore.api.errors import ControlError
+from hbcore.api.server.auth import VIEWER_GROUP
 
 UNIT_DIR = "/etc/systemd/system"
 ALIAS_PATH = f"{UNIT_DIR}/heartbeat.service"
@@ -82,8 +83,21 @@ def list_compat_files() -> list[InstallFile]:
     ]
 
 
-def list_monitoring_files() -> list[InstallFile]:
-    substitutions = {"@MARK@": f"{MARKER}-monitoring", "@HBCTL@": " ".join(python_argv("hbcore.cli.hbctl"))}
+def list_monitoring_files(*, pacemaker: bool) -> list[InstallFile]:
+    """Return the metrics units and the templates for monitoring systems.
+
+    With hbcored, the exporter is an unprivileged viewer. That still works after a migration, which enables the service
+    hbtui-pacemaker. Other Pacemaker hosts need not have that service, so the exporter must be able to run crm_mon.
+    """
+    if pacemaker:
+        account = "# The exporter runs as root to query Pacemaker, but needs no capabilities."
+    else:
+        account = f"DynamicUser=yes\nSupplementaryGroups={VIEWER_GROUP}"
+    substitutions = {
+        "@MARK@": f"{MARKER}-monitoring",
+        "@ACCOUNT@": account,
+        "@HBCTL@": " ".join(python_argv("hbcore.cli.hbctl")),
+    }
     return [
         InstallFile(f"{directory}/{name}", _fill_template(name, substitutions))
         for directory, names in ((UNIT_DIR, MONITORING_UNITS), (SHARE_DIR, MONITORING_TEMPLATES))

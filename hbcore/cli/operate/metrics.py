@@ -61,7 +61,7 @@ def metrics(invocation: Invocation, output: str | None, listen: tuple[str, int] 
     if listen:
         from hbcore.admin.metrics import http_server
 
-        return http_server.serve(*listen, lambda: collect_metrics(invocation), print_notice)
+        return http_server.serve(*listen, lambda: _collect_for_scrape(invocation), print_notice)
     collected = invocation.run_until_interrupted(collect_metrics(invocation))
     if output:
         write_textfile(Path(output), prometheus.format_metrics(collected))
@@ -79,6 +79,21 @@ async def collect_metrics(invocation: Invocation) -> list[Metric]:
     except ControlError as error:
         if EXIT_CODES.get(error.code, EXIT_NO_DAEMON) != EXIT_NO_DAEMON:
             raise
+        return prometheus.build_down_metrics(time.time())
+
+
+async def _collect_for_scrape(invocation: Invocation) -> list[Metric]:
+    """Like `collect_metrics`, but an inaccessible socket also counts as a daemon that is down.
+
+    The runtime directory is private until the daemon listens, so this is how an unprivileged exporter sees a daemon
+    that has failed to start.
+    """
+    try:
+        return await collect_metrics(invocation)
+    except ControlError as error:
+        if error.code != "socket-not-permitted":
+            raise
+        print_notice(str(error))
         return prometheus.build_down_metrics(time.time())
 
 

@@ -14,7 +14,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from hbcore.admin.install.components import MONITORING_TEMPLATES, MONITORING_UNITS
+from hbcore.admin.install.components import MONITORING_TEMPLATES, MONITORING_UNITS, list_monitoring_files
+from hbcore.admin.install.files import install
 from hbcore.messages import CATALOG
 from tests.support.api.hbctl import hbctl
 from tests.support.paths import ROOT
@@ -68,6 +69,13 @@ def test_units_pass_systemd_analyze_verify(installed: Path, unit: str) -> None:
     argv = ["systemd-analyze", "verify", "--man=no", str(installed / UNITS / unit)]
     result = subprocess.run(argv, capture_output=True, text=True, timeout=30, check=False)
     assert [line for line in result.stderr.splitlines() if "hbtui" in line] == []
+
+
+def test_exporter_is_root_only_on_pacemaker(installed: Path, tmp_path: Path) -> None:
+    unit = UNITS / "hbtui-exporter.service"
+    assert {"DynamicUser=yes", "SupplementaryGroups=haviewer"} <= set((installed / unit).read_text().splitlines())
+    install(list_monitoring_files(pacemaker=True), tmp_path)
+    assert not re.search("User=|Groups=", (tmp_path / unit).read_text())
 
 
 def test_exec_start_commands_of_the_units_are_valid(installed: Path) -> None:
