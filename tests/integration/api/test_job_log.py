@@ -86,3 +86,15 @@ def test_result_is_recorded_on_a_full_file_system(tmp_path: Path) -> None:
     argv = [*unshare, sys.executable, "-c", ON_FULL_FILE_SYSTEM, str(tmp_path)]
     result = subprocess.run(argv, capture_output=True, text=True, check=False)
     assert result.stdout.splitlines() == ["True None"] * 2, result
+
+
+@pytest.mark.parametrize("plant", ["mkdir -m 777", "ln -s .", "install -d -m 700 -o nobody"])
+def test_directory_that_another_user_has_planted_is_refused(tmp_path: Path, plant: str) -> None:
+    if "nobody" in plant and os.geteuid() != 0:
+        pytest.skip("needs root")
+    logs = JobLogs(tmp_path)
+    logs._directories = (Path("/proc/none"), tmp_path / "planted")
+    subprocess.run([*plant.split(), tmp_path / "planted"], check=True)
+    with pytest.raises(ControlError) as error:
+        logs.create("0" * 16)
+    assert error.value.code == "job-directory-unsafe"

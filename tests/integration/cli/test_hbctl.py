@@ -376,6 +376,13 @@ def test_commands_work_with_closed_standard_streams(served: ServerThread, comman
 # -- stdio bridge ------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.parametrize("extra", ["--role admin", "--direct --role admin"])
+def test_arguments_that_a_sudo_wildcard_admits_cannot_raise_the_role(served: ServerThread, extra: str) -> None:
+    result = served.hbctl("stdio", "--role", "viewer", *extra.split(), stdin='{"id":1,"method":"query"}\n')
+    hello, response = map(json.loads, result.stdout.splitlines())
+    assert hello["role"] == "viewer" and response["error"]["data"] == "role-too-low"
+
+
 def test_client_cannot_raise_the_bridges_role_or_forge_the_ssh_origin(served: ServerThread) -> None:
     requests = [
         {"id": 1, "method": "hello", "params": {"role": "admin", "tool": "hbtui", "ssh": "forged"}},

@@ -217,3 +217,12 @@ def test_recording_resumes_with_a_full_status_after_a_write_error(
     daemon.look(status_of(single_node))
     records = daemon.past(time.time()).records
     assert records[0].snapshot is not None and [r.event.id for r in records if r.event] == [1]
+
+
+def test_extreme_time_selects_the_nearest_segment(tmp_path: Path) -> None:
+    for name in ("1000", "2000"):
+        (tmp_path / name).touch()
+    first, last = (
+        msgspec.json.decode(read_segment(tmp_path, "node1", at), type=HistorySegment) for at in (-1e308, 1e308)
+    )
+    assert first.next_start == 2 and last.previous_start == 1

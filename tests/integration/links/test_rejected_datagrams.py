@@ -5,13 +5,14 @@ Each kind of invalid datagram must produce its own message code in `LinkSet.rece
 
 from __future__ import annotations
 
+from functools import partial
 from unittest.mock import patch
 
 from msgspec.structs import replace
 
 from hbcore.host import clock
 from hbcore.links.codec.envelope import encode
-from hbcore.links.link_set import LinkSet
+from hbcore.links.link_set import LinkSet, ReceivedMessage
 from hbcore.model.config import ClusterConfig, LinkConfig, Media
 from hbcore.model.heartbeat import Heartbeat, HeartbeatHeader, NodeReport
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
@@ -74,3 +75,34 @@ def test_receive_buffers_are_sized_for_all_peers() -> None:
     with patch("hbcore.links.udp._compute_buffer_bytes", return_value=1) as compute:
         LinkSet(replace(LOCAL_CONFIG, nodes=("a", "b", "c", "d")), clock).close()
     compute.assert_called_once_with(LOCAL_CONFIG.timing, 3)
+
+
+@in_namespace
+def test_flood_from_a_peer_is_filtered_but_its_heartbeats_are_not() -> None:
+    a, b = namespace_pair()
+    node1 = open_link_set(a)
+    keys = Keyring(1, (KEY,))
+    heartbeat = Heartbeat(HeartbeatHeader(LOCAL_CONFIG.cluster_id, 0, 1, 1, 1, 5), NodeReport())
+
+    def flood_is_filtered(target: str) -> bool:
+        stats = node2.stats["eth0"]
+        before = stats.received + stats.stray
+        for _ in range(200):
+            send_datagram(a, b"junk", target)
+        node2.drain(1000, keys)
+        return stats.received + stats.stray - before < 50
+
+    def receive_heartbeat() -> ReceivedMessage | None:
+        return next((item for item in node2.drain(1000, keys) if isinstance(item.message, Heartbeat)), None)
+
+    for target in ("10.0.0.255", "10.0.0.2"):  # the second belongs to no link, but reaches the socket
+        node2 = open_link_set(b)
+        with a:
+            node1.send(heartbeat, KEY)
+        node2.record_verdict(until(receive_heartbeat), accepted=True)
+        until(partial(flood_is_filtered, target), 20, 0.05)
+        for _ in range(5):
+            with a:
+                node1.send(heartbeat, KEY)
+            until(receive_heartbeat, 10)
+        node2.close()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import http.client
 import json
+import random
 import re
 import select
 import signal
@@ -12,7 +13,7 @@ import socket
 import subprocess
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -204,6 +205,19 @@ def test_idle_and_oversized_requests_do_not_block_scrapes(served: ServerThread) 
         assert select.select([oversized], [], [], 30)[0], "the server must close the connection"
         for sock in (*idle, oversized):
             sock.close()
+
+
+def test_exporter_survives_mutated_requests(served: ServerThread) -> None:
+    request = b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n"
+    rng = random.Random(1)
+    with run_exporter(served) as (url, _):
+        port = int(url.split(":")[2].split("/")[0])
+        for at in rng.choices(range(len(request)), k=200):
+            with socket.create_connection(("127.0.0.1", port), 30) as sock, suppress(OSError):
+                sock.sendall(request[:at] + rng.randbytes(rng.choice((0, 1, 3, 9000))) + request[at + 1 :])
+                sock.shutdown(socket.SHUT_WR)
+                sock.recv(1)
+        assert parse_metrics(http_request(url)[1])["hbcore_up"] == 1
 
 
 def test_non_loopback_listen_address_causes_a_warning(served: ServerThread) -> None:
