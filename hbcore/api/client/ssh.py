@@ -166,7 +166,9 @@ class ProcessTransport:
         stderr = b"".join(self._stderr)[-_STDERR_TAIL_BYTES:].decode("utf-8", "replace")
         if self._exit_status == 255:  # ssh(1): an error of ssh itself
             return ControlError(
-                "ssh-failed", host=self._target, output=sanitize_text(stderr.strip().rpartition("\n")[2], 300)
+                "ssh-failed",
+                host=self._target,
+                output=sanitize_text(stderr.strip().rpartition("\n")[2], 300).removesuffix("."),
             )
         return translate_ssh_exit(str(self._target), self._exit_status, stderr)
 

@@ -26,12 +26,12 @@ def test_exporter_reports_a_running_and_a_stopped_daemon_without_root(admin: Wor
     server = admin.add_server()
     server.run("install -d -m 750 /run/hbcore")  # as a daemon that fails to start leaves it
     server.run("hbctl system install monitoring && systemctl start hbtui-exporter")
-    wait_for_metric(server, "hbcore_up 0")
+    wait_for_metric(server, "hbcore_up 0.0")
     process = server.run("cat /proc/$(systemctl show --property=MainPID --value hbtui-exporter)/status")
     assert re.search(r"^Uid:(\t[1-9]\d*){4}$", process, re.M)
 
     admin.add_server()
     admin.run_json("cluster", "setup", "node1", "node2", "--address", VIP, "--yes")
-    wait_for_metric(server, "hbcore_up 1")
+    wait_for_metric(server, "hbcore_up 1.0")
     server.run("systemctl stop hbcored")
-    wait_for_metric(server, "hbcore_up 0")
+    wait_for_metric(server, "hbcore_up 0.0")

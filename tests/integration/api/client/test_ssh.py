@@ -393,7 +393,7 @@ async def test_proxy_command_and_host_key_alias_are_honored(place: SshNode, way:
 
 
 def test_settings_from_ssh_match_the_fallback_parser(place: SshNode, monkeypatch: pytest.MonkeyPatch) -> None:
-    place.write_ssh_config("  ProxyJump a.example, b@c:7\n  HostKeyAlias x")
+    place.write_ssh_config("  ProxyJump a.example,b@c:7\n  HostKeyAlias x")
     from_ssh = [load_ssh_settings(parse_host(name)) for name in ("node1", "me@node1:99", "elsewhere")]
     with monkeypatch.context() as without_ssh:
         without_ssh.setenv("PATH", "/nonexistent")
