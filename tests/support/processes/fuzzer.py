@@ -36,12 +36,12 @@ from tests.support.paths import ROOT
 
 VIP = "192.168.100.100"
 CONFIG = Path("conf")
-ODD_WORDS = (
+ODD_WORDS: tuple[str, ...] = (
     *("", "-1", "0", "1e308", "nan", "inf", "9" * 30, "9" * 5000, "65536", "99999999999999d", "0000-01-01"),
     *("::", "..", "a" * 300, "{0}", "%s", "!!int x", "&a", "null", "[" * 600, "fe80::1%eth0", "http://[", "1.2.3.4/33"),
     *" =/'\"\\{}#*~(\n\t\x1b\x85\xb2\u0663\u2028",
 )
-VALID_WORDS = {  # by a part of the parameter's name
+VALID_WORDS: dict[str, list[str]] = {  # by a part of the parameter's name
     "node": ["node1", "node2"],
     "group": [VIP, "web"],
     "resource": ["db", "db::a=b"],
