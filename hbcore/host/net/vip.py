@@ -201,13 +201,8 @@ class VipManager:
                 )
                 for n, vip in pending.items()
             }
-        expiring_devices = {
-            c.placement.device
-            for c in pending.values()
-            if c.lifetime_s is not None and not vip_placement.is_ipv6(c.placement.ip)
-        }
-        for device in expiring_devices:
-            sysctl.ensure_promote_secondaries(device)  # hbcored may not be running when an address expires
+        for device in {vip.placement.device for vip in pending.values() if not vip_placement.is_ipv6(vip.placement.ip)}:
+            sysctl.ensure_promote_secondaries(device)  # the address may expire, or be deleted by another program
         results: dict[int, VipResult] = {}
         indexes = list(pending)
         for batch in (indexes[start : start + _BATCH_SIZE] for start in range(0, len(indexes), _BATCH_SIZE)):
