@@ -18,7 +18,7 @@ from msgspec import Struct, field
 
 from hbcore.agents import metadata, ocf, output
 from hbcore.agents.exit_status import AgentClass
-from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent
+from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_stock_agent
 from hbcore.agents.metadata import AgentMetadata
 from hbcore.agents.script import ScriptRun
 from hbcore.agents.search_path import MAX_DIR_ENTRIES, iter_executables
@@ -95,7 +95,7 @@ class AgentCatalog:
         if resource is None:
             return AgentCatalogEntry(code="agent-invalid-name", args={"value": spec})
         async with self._lock:
-            agent = await asyncio.to_thread(find_agent, resource, self._paths)
+            agent = await asyncio.to_thread(find_stock_agent, resource, self._paths)
             if isinstance(agent, MissingAgent):
                 return _describe_missing(spec, agent, resource.agent)
             if agent.kind is AgentClass.DRBD:
@@ -144,7 +144,7 @@ class AgentCatalog:
     # -- Describing an agent -------------------------------------------------------------------------------------------
 
     def _parse_resource(self, spec: str) -> Resource | None:
-        """Return a resource that uses the agent `spec`, for `find_agent`, or None if the name is invalid."""
+        """Return a resource that uses the agent `spec`, for the lookup, or None if the name is invalid."""
         agent_class, colon, name = spec.partition(":")
         if not colon or agent_class not in AGENT_CLASSES:
             agent_class, name = "script", spec

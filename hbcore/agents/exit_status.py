@@ -22,6 +22,7 @@ class AgentClass(StrEnum):
     SYSTEMD = "systemd"
     DIRECTOR = "director"  # not an executable, but a configuration file of the built-in load balancer
     DRBD = "drbd"  # built into the daemon, which runs drbdadm
+    SOURCE_ADDRESS = "source-address"  # IPsrcaddr, which is built into the daemon
 
 
 # LSB 5.0, "Init Script Actions": 0 running, 1 and 2 dead with a pid or lock file left, 3 not running, 4 unknown.

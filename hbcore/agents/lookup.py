@@ -2,7 +2,8 @@
 
 A plain name is looked up as in heartbeat: an executable regular file in `resource.d` under the configuration directory,
 then in /etc/init.d. If there is none, and heartbeat shipped a wrapper of that name for an OCF agent, that agent is
-used. A plain name with a slash never matches. `drbddisk` is built in, and a script of that name is ignored.
+used. A plain name with a slash never matches. `drbddisk` and `IPsrcaddr` are built in, and installed agents of those
+names are ignored.
 
 For a missing agent, the result suggests another common name of the service or else the most similar name, and a systemd
 unit. Nothing is ever executed here.
@@ -11,6 +12,7 @@ unit. Nothing is ever executed here.
 from __future__ import annotations
 
 import difflib
+import os
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
@@ -122,6 +124,16 @@ class AgentPaths(Struct, frozen=True):
 
 def find_agent(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:
     """Return the agent for a resource, or the reason why there is none. The resource must not be an address."""
+    if resource.is_source_address:
+        return ResolvedAgent(AgentClass.SOURCE_ADDRESS, Path(os.devnull))
+    return find_stock_agent(resource, paths)
+
+
+def find_stock_agent(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:
+    """Like `find_agent`, but return the OCF agent for IPsrcaddr, which Pacemaker runs instead of the built-in one."""
+    if resource.is_source_address:
+        args = tuple(f"{name}={value}" for name, value in resource.parameters.items())
+        resource = Resource(resource.name, "ocf", f"{ocf.DEFAULT_PROVIDER}:{resource.base_kind}", args)
     agent = FINDERS[resource.agent](resource, paths)
     if isinstance(agent, ResolvedAgent) and agent.kind not in (
         AgentClass.SYSTEMD,

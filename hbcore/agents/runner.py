@@ -108,6 +108,7 @@ class ResourceRunner:
         run_query: Callable[..., Awaitable[bytes | None]] | None = None,
         run_director: Callable[[Path, str, float], Awaitable[OperationResult]] | None = None,
         run_drbd: Callable[[str, str, float], Awaitable[OperationResult]] | None = None,
+        run_source_address: Callable[[Resource, str, float], Awaitable[OperationResult]] | None = None,
         find_full_disks: Callable[[], Awaitable[list[str]]] | None = None,
         secrets: ArgumentResolver | None = None,
     ) -> None:
@@ -124,11 +125,13 @@ class ResourceRunner:
             run_query: Runs journalctl for failed units; see `SystemdDriver`.
             run_director: Runs an operation on a load balancer, given its file, the operation and a timeout in seconds.
             run_drbd: Likewise for `drbddisk`, given the name of the DRBD resource.
+            run_source_address: Likewise for IPsrcaddr, given the resource.
             find_full_disks: Lists this host's full file systems, which are mentioned when a start fails.
             secrets: Fills in the parameters that are read from files.
         """
         self._run_director, self._find_full_disks = run_director, find_full_disks
         self.run_drbd, self._run_query, self._secrets = run_drbd, run_query, secrets
+        self._run_source_address = run_source_address
         self._addresses = addresses
         self._paths = paths
         self._now_ns = now_ns
@@ -318,6 +321,8 @@ class ResourceRunner:
             return (outcome, "resource-without-script", {"kind": resource.kind, "path": agent.path or "-"}), None
         if agent.kind is AgentClass.DIRECTOR and self._run_director is not None:
             return await self._run_director(agent.path, operation, timeout_ns / 1e9), None
+        if agent.kind is AgentClass.SOURCE_ADDRESS and self._run_source_address is not None:
+            return await self._run_source_address(resource, operation, timeout_ns / 1e9), None
         if agent.kind is AgentClass.DRBD:
             if self.run_drbd is None:
                 return (error_outcome, "resource-without-script", {"kind": resource.kind, "path": "-"}), None

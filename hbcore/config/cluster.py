@@ -25,6 +25,7 @@ from hbcore.config.parsers.ha_cf import HaCf
 from hbcore.config.parsers.haresources import GroupLine, format_resource
 from hbcore.config.parsers.hbcore_yaml import GroupOptions, HbcoreYaml
 from hbcore.config.parsers.params import apply_params
+from hbcore.config.source_address import check_source_addresses
 from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.config.syntax.values import format_config_time
 from hbcore.model import serial_timing
@@ -125,6 +126,7 @@ def build_draft(
         _check_group_nodes(parsed.groups, nodes, witnesses, resources_report)
         _check_drbd_nodes(parsed.groups, [node for node in nodes if node not in witnesses], resources_report)
     _check_addresses(parsed, resources_report)
+    check_source_addresses(parsed.groups, resources_report)
     _check_block_devices(parsed.groups, resources_report)
     _check_name_collisions(parsed.groups, resources_report)
     if not parsed.groups and not parsed.haresources_failed:

@@ -58,6 +58,7 @@ from hbcore.history.event_log import EventLog
 from hbcore.history.recorder import EngineRecorder
 from hbcore.history.store import HistoryStore
 from hbcore.host import clock
+from hbcore.host.net import source_routes
 from hbcore.host.process import async_writer, instance_lock, realtime, threads
 from hbcore.host.process.run import capture_output
 from hbcore.host.process.spawn import spawn
@@ -181,6 +182,7 @@ class DaemonLoop:
             logs=log_options,
             run_query=capture_output,
             run_director=self._directors.run_operation,
+            run_source_address=source_routes.run_operation,
             find_full_disks=free_space.find_full_filesystems,
             secrets=self._secret_resolver,
         )

@@ -335,6 +335,16 @@ class Resource(Struct, frozen=True):
         return self.agent != "address" and not self.is_notifier
 
     @property
+    def is_source_address(self) -> bool:
+        """True for either spelling of IPsrcaddr, which is built in."""
+        return (self.agent, self.kind) in (("script", "IPsrcaddr"), ("ocf", "heartbeat:IPsrcaddr"))
+
+    @property
+    def is_route(self) -> bool:
+        """True if the resource only adds routes, which the kernel may delete together with an address."""
+        return self.is_source_address or (self.agent, self.kind) == ("ocf", "heartbeat:Route")
+
+    @property
     def is_monitored(self) -> bool:
         """True if its status is polled. The kernel reports the removal of an address, and a notifier runs nothing."""
         return self.is_service and self.policy.has_status and self.policy.monitor_ns > 0
@@ -391,7 +401,7 @@ class Resource(Struct, frozen=True):
     @property
     def may_be_script(self) -> bool:
         """True if its agent is looked up in resource.d or init.d. A host may resolve a plain name to another agent."""
-        return self.agent in ("script", "lsb") and not self.drbd_resource
+        return self.agent in ("script", "lsb") and not self.drbd_resource and not self.is_source_address
 
 
 RELATIONS = ("together", "apart", "after")  # the constraint fields of GroupDef

@@ -32,7 +32,7 @@ from hbcore.admin.diff import format_diff
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
 from hbcore.agents import metadata
 from hbcore.agents.exit_status import AgentClass
-from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent
+from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_stock_agent
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema import ApplyResult, ConfigFinding, DraftResult, PlannedEffect
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
@@ -250,7 +250,7 @@ def read_advised_timeouts(spec: PrimitiveSpec) -> Mapping[str, int]:
 def _find_agent(spec: PrimitiveSpec) -> ResolvedAgent | MissingAgent | None:
     """Look up a primitive's agent on this host. Return None for classes that only Pacemaker can resolve."""
     resource = _spec_to_resource(spec)
-    return find_agent(resource, AGENT_PATHS) if resource is not None else None
+    return find_stock_agent(resource, AGENT_PATHS) if resource is not None else None
 
 
 def _spec_to_resource(spec: PrimitiveSpec) -> Resource | None:

@@ -67,6 +67,8 @@ def _build_member(conversion: Conversion, group: GroupDef, resource: Resource, p
         resource_id = conversion.claim_id(resource.name, f"{conversion.group_ids[group.name]}-{spec.short_name}")
         if resource_id != resource.name and _uses_instance_name(agent):
             conversion.block_handover(location, "export-instance-renamed", resource=resource.name, id=resource_id)
+        if resource.is_source_address and conversion.handover is not None:
+            conversion.error(location, "export-source-address", resource=resource.name)
         secret_names = [
             name
             for name, value in spec.parameters.items()
@@ -99,7 +101,7 @@ def _find_agent(
     conversion: Conversion, resource: Resource, paths: AgentPaths, location: SourceLocation
 ) -> ResolvedAgent | None:
     """Return the resource's agent. This host need not be a node, so the usual place is assumed for a missing one."""
-    found = lookup.find_agent(resource, paths)
+    found = lookup.find_stock_agent(resource, paths)
     if not isinstance(found, MissingAgent):
         return found
     wrapper = ocf.resolve_wrapper(resource.kind, resource.args) if resource.agent == "script" else None

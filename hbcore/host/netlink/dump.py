@@ -1,4 +1,4 @@
-"""Dump the kernel's interface, address and neighbor tables without a netlink library.
+"""Dump the kernel's interface, address, route and neighbor tables without a netlink library.
 
 A host may have hundreds of containers or addresses. Reading 300 interfaces with 450 addresses takes 27 ms, a tenth of
 the time that pyroute2 needs. A dump is retried if the table changed while it was being read.
@@ -16,7 +16,7 @@ import struct
 
 from msgspec import Struct
 
-from hbcore.host.netlink import codec
+from hbcore.host.netlink import codec, routes
 from hbcore.host.process import threads
 from hbcore.host.vip_placement import HostAddress, HostInterface
 
@@ -74,6 +74,12 @@ class NetlinkDumper:
     async def list_neighbors(self) -> list[NeighborEntry]:
         rows = await self._dump(_GET_NEIGHBOR, _NEIGHBOR.pack(0, 0, 0, 0, 0), _NEW_NEIGHBOR)
         return [_parse_neighbor(body) for body in rows if body[0] in (socket.AF_INET, socket.AF_INET6)]
+
+    async def list_routes(self) -> list[routes.Route]:
+        """Return the IPv4 routes of the main table. Those with the same destination are in order of precedence."""
+        rows = await self._dump(routes.GET_ROUTE, routes.DUMP_REQUEST, routes.NEW_ROUTE)
+        parsed = (routes.parse_route(bytes(body)) for body in rows)
+        return [route for route in parsed if route.table == routes.MAIN_TABLE]
 
     async def _dump(self, kind: int, body: bytes, reply_kind: int) -> list[memoryview]:
         """Run a dump in the thread. Cancellation returns at once, while the thread reads the reply to its end."""

@@ -106,7 +106,7 @@ def refresh_addresses(sock: socket.socket, addresses: Sequence[InterfaceAddress]
         (_GETADDR, 0, address.pack_header() + codec.pack_attribute(_ADDRESS, pack_ip(address.ip)[1]))
         for address in ipv6_addresses
     ]
-    for address, (code, reply) in zip(ipv6_addresses, _send_requests(sock, queries), strict=True):
+    for address, (code, reply) in zip(ipv6_addresses, send_requests(sock, queries), strict=True):
         # If the interface does not exist, the kernel searches all others.
         if code or _IFADDR.unpack_from(reply)[4] != address.ifindex:
             codes[address] = errno.EADDRNOTAVAIL if code in _ABSENT_ERRNOS else code
@@ -179,7 +179,7 @@ def apply_changes(sock: socket.socket, requests: Sequence[RtnlRequest]) -> list[
     Raises:
         OSError: The socket failed and must be discarded. It is unknown which requests were executed.
     """
-    return [code for code, _ in _send_requests(sock, requests)]
+    return [code for code, _ in send_requests(sock, requests)]
 
 
 def pack_ip(ip: str) -> tuple[int, bytes]:
@@ -193,7 +193,7 @@ def _find_attribute(reply: bytes, wanted_kind: int) -> bytes:
     return next((value for kind, _, value in codec.iter_attributes(reply, _IFADDR.size) if kind == wanted_kind), b"")
 
 
-def _send_requests(sock: socket.socket, requests: Sequence[RtnlRequest]) -> list[tuple[int, bytes]]:
+def send_requests(sock: socket.socket, requests: Sequence[RtnlRequest]) -> list[tuple[int, bytes]]:
     """Send requests and return (errno or 0, reply payload or b"") for each.
 
     The batches are as large as the receive buffer allows for their replies. Only the last request of a batch asks for

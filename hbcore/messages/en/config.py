@@ -361,6 +361,11 @@ HARESOURCES = {
     "ocf-bad": "{value} is not a valid OCF agent name (ocf:PROVIDER:TYPE): use {suggestion}",
     "ocf-address": "{value} is not allowed, because it would bypass hbcored's duplicate address protection: specify "
     "the virtual IP directly, such as 192.168.1.100/24/eth0",
+    "source-address-parameter": "the built-in IPsrcaddr does not support `{name}`: use only ipaddress, cidr_netmask "
+    "and destination, or add a route with ocf:heartbeat:Route and its parameter `source`",
+    "source-address-invalid": "IPsrcaddr needs one IPv4 address: write IPsrcaddr::192.168.1.100 or, for one network, "
+    "ocf:heartbeat:IPsrcaddr::ipaddress=192.168.1.100::destination=10.0.0.0/8",
+    "source-address-order": "IPsrcaddr would start before its address: move it after {ip}",
     "ocf-wrapper": "{value} uses heartbeat's OCF wrapper, which is not supported: move the parameters from "
     "conf/OCF/{agent}/{instance} to this line, as ocf:heartbeat:{agent}::NAME=VALUE",
     "ocf-param": "OCF parameter {value} has no name: use NAME=VALUE, such as directory=/srv",

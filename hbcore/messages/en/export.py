@@ -75,6 +75,8 @@ DIFFERENCES = {
     "on a node that has lost only its service network",
     "export-ldirectord": "the built-in load balancer is replaced by ldirectord, which cannot adopt a running one: "
     "install it on every node, and test the file with it",
+    "export-source-address": "Pacemaker's agent cannot adopt the routes of the built-in {resource}: remove the "
+    "resource before the migration, and add it again afterward",
     "export-agent-assumed": "{resource} cannot be run on this host, so the nodes are assumed to have {path}: run the "
     "export on a node to verify that",
     "export-instance-renamed": "{resource} is renamed to {id}, and its agent may derive the name of a PID file or a "

@@ -192,6 +192,15 @@ def test_handover_is_refused_if_a_probe_could_miss_a_resource(tmp_path: Path) ->
     assert list_problems(export(config_dir), Severity.WARNING) == expected
 
 
+@pytest.mark.parametrize("resource", ["IPsrcaddr::10.0.0.100", "ocf:heartbeat:IPsrcaddr::ipaddress=10.0.0.100"])
+def test_source_address_becomes_the_stock_agent_but_is_not_handed_over(tmp_path: Path, resource: str) -> None:
+    config_dir = write_cluster(tmp_path, f"{VIP} {resource}", FENCING)
+    install_agent(config_dir, "IPsrcaddr", "")
+    path = ".//primitive[@provider='heartbeat'][@type='IPsrcaddr']/instance_attributes"
+    assert read_pairs(read_cib(export(config_dir)), path) == {"ipaddress": "10.0.0.100"}
+    assert list_problems(export(config_dir, Handover()), Severity.ERROR) == ["haresources:1 export-source-address"]
+
+
 # -- ocf:hbcore:script -------------------------------------------------------------------------------------------------
 
 

@@ -1,0 +1,29 @@
+"""The built-in IPsrcaddr refuses what it would not honor."""
+
+from __future__ import annotations
+
+import pytest
+
+from hbcore.config.cluster import ParsedFiles, assemble
+from hbcore.config.parsers import ha_cf, haresources
+
+AGENT = "ocf:heartbeat:IPsrcaddr::ipaddress=10.0.0.100"
+
+
+@pytest.mark.parametrize(
+    ("resources", "codes"),
+    [
+        ("IPsrcaddr::10.0.0.100", []),
+        (f"{AGENT}::cidr_netmask=24::destination=10.1.0.0/16", []),
+        (f"{AGENT}::table=local", ["source-address-parameter"]),
+        (f"{AGENT}::destination=default", ["source-address-invalid"]),
+        ("IPsrcaddr", ["source-address-invalid"]),
+        ("IPsrcaddr::10.0.0.100::24", ["source-address-invalid"]),
+        ("IPsrcaddr::10.0.0.101 10.0.0.101/24", ["source-address-order"]),
+    ],
+)
+def test_parameters_are_checked(resources: str, codes: list[str]) -> None:
+    settings, _ = ha_cf.parse("node node1 node2\nbcast eth0\nping 10.0.0.254\n")
+    groups, _ = haresources.parse(f"node1 10.0.0.100/24 {resources}\n")
+    _, problems = assemble(ParsedFiles(settings, groups))
+    assert [problem.code for problem in problems] == codes
