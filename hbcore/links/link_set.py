@@ -12,7 +12,7 @@ from hbcore.links.flood_filter import FloodDetector, UdpSource
 from hbcore.links.serial import SerialLinks
 from hbcore.links.sockets import LinkClock
 from hbcore.links.stats import Datagram, LinkStats
-from hbcore.links.udp import JobSubmitter, UdpLinks, run_inline
+from hbcore.links.udp import JobSubmitter, SourceFinder, UdpLinks, run_inline
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.heartbeat import Heartbeat, IncarnationKey
 from hbcore.model.keys import AuthKey, Keyring
@@ -46,8 +46,14 @@ class LinkSet:
         stats: The statistics of each link, by link name. They are updated in place.
     """
 
-    def __init__(self, config: ClusterConfig, clock: LinkClock, submit_job: JobSubmitter = run_inline) -> None:
-        """Prepare the configured links without opening them. For `submit_job`, see `UdpLinks`."""
+    def __init__(
+        self,
+        config: ClusterConfig,
+        clock: LinkClock,
+        submit_job: JobSubmitter = run_inline,
+        find_source: SourceFinder | None = None,
+    ) -> None:
+        """Prepare the configured links without opening them. For `submit_job` and `find_source`, see `UdpLinks`."""
         self._cluster, self._node_count = config.cluster_id, len(config.nodes)
         self._udp = UdpLinks(
             [link for link in config.links if link.is_network],
@@ -55,6 +61,7 @@ class LinkSet:
             clock,
             peers=self._node_count - 1,
             submit_job=submit_job,
+            find_source=find_source,
         )
         self._serial = SerialLinks(config.links, clock)
         self.stats: dict[str, LinkStats] = {

@@ -111,6 +111,11 @@ def get_broadcast_address(device: str) -> str:
     return socket.inet_ntoa(address.to_bytes(4, "big"))
 
 
+def build_source_option(ip: str) -> tuple[int, int, bytes]:
+    """Return the ancillary data for `sendmsg` that selects an IPv4 source address."""
+    return socket.IPPROTO_IP, IP_PKTINFO, _PKTINFO.pack(0, socket.inet_aton(ip), bytes(4))
+
+
 def enable_packet_metadata(sock: socket.socket) -> None:
     """Make the kernel attach the arrival time and the socket's drop count to received packets."""
     sock.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)

@@ -25,6 +25,7 @@ from hbcore.links.sockets import (
     LinkClock,
     LinkError,
     PacketMetadata,
+    build_source_option,
     describe_os_error,
     enable_packet_metadata,
     get_broadcast_address,
@@ -61,6 +62,7 @@ _SEND_ERROR_CODES = {
 }
 
 JobSubmitter = Callable[[str, Callable[[], None]], None]
+SourceFinder = Callable[[str, str], str]  # returns the source address for a target and an interface, or ""
 LocalAddresses = tuple[set[str], dict[str, str]]  # this host's addresses, and the broadcast address by interface
 
 
@@ -87,6 +89,7 @@ class UdpLinks:
         clock: LinkClock,
         peers: int = 1,
         submit_job: JobSubmitter = run_inline,
+        find_source: SourceFinder | None = None,
     ) -> None:
         """Prepare the sockets without opening them.
 
@@ -97,6 +100,8 @@ class UdpLinks:
             peers: The number of other nodes that send to this one, for sizing the receive buffers.
             submit_job: Called with a name and a function that may block. It should run the function in the
                 background, so that heartbeats are not delayed.
+            find_source: Selects the source of IPv4 unicast heartbeats. The kernel's choice may become a virtual IP at
+                any time, which the guard or a peer's firewall could block.
         """
         by_socket: dict[tuple[object, ...], list[LinkConfig]] = {}
         for link in links:
@@ -110,6 +115,7 @@ class UdpLinks:
         self._clock = clock
         self._next_check_ns = self._next_poll_ns = 0
         self._submit_job = submit_job
+        self._find_source = find_source
         self._polled_addresses: LocalAddresses | None = None  # the latest poll result, until it is applied
         self._poll = select.epoll()
         mcast_ports = {members[0].port for members in by_socket.values() if members[0].is_multicast}
@@ -166,6 +172,9 @@ class UdpLinks:
 
     def _poll_addresses(self) -> None:
         """Query this host's addresses for `_apply_addresses`. The kernel can block this call for seconds."""
+        if self._find_source is not None:
+            for sock in self._sockets:
+                sock.select_sources(self._find_source)
         with contextlib.suppress(OSError):
             self._polled_addresses = (
                 list_local_addresses(),
@@ -248,6 +257,7 @@ class _UdpSocket:
         self._by_source = {link.target: link.name for link in links if link.is_unicast}
         self._broadcast_link = next((link.name for link in links if link.media is Media.BCAST), None)
         self._broadcast_ip = ""
+        self._sources: dict[str, str] = {}  # by target
 
     # -- Opening -------------------------------------------------------------------------------------------------------
 
@@ -316,6 +326,11 @@ class _UdpSocket:
         if self._broadcast_link is not None:
             self._broadcast_ip = broadcasts[self._links[0].device]
 
+    def select_sources(self, find_source: SourceFinder) -> None:
+        """Update the source address of each IPv4 unicast link. This may block, and may run in another thread."""
+        links = (link for link in self._links if link.media is Media.UCAST and not self._stats[link.name].is_local)
+        self._sources = {link.target: find_source(link.target, link.device) for link in links}
+
     def reopen_if_needed(self) -> bool:
         """Reopen the socket if it is closed, or if its interface was removed or recreated.
 
@@ -358,7 +373,7 @@ class _UdpSocket:
                 stats.error_code, stats.details = "link-no-broadcast", {"device": link.device}
                 continue
             try:
-                self._sock.sendto(data, self._family.to_sockaddr(target, link.port, self._ifindex))
+                self._send_to(self._sock, data, target, link.port)
             except OSError as error:
                 stats.send_errors += 1
                 code = _SEND_ERROR_CODES.get(error.errno or 0, "link-send-failed")
@@ -367,6 +382,14 @@ class _UdpSocket:
             else:
                 stats.sent += 1
                 stats.error_code, stats.details = "", {}
+
+    def _send_to(self, sock: socket.socket, data: bytes, target: str, port: int) -> None:
+        destination = self._family.to_sockaddr(target, port, self._ifindex)
+        if source := self._sources.get(target):
+            with contextlib.suppress(OSError):  # the host may have lost that address since it was selected
+                sock.sendmsg([data], [build_source_option(source)], 0, destination)
+                return
+        sock.sendto(data, destination)
 
     def read(self, limit: int, clock: LinkClock, datagrams: list[Datagram]) -> int:
         """Read up to `limit` datagrams, and append all but the stray ones to `datagrams`. Return the number read."""

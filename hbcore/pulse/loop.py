@@ -37,6 +37,7 @@ from hbcore.engine.pulse.leases import RenewalResults
 from hbcore.engine.pulse.peer_session import HeartbeatClass
 from hbcore.engine.pulse.renumbering import renumber_state
 from hbcore.host import clock
+from hbcore.host.netlink.routes import find_own_source
 from hbcore.host.process import realtime
 from hbcore.host.process.worker_thread import WorkerThread
 from hbcore.host.sd_notify import SystemdNotifier
@@ -147,7 +148,7 @@ class PulseLoop:
             filter_steady_state=True,
         )
         self._started_ns = now
-        self._links = LinkSet(config, clock, submit)
+        self._links = LinkSet(config, clock, submit, find_own_source)
         self._flow_relay = FlowRelay(self._nodes.index(settings.node), self._core, self._links)
         ipv6 = any(":" in ip for name in config.pings for ip in config.ping_addresses(name))
         self._pinger = PingerSet({group.name: group.members for group in config.ping_groups}, clock, ipv6=ipv6)

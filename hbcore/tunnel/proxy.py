@@ -29,6 +29,7 @@ from hbcore.api.schema import HelloParams, Role
 from hbcore.api.server.auth import read_peer_pid
 from hbcore.api.server.listener import SOCKET_NAME, accept, listen
 from hbcore.api.tasks import run_until_first_done
+from hbcore.host.netlink.routes import find_own_source
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from hbcore.tunnel.protocol import ListenEndpoint, TunnelProblem, TunnelSetup, node_socket_path
 from hbcore.tunnel.tls import TlsContexts, get_common_name
@@ -220,13 +221,14 @@ async def _connect_from_privileged_port(address: str, port: int) -> socket.socke
     """Connect from a random free port below PRIVILEGED_PORT_LIMIT, or raise OSError."""
     loop = asyncio.get_running_loop()
     ((family, sock_type, _, _, sockaddr), *_) = await loop.getaddrinfo(address, port, type=socket.SOCK_STREAM)
+    source = await asyncio.to_thread(find_own_source, address)  # the peer accepts only the source of the heartbeats
     for source_port in random.sample(
         range(PRIVILEGED_PORT_LIMIT // 2, PRIVILEGED_PORT_LIMIT), PRIVILEGED_PORT_LIMIT // 2
     ):
         sock = socket.socket(family, sock_type | socket.SOCK_NONBLOCK)
         try:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            sock.bind(("", source_port))
+            sock.bind((source, source_port))
             await loop.sock_connect(sock, sockaddr)
             return sock
         except OSError as error:
