@@ -31,6 +31,7 @@ from hbcore.model.group_change import subtract
 from hbcore.model.heartbeat import GroupRunState
 
 STOP_RETRY_NS = SECOND
+RESTORE_RETRY_NS = SECOND // 4
 NOTIFY_TIMEOUT_NS = 5 * SECOND  # the longest that a notifier may delay the resources after it
 BEFORE_STOP_TIMEOUT_NS = 5 * SECOND  # the longest that the status of a hung service may delay its recovery
 STOP_RETRIES = 10  # as in Linux-HA heartbeat: ten retries, each one second after the previous attempt ended
@@ -739,7 +740,7 @@ class GroupLifecycle:
         """
 
         def is_unaffected(entry: ResourceState) -> bool:
-            is_in_order = entry.is_started or entry.resource.is_notifier
+            is_in_order = entry.is_started or entry.is_being_restored or entry.resource.is_notifier
             return is_in_order and entry.resource.name != self.restart_from
 
         scripts = (entry for entry in self.resources if entry.resource.agent != "address")
@@ -804,9 +805,20 @@ class GroupLifecycle:
 
     def _stop(self, entry: ResourceState, now_ns: int, op: int) -> RunOperation:
         entry.set_state(ResourcePhase.STOPPING, now_ns)
+        if entry.resource.address is not None:
+            self._invalidate_routes_after(entry, now_ns)
         if entry.record in (RecordStage.STARTING, RecordStage.STARTED):
             entry.record = RecordStage.STOPPING
         return self._run(entry, Operation.STOP, entry.resource.policy.stop_ns, op)
+
+    def _invalidate_routes_after(self, address: ResourceState, now_ns: int) -> None:
+        """Have the routes that may vanish with an address started again, without a restart of the later resources."""
+        for entry in self.resources[self.resources.index(address) :]:
+            if entry.resource.is_route and entry.state in (ResourcePhase.STARTING, ResourcePhase.STARTED):
+                entry.needs_restore = True
+                entry.restore_until_ns = now_ns + entry.resource.policy.settle_ns
+                if entry.operation is Operation.MONITOR:
+                    entry.op = 0
 
     def next_due_ns(self) -> int:
         """Return when the next retry or monitor is due, or 0 if none is scheduled."""
@@ -882,7 +894,9 @@ class GroupLifecycle:
     def _apply_finding(self, now_ns: int, entry: ResourceState, finding: MonitorFinding | None) -> None:
         is_new = finding is not entry.finding
         entry.finding = finding
-        if finding is MonitorFinding.FAILED:
+        if finding is MonitorFinding.FAILED and now_ns < entry.restore_until_ns:
+            self._retry_restore(now_ns, entry)
+        elif finding is MonitorFinding.FAILED:
             self._fail_resource(now_ns, entry)
         elif finding is MonitorFinding.NEVER_RAN:
             self._fail_start(now_ns, entry)
@@ -891,6 +905,17 @@ class GroupLifecycle:
             self.probe_again(now_ns)
         elif finding is not None and is_new:
             self._warn(finding, entry)
+
+    def _retry_restore(self, now_ns: int, entry: ResourceState) -> None:
+        """Start a route once more, because the program that removed its address may still be changing the routes."""
+        entry.finding = None
+        if now_ns - entry.since_ns < RESTORE_RETRY_NS:
+            entry.is_settling = True
+            entry.schedule_monitor(now_ns, RESTORE_RETRY_NS)
+            return
+        entry.needs_restore = True
+        if self.phase is GroupPhase.RUNNING:
+            self.enter_phase(GroupPhase.STARTING, now_ns)
 
     def _warn(self, code: str, entry: ResourceState) -> None:
         self.log.add(str(code), "warning", "failure", resource=entry.resource.name, detail=entry.detail)
@@ -921,11 +946,15 @@ class GroupLifecycle:
 
     def _start_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
         entry.start_took_ns = event.duration_ns
+        if entry.needs_restore or (entry.is_being_restored and event.outcome is OperationOutcome.LATE):
+            entry.repeat_restore(now_ns)
+            return
         if event.outcome in (OperationOutcome.LATE, OperationOutcome.NOT_READY):
             self._start_skipped(now_ns, entry, event.outcome)
             return
         entry.presumed_running = entry.is_dead = False
-        if event.outcome is not OperationOutcome.OK:
+        is_left_to_monitor = entry.is_being_restored and entry.resource.is_monitored  # see `_retry_restore`
+        if event.outcome is not OperationOutcome.OK and not is_left_to_monitor:
             if not entry.resource.is_notifier:
                 self._fail_start(now_ns, entry)
                 return
@@ -1050,6 +1079,7 @@ class GroupLifecycle:
             if entry.resource.address and entry.resource.address.ip == ip and entry.state is ResourcePhase.STARTED:
                 entry.mark_stopped(now_ns)
                 self.up_since_ns = 0
+                self._invalidate_routes_after(entry, now_ns)
                 if self.phase is GroupPhase.RUNNING:
                     self.enter_phase(GroupPhase.STARTING, now_ns)
                 return True

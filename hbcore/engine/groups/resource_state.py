@@ -95,6 +95,8 @@ class ResourceState(Struct):
     stop_took_ns: int = 0  # duration of the last stop
     check_passing: bool | None = None  # the result of its health check since it started; None if there is none
     check_output: str = ""
+    needs_restore: bool = False  # it is a route, and an address before it has been removed since its start began
+    restore_until_ns: int = 0  # until then, a failed monitor of that route only repeats its start
 
     def set_state(self, state: ResourcePhase, now_ns: int) -> None:
         if self.state is state:
@@ -104,7 +106,7 @@ class ResourceState(Struct):
         self.check_passing = None
         self.check_output = ""
         self.finding = None
-        self.is_settling = self.has_timed_out = self.is_stop_confirmed = False
+        self.is_settling = self.has_timed_out = self.is_stop_confirmed = self.needs_restore = False
         self.next_monitor_ns = 0
 
     def redefine(self, resource: Resource, now_ns: int) -> None:
@@ -138,10 +140,22 @@ class ResourceState(Struct):
         self.set_state(ResourcePhase.FAILED, now_ns)
         self.record = self.record or RecordStage.SUSPECTED
 
+    def repeat_restore(self, now_ns: int) -> None:
+        """End the start of a route that has missed its deadline or lost its address, which is no failure."""
+        self.set_state(ResourcePhase.STARTED, now_ns)
+        self.record = RecordStage.STARTED
+        self.needs_restore = True
+
+    @property
+    def is_being_restored(self) -> bool:
+        """True from the loss of an address until the repeated start of this route has ended."""
+        is_repeated_start = self.state is ResourcePhase.STARTING and self.record_before_start is RecordStage.STARTED
+        return self.needs_restore or (is_repeated_start and self.resource.is_route)
+
     @property
     def is_started(self) -> bool:
         """True if the resource runs, so that its start action is not needed."""
-        return self.state is ResourcePhase.STARTED and not self.presumed_running
+        return self.state is ResourcePhase.STARTED and not self.presumed_running and not self.needs_restore
 
     @property
     def may_run(self) -> bool:
@@ -219,6 +233,7 @@ class ResourceState(Struct):
         A probe that hangs then remains UNKNOWN, because no stop may settle the question.
         """
         resource = self.resource
+        self.needs_restore = False
         if self.is_obsolete and self.is_stop_confirmed and outcome is not OperationOutcome.RUNNING:
             self.mark_stopped(now_ns)  # its old parameters may be the reason why every operation fails
             return
@@ -280,6 +295,7 @@ class ResourceState(Struct):
             return None if outcome is OperationOutcome.RUNNING else MonitorFinding.UNUSABLE
         if outcome is OperationOutcome.UNSUPPORTED:
             return MonitorFinding.UNUSABLE
+        was_settling &= not self.resource.is_route  # a route exists at once, so another program has changed it
         age_ns = now_ns - self.since_ns
         if was_settling and age_ns < policy.settle_ns:
             self.is_settling = True

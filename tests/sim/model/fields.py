@@ -300,6 +300,8 @@ FIELDS: dict[type, FieldSpec] = {
             "presumed_running": bool,
             "is_dead": bool,
             "is_stop_unverified": bool,
+            "needs_restore": bool,
+            "restore_until_ns": int,
             "is_stop_confirmed": bool,
             "is_used_by_other_group": bool,
             "is_settling": bool,
