@@ -7,11 +7,13 @@ may be provided by an earlier resource once the group starts.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
 import re
 import tempfile
 from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from ipaddress import ip_address
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -24,6 +26,7 @@ from hbcore.agents.script import ScriptRun, build_environment
 from hbcore.config.mounts import iter_mounts
 from hbcore.config.syntax.lines import ProblemReport, shorten
 from hbcore.host.storage.secret_files import SecretResolver
+from hbcore.host.vip_placement import parse_network
 from hbcore.model.config import SECOND, ClusterConfig, GroupDef, Problem, Resource
 
 TIMEOUT_NS = 10 * SECOND
@@ -64,6 +67,8 @@ async def _validate_all(config: ClusterConfig, config_dir: Path, skip: Collectio
                 return
             async with semaphore:
                 reason = await _run_validation(agent, resource, env, Path(temp_dir), search_paths.ocf_root)
+            if any(ip in reason.split() for ip in _list_provided_addresses(group, resource)):
+                return
             # Ignore complaints about paths on a file system that is mounted only while its group runs.
             if reason and not any(mount_point in reason for mount_point in unmounted):
                 findings.warning(group.location.line, "agent-validation-failed", resource=resource.name, output=reason)
@@ -71,6 +76,19 @@ async def _validate_all(config: ClusterConfig, config_dir: Path, skip: Collectio
         targets = [(g, r) for g in config.groups for r in g.resources if r.address is None and r not in skip]
         await asyncio.gather(*(validate(group, resource) for group, resource in targets))
     return findings.finish()
+
+
+def _list_provided_addresses(group: GroupDef, resource: Resource) -> list[str]:
+    """Return the source and gateway of a route, if the addresses that start before it make them usable."""
+    if not resource.is_route:
+        return []
+    earlier = [r.address for r in group.resources[: group.resources.index(resource)] if r.address]
+    provided = [address.ip for address in earlier]
+    gateway = resource.parameters.get("gateway", "")
+    with contextlib.suppress(ValueError):
+        if any(a.prefix and ip_address(gateway) in parse_network(a.ip, a.prefix) for a in earlier):
+            provided.append(gateway)
+    return provided
 
 
 async def _run_validation(

@@ -163,6 +163,10 @@ def test_unsupported_filesystem_type_is_reported(tmp_path: Path, kind: str, told
         ("ocf:heartbeat:portblock::protocol=tcp::portno=80::action=bloc", "Invalid action bloc!"),
         ("Filesystem::/dev/null::/srv/away::ext4 apache::/srv/away/httpd.conf", ""),  # the group mounts that disk
         ("ocf:heartbeat:Dummy", ""),
+        ("203.0.113.10/29/eth0 ocf:heartbeat:Route::destination=0.0.0.0/0::gateway=203.0.113.9", ""),
+        ("203.0.113.10/29/eth0 ocf:heartbeat:Route::destination=0.0.0.0/0::gateway=203.0.113.99", "203.0.113.99"),
+        ("ocf:heartbeat:Route::destination=10.0.0.0/8::device=eth0::source=192.168.100.100", ""),
+        ("IPsrcaddr::192.168.100.100", ""),
     ],
 )
 def test_agent_validation_errors_are_reported(tmp_path: Path, resources: str, told: str) -> None:
