@@ -60,6 +60,9 @@ PACKAGE_SERVICES = {
     "etcd-server": ("etcd",),
     "slapd": ("slapd",),
 }
+# These units could take over the host's network, also through D-Bus, so they are masked before they are installed.
+MASKED_UNITS = {"network-manager": ("NetworkManager.service", "NetworkManager-wait-online.service")}
+UNIT_DIR = Path("/etc/systemd/system")
 
 
 @dataclass(frozen=True)
@@ -133,9 +136,19 @@ def install_apt_packages(names: list[str], command_line: str) -> None:
     apt_install = [*apt, "install", "--no-install-recommends", *names]
     run_step([*apt_install, "--download-only"], env, f"as root: {command_line}")
     with inhibit_service_start(), block_stop_signals():
+        mask_units(names)
         run_step([*apt_install, "--no-download"], env, f"as root: {command_line}")
         for unit in (u for name in names for u in PACKAGE_SERVICES.get(name, ())):
             run_step(["update-rc.d", unit, "disable"], env, f"{unit} would start at the next boot")
+
+
+def mask_units(packages: list[str]) -> None:
+    """Mask the packages' `MASKED_UNITS` like systemctl, which may not be installed yet."""
+    for path in (UNIT_DIR / unit for name in packages for unit in MASKED_UNITS.get(name, ())):
+        if not os.path.lexists(path):
+            print(f"hbtui set-up: masking {path.name}", flush=True)
+            UNIT_DIR.mkdir(parents=True, exist_ok=True)
+            path.symlink_to(os.devnull)
 
 
 @contextmanager

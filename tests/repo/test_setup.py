@@ -8,6 +8,7 @@ covered.
 from __future__ import annotations
 
 import base64
+import contextlib
 import hashlib
 import os
 import shutil
@@ -114,3 +115,17 @@ def test_setup_installs_pinned_versions_despite_newer_releases(tree: Path, pip: 
 def test_pcs_is_installed_for_benchmarks_but_not_for_ci() -> None:
     levels = [level for level in setup.LEVELS if any(package.name == "pcs" for package in setup.list_packages(level))]
     assert levels == ["bench", "test-all"]
+
+
+def test_network_manager_is_masked_before_it_is_installed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    targets = []
+
+    def run_step(argv: list[str], *_: object) -> None:
+        if "--no-download" in argv:
+            targets.append(os.readlink(tmp_path / "NetworkManager.service"))
+
+    monkeypatch.setattr(setup, "UNIT_DIR", tmp_path)
+    monkeypatch.setattr(setup, "inhibit_service_start", contextlib.nullcontext)
+    monkeypatch.setattr(setup, "run_step", run_step)
+    setup.install_apt_packages(["network-manager"], "")
+    assert targets == [os.devnull]
