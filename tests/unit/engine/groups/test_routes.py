@@ -8,7 +8,8 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.model.config import Resource
 from hbcore.model.effects import RunOperation
 from hbcore.model.events import AddressRemoved, LeaseExpired, OperationFinished, OperationOutcome
-from tests.support.engine.single_node import VIP, SingleNode, owner_node
+from tests.support.engine.single_node import SingleNode, owner_node
+from tests.support.engine.two_nodes import VIP
 
 RESOURCES = (
     Resource("Route", "ocf", "heartbeat:Route"),
