@@ -124,6 +124,7 @@ def _apply_defaults(base: Timing, settings: Mapping[str, TimerSetting], *, has_p
         deadping_ns=explicit.get("deadping", deadtime),
         grace_ns=explicit.get("grace", base.grace_ns),
         stop_allowance_ns=explicit.get("stop_allowance", base.stop_allowance_ns),
+        fence_delay_ns=explicit.get("fence_delay", base.fence_delay_ns),
     )
 
 
@@ -179,6 +180,15 @@ def _check_timers(timing: Timing, settings: Mapping[str, TimerSetting], *, has_p
             "grace-range",
             grace=format_config_time(setting.ns),
             min=format_config_time(deadtime_ns),
+            max=format_config_time(MAX_DEADTIME_NS),
+        )
+    # The nodes lose contact up to one heartbeat interval apart, which could cancel out a shorter delay.
+    if (setting := settings.get("fence_delay")) and not keepalive_ns < setting.ns <= MAX_DEADTIME_NS:
+        setting.report.error(
+            setting.line,
+            "fence-delay-range",
+            delay=format_config_time(setting.ns),
+            min=format_config_time(keepalive_ns + MS),
             max=format_config_time(MAX_DEADTIME_NS),
         )
     if (setting := settings.get("deadping")) and setting.ns <= 2 * keepalive_ns:

@@ -95,6 +95,7 @@ def build_report(state: EngineState, snapshots: Iterable[GroupSnapshot], now_ns:
         config_digest=state.config_sync.pending_digest or state.config_sync.digest,
         deadtime_ms=state.lease.deadtime_ns // 1_000_000,
         grace_ms=state.lease.grace_ns // 1_000_000,
+        fence_delay_ms=state.config.timing.fence_delay_ns // 1_000_000,
         groups=tuple(snapshot.report for snapshot in snapshots),
         interfaces=state.interfaces,
         overrides_digest=state.overrides.digest(),

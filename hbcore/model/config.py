@@ -53,11 +53,14 @@ class Problem(Struct, frozen=True):
     args: tuple[tuple[str, str], ...] = ()
 
 
+DEFAULT_FENCE_DELAY_NS = 10 * SECOND  # longer than a power switch or a management controller needs
+
+
 class Timing(Struct, frozen=True):
     """The configured timers. The defaults are the "standard" profile.
 
     The first five fields correspond to the ha.cf directives. The next three come from the timing profile and are inputs
-    to `hbcore.model.timing.compute_lease_timing`. The last two are set in hbcore.yaml (safety.md 12).
+    to `hbcore.model.timing.compute_lease_timing`. The rest are set in hbcore.yaml (safety.md 11 and 12).
     """
 
     keepalive_ns: int = 100 * MS
@@ -70,6 +73,7 @@ class Timing(Struct, frozen=True):
     max_lease_ns: int = 0  # upper limit of the lease; 0 means 60% of the deadtime
     grace_ns: int = 5 * SECOND  # grace period for exclusive groups; the deadtime applies instead if it is longer
     stop_allowance_ns: int = 10 * SECOND  # two nodes without fencing: time for an isolated owner to stop a group
+    fence_delay_ns: int = DEFAULT_FENCE_DELAY_NS  # two nodes: the head start of one of them in a fence race
 
 
 class AppliedDefault(Struct, frozen=True):
@@ -799,6 +803,7 @@ class ClusterConfig(Struct, frozen=True):
                 "lease-max-ns": timing.max_lease_ns,
                 "grace-ns": timing.grace_ns,
                 "stop-allowance-ns": timing.stop_allowance_ns,
+                **_omit_empty({"fence-delay-offset-ns": timing.fence_delay_ns - DEFAULT_FENCE_DELAY_NS}),
             }
         )
 

@@ -14,7 +14,7 @@ from enum import IntEnum, IntFlag, StrEnum
 
 from msgspec import Struct
 
-from hbcore.model.config import ConfigVersion
+from hbcore.model.config import DEFAULT_FENCE_DELAY_NS, MS, ConfigVersion
 
 VERSION = 2  # wire version of UDP heartbeats; any other version is rejected
 MAX_NODES = 32
@@ -26,7 +26,7 @@ MAX_REASON = 120
 MAX_CONFIG_VERSION = 2**29 - 1
 AGE_MAX_MS = 65535
 NOT_APPLIED = 0  # replaces a group's digest while its resources may still run under an older definition
-MAX_BYTES = 1414  # fits in one Ethernet frame with room for the signature
+MAX_BYTES = 1419  # fits in one Ethernet frame with room for the signature
 
 
 # Characters that must never reach a terminal: control characters, line separators, bidirectional overrides, invisible
@@ -44,9 +44,9 @@ def is_valid_name(text: str) -> bool:
 def max_groups(nodes: int) -> int:
     """Return how many groups fit in a heartbeat of a cluster with `nodes` nodes.
 
-    A heartbeat needs 15 bytes per echo, 18 bytes per group, and at most 246 bytes for the other fields.
+    A heartbeat needs 15 bytes per echo, 18 bytes per group, and at most 251 bytes for the other fields.
     """
-    return min(MAX_GROUPS, (MAX_BYTES - 246 - 15 * (nodes - 1)) // 18)
+    return min(MAX_GROUPS, (MAX_BYTES - 251 - 15 * (nodes - 1)) // 18)
 
 
 def age_ms(at_ns: int, now_ns: int) -> int:
@@ -273,6 +273,7 @@ class NodeReport(Struct, frozen=True, cache_hash=True):
     config_version: ConfigVersion = ConfigVersion()  # ClusterConfig.version
     proposal: Proposal = Proposal()
     is_handing_over: bool = False  # set by pulse: the daemon has exited for a hot restart
+    fence_delay_ms: int = DEFAULT_FENCE_DELAY_NS // MS  # the sender's `Timing.fence_delay_ns`, 0..2**32-1
 
     @property
     def macs(self) -> tuple[bytes, ...]:

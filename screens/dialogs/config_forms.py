@@ -24,7 +24,7 @@ from hbtui.widgets.form import FormField
 from hbtui.widgets.form_fields import validate_duration, validate_word
 from screens.dialogs.form import FieldError, FormDialog
 
-_TIMERS = ("keepalive", "warntime", "deadtime", "initdead", "deadping", "grace", "stop_allowance")
+_TIMERS = ("keepalive", "warntime", "deadtime", "initdead", "deadping", "grace", "stop_allowance", "fence_delay")
 
 
 def build_setting_form(setting: SettingInfo, *, is_pacemaker: bool = False) -> FormDialog:

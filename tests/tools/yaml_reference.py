@@ -26,7 +26,6 @@ from hbcore.config.parsers import (
 from hbcore.config.syntax.values import format_time
 from hbcore.daemon.drivers.fencing import CHECK_INTERVAL_S, RECHECK_INTERVAL_S
 from hbcore.engine.groups.lifecycle import FAILURE_BACKOFF_NS, MAX_BACKOFF_DOUBLINGS
-from hbcore.engine.policy.fencing import FENCE_DELAY_NS
 from hbcore.model.config import (
     MANUAL_TAKEOVER,
     SECOND,
@@ -77,7 +76,6 @@ def render_page() -> str:
         max_backoff_factor=2**MAX_BACKOFF_DOUBLINGS,
         fence_check_interval=_format_seconds(CHECK_INTERVAL_S),
         fence_recheck_interval=_format_seconds(RECHECK_INTERVAL_S),
-        fence_delay=format_time(FENCE_DELAY_NS),
         max_fence_devices=fence_devices.MAX_DEVICES,
         together=fence_devices.TOGETHER,
         alert_stagger=_format_seconds(incidents.NODE_STAGGER_S),
@@ -176,6 +174,8 @@ def _render_timing_table(timing: Timing) -> str:
         "stop_allowance": "With two nodes and no fencing, how long an isolated owner may take to stop a group. The "
         f"peer waits for `grace`, this time and a margin (about {round(unfenced_ns / SECOND)} s by default) before it "
         "takes over. `hbctl check` prints the delay, and a slower stop raises a warning",
+        "fence_delay": "With two nodes, the head start that keeps them from "
+        "[fencing each other](#fencing-with-two-nodes). It must be longer than `keepalive`",
     }
     rows = {key: ("duration", format_time(getattr(timing, f"{key}_ns")), text) for key, text in descriptions.items()}
     return _render_table(("Key", "Value", "Default (`standard`)", "Description"), hbcore_yaml.TIMING_KEYS, rows)

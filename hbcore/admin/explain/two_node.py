@@ -14,7 +14,6 @@ from hbcore.admin.explain.model import UNFENCED_KINDS, VIP_KINDS, ClusterDescrip
 from hbcore.admin.explain.monitoring import MessageSpec
 from hbcore.config.syntax.values import format_time
 from hbcore.engine.groups.lifecycle import STOP_RETRIES
-from hbcore.engine.policy.fencing import FENCE_DELAY_NS
 from hbcore.model.config import MANUAL_TAKEOVER, SECOND, StaleData
 from hbcore.model.timing import DAEMON_GRACE_NS, address_lifetime_s
 
@@ -161,7 +160,8 @@ def _explain_all_links_down(cluster: ClusterDescription) -> FaultExplanation:
         "behavior-fenced", "fenced", grace=cluster.grace
     )
     behavior += cluster.describe_groups("behavior-drbd-unfenced", "unfenced-drbd")
-    behavior += cluster.describe_groups("behavior-fence-delay", "fenced", extra_delay=format_time(FENCE_DELAY_NS))
+    fence_delay = format_time(cluster.config.timing.fence_delay_ns)
+    behavior += cluster.describe_groups("behavior-fence-delay", "fenced", extra_delay=fence_delay)
     times = {
         "lease": format_time(cluster.lease.lease_ns),
         "deadtime": cluster.deadtime,

@@ -11,8 +11,7 @@ from xml.etree.ElementTree import Element, SubElement
 
 from hbcore.admin.export.conversion import Conversion, add_attributes, format_duration
 from hbcore.daemon.drivers.fencing import CHECK_INTERVAL_S, batch_devices
-from hbcore.engine.policy.fencing import FENCE_DELAY_NS
-from hbcore.model.config import ClusterConfig, FenceDevice, GuardMode
+from hbcore.model.config import SECOND, ClusterConfig, FenceDevice, GuardMode
 from hbcore.pacemaker.cib import policies
 from hbcore.pacemaker.cib.primitives import PrimitiveSpec
 
@@ -48,12 +47,16 @@ def add_devices(conversion: Conversion) -> dict[str, str]:
     config, topology = conversion.config, Element("fencing-topology")
     powers_on = any(device.reboot for device in config.fencing)
     protected = _choose_protected_node(config)
+    head_start_ns = -(-config.timing.fence_delay_ns // SECOND) * SECOND  # Pacemaker's fencer waits whole seconds
+    location = conversion.source.locate_key("timing", "fence_delay")
+    if location.line and protected not in config.fenceable_nodes:
+        conversion.note(location, "export-omitted", setting="fence_delay")
     for node in config.fenceable_nodes:
         devices = [device for device in config.fencing if device.node == node]
         for index, batch in enumerate(batch_devices(devices), 1):
             ids = []
             for device in batch:
-                delay_ns = FENCE_DELAY_NS if node == protected and device is devices[0] else device.delay_ns
+                delay_ns = head_start_ns if node == protected and device is devices[0] else device.delay_ns
                 ids.append(_add_device(conversion, device, delay_ns))
             if index > MAX_LEVELS:
                 conversion.error(batch[0].location, "export-fence-levels", node=node, limit=MAX_LEVELS)

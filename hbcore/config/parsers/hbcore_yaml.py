@@ -100,7 +100,7 @@ TOP_LEVEL_KEYS = (
     "groups",
     accepted_risks.SECTION,
 )
-TIMING_KEYS = (*TIMERS, "grace", "stop_allowance")
+TIMING_KEYS = (*TIMERS, "grace", "stop_allowance", "fence_delay")
 GROUP_KEYS = (
     "name",
     "prefer",

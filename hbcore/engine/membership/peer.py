@@ -302,6 +302,11 @@ class PeerView(Struct):
         """The longer of this node's grace period and the one that the peer advertises."""
         return max(self.lease.grace_ns, min(self.report.grace_ms, MAX_DEADTIME_MS) * MS)
 
+    @property
+    def fence_delay_ns(self) -> int:
+        """The longer of this node's fence delay and the one that the peer advertises."""
+        return max(self.timing.fence_delay_ns, min(self.report.fence_delay_ms, MAX_DEADTIME_MS) * MS)
+
     def is_in_contact(self, now_ns: int) -> bool:
         """True if, within the deadtime, a heartbeat from the peer showed that it also hears this node.
 

@@ -32,8 +32,7 @@ from hbcore.model.heartbeat import Connectivity, OwnershipState
 
 FENCE_RETRY_NS = 60 * SECOND  # pause after all devices have failed
 IN_FLIGHT_GRACE_NS = 2 * SECOND  # heartbeats sent before the node was fenced have arrived by then
-FENCE_DELAY_NS = 10 * SECOND  # head start for the peer in a two-node fence race; longer than a device needs
-RACE_SKEW_NS = 2 * SECOND  # a node that enters a fence race more than this late has missed its turn
+RACE_SKEW_DIVISOR = 5  # a node that enters a fence race later than this fraction of the delay has missed its turn
 FENCER_HEAD_START_NS = 2 * SECOND  # majority mode: time for an earlier node to announce that it is fencing
 AGENT_CALLS_PER_DEVICE = 4  # two attempts, each followed by a status query
 
@@ -372,18 +371,19 @@ def _race_turn_ns(state: EngineState, peer: PeerView, start_ns: int) -> int:
     if not peer.heard_ns:  # it is only queried for its power state
         return start_ns
     origin_ns = peer.two_way_ns or peer.heard_ns
-    round_ns = 2 * FENCE_DELAY_NS
+    delay_ns = peer.fence_delay_ns
+    round_ns = 2 * delay_ns
     earliest_ns = start_ns + round_ns
     if _is_count_shared(state, peer):
-        punctual_ns = origin_ns + peer.grace_ns + RACE_SKEW_NS
+        punctual_ns = origin_ns + peer.grace_ns + delay_ns // RACE_SKEW_DIVISOR
         has_one_owner = bool(peer.fence_attempt.held_count) != bool(_count_peer_groups(state, peer))
         if has_one_owner or start_ns <= punctual_ns:
-            return start_ns if _wins_by_count(state, peer) else start_ns + FENCE_DELAY_NS
+            return start_ns if _wins_by_count(state, peer) else start_ns + delay_ns
         earliest_ns = max(start_ns, punctual_ns + round_ns)
     # The later turns alternate by name. They count from the last contact, because `start_ns` is later on a node whose
     # daemon or grace period has restarted, which could cancel out a fixed difference between the delays.
     if state.node_name < peer.name:
-        origin_ns += FENCE_DELAY_NS
+        origin_ns += delay_ns
     return earliest_ns + (origin_ns - earliest_ns) % round_ns
 
 

@@ -85,6 +85,7 @@ def encode(heartbeat: Heartbeat, key: AuthKey, *, extended: bool) -> bytes:
         header.max_version,
         clamp(report.deadtime_ms, U32),
         clamp(report.grace_ms, U32),
+        clamp(report.fence_delay_ms, U32),
         len(release),
     )
     body = _FIXED_FIELDS.pack(
@@ -198,6 +199,7 @@ def _read_heartbeat(reader: _FrameReader, cluster: bytes) -> Heartbeat:
     )
     incarnation, generation, seq, echo_seq = (reader.read_varint(U63) for _ in range(4))
     echo_age_us, max_version, deadtime_ms, grace_ms = (reader.read_varint(maximum) for maximum in (U32, 255, U32, U32))
+    fence_delay_ms = reader.read_varint(U32)
     release = reader.read_bytes(reader.read_varint(MAX_RELEASE_CHARS * 4)).decode()
     if not nonce or not max_version or not is_valid_release(release):
         raise ValueError
@@ -229,6 +231,7 @@ def _read_heartbeat(reader: _FrameReader, cluster: bytes) -> Heartbeat:
             alarm_flags=alarm_flags,
             deadtime_ms=deadtime_ms,
             grace_ms=grace_ms,
+            fence_delay_ms=fence_delay_ms,
             config_version=config_version,
             proposal=proposal,
             is_handing_over=fields.is_handing_over(version_bits),

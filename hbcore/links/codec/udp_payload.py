@@ -79,6 +79,7 @@ class _ReportPayload(msgspec.Struct, array_like=True, forbid_unknown_fields=True
     release: Release
     deadtime_ms: Uint32
     grace_ms: Uint32
+    fence_delay_ms: Uint32
     groups: Annotated[bytes, Meta(max_length=MAX_GROUPS * _GROUP.size)]
     interfaces: Annotated[bytes, Meta(max_length=MAX_MACS * fields.INTERFACE_BYTES)]
     overrides: Annotated[tuple[WireOverride, ...], Meta(max_length=MAX_OVERRIDES)]
@@ -169,6 +170,7 @@ def _encode_report(report: NodeReport, overrides: tuple[WireOverride, ...]) -> b
             release=sanitize_text(report.release, MAX_RELEASE_CHARS),
             deadtime_ms=clamp(report.deadtime_ms, U32),
             grace_ms=clamp(report.grace_ms, U32),
+            fence_delay_ms=clamp(report.fence_delay_ms, U32),
             groups=b"".join(map(_encode_group, report.groups)),
             interfaces=fields.pack_interfaces(report.interfaces[:MAX_MACS]),
             overrides=overrides,
@@ -198,6 +200,7 @@ def _decode_report(data: bytes) -> NodeReport:
         release=wire.release,
         deadtime_ms=wire.deadtime_ms,
         grace_ms=wire.grace_ms,
+        fence_delay_ms=wire.fence_delay_ms,
         groups=tuple(decode_group(name, digest, bits, high << 32 | low) for name, digest, bits, high, low in groups),
         interfaces=fields.unpack_interfaces(wire.interfaces),
         overrides=tuple(map(decode_override, wire.overrides)),

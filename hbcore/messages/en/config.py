@@ -265,6 +265,8 @@ TIMING = {
     "unfenced-delay": "{group} has no fencing, so failover from an unreachable node waits {delay}. This is safe only "
     "if the group stops within {allowance} (`stop_allowance` under `timing` in hbcore.yaml)",
     "grace-range": "grace {grace} is out of range: use a value from {min} (deadtime) to {max}",
+    "fence-delay-range": "fence_delay {delay} is out of range: use a value from {min} to {max} that is longer than "
+    "the fence devices need",
     "deadping-short": "deadping {deadping} must be more than twice keepalive: use {min} or more",
     "warntime-long": (
         "warntime {warntime} is not shorter than deadtime, so it would never warn: use warntime {suggestion}"

@@ -30,6 +30,8 @@ MESSAGES: dict[str, str] = {
     "tui-setting-grace": "A shorter loss of contact causes no fencing, and stops no exclusive group.",
     "tui-setting-stop-allowance": "With two nodes and no fencing, how long an isolated node may take to stop an "
     "exclusive group.",
+    "tui-setting-fence-delay": "With two nodes, how long one of them waits so that they do not fence each other. It "
+    "must be longer than a fence device needs.",
     "tui-setting-auto-failback": "Whether groups return to their preferred node automatically when it recovers. A "
     "group's own failback setting takes precedence.",
     "tui-setting-ping": "The addresses of hosts, such as the gateway, that show whether a node can still reach the "

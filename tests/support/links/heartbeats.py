@@ -86,6 +86,7 @@ def largest_heartbeat() -> Heartbeat:
             config_version=ConfigVersion(MAX_CONFIG_VERSION, 2**32 - 1),
             proposal=Proposal(2**32 - 1, is_ready=True),
             is_handing_over=True,
+            fence_delay_ms=2**32 - 1,
         ),
         (65535,) * MAX_GROUPS,
     )

@@ -8,9 +8,11 @@ from __future__ import annotations
 from itertools import combinations
 
 import pytest
+from msgspec.structs import replace
 
 from hbcore.engine.policy import fencing
 from hbcore.model.commands import Command, CommandVerb
+from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.events import Actor, CommandReceived, FenceFinished
 from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.majority_scenario import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
@@ -98,7 +100,7 @@ def test_reloads_during_a_partition_never_make_a_pair_fence_each_other(
     attempts = [entry for entry in sim.world.log if entry.code == "fencing"]
     assert attempts
     for first, second in combinations(attempts, 2):
-        assert first.node == second.node or second.at_ns - first.at_ns > 0.9 * fencing.FENCE_DELAY_NS
+        assert first.node == second.node or second.at_ns - first.at_ns > 0.9 * pair.timing.fence_delay_ns
 
 
 @pytest.mark.system
@@ -115,6 +117,25 @@ def test_lost_pings_do_not_cancel_out_the_fence_delay() -> None:
         world.network.pings_cut.clear()
     world.run(7)
     assert sim.checker.counts["powered off by fencing"] == 1
+
+
+def with_fence_delay(config: ClusterConfig, seconds: int) -> ClusterConfig:
+    return replace(config, timing=replace(config.timing, grace_ns=SECOND, fence_delay_ns=seconds * SECOND))
+
+
+@pytest.mark.parametrize("delays_s", [(1, 1), (3, 1), (1, 3)])
+def test_longer_fence_delay_of_the_two_nodes_applies(delays_s: tuple[int, int]) -> None:
+    """The lost node has the first turn. That its device would report "off" does not shorten the wait."""
+    pair = with_fence_devices(build_cluster(2, 2, exclusive_groups=2))
+    sim = MajoritySim(with_fence_delay(pair, 1))
+    for machine, seconds in zip(sim.world.machines, delays_s, strict=True):
+        assert machine.hot_restart(with_fence_delay(pair, seconds)) == ""
+        sim.run(1)
+    sim.node(1).power_off()
+    sim.run(0.8 + max(delays_s))
+    assert (sim.checker.counts["fencing"], sim.owners(DATABASE)) == (0, [])
+    sim.run(2)
+    assert (fence_count(sim), sim.owners(DATABASE)) == (1, ["node2"])
 
 
 def test_failed_fence_is_retried_after_a_delay() -> None:

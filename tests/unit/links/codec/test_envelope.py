@@ -69,6 +69,7 @@ def with_groups(*groups: GroupReport) -> Heartbeat:
 def test_encoding_matches_hand_computed_bytes() -> None:
     report = [
         *(1, 0xABCDEF12, 0xABCDEF01, "0.1.0", 500, 0),  # mode, two digests, release, deadtime, grace period
+        10_000,  # fence delay
         bytes.fromhex("deadbeef cafebabe 0125 0000 00001c00"),  # epoch 7, then ten flags
         bytes.fromhex("020000000001 0a000001"),
         [],
@@ -157,12 +158,12 @@ def test_crc_is_plain_crc32() -> None:
 def test_heartbeat_sizes_match_the_module_docstring() -> None:
     echo = replace(SAMPLE_HEARTBEAT.header.echoes[0], seq=2**31 + 5)
     old = replace(SAMPLE_HEARTBEAT, header=replace(SAMPLE_HEARTBEAT.header, seq=2**31 + 5, echoes=(echo,)))
-    assert (len(encode(SAMPLE_HEARTBEAT, SHA1)), len(encode(old, SHA1))) == (142, 146)
-    assert len(encode(with_groups(GROUP, GROUP), SHA1)) == 160
+    assert (len(encode(SAMPLE_HEARTBEAT, SHA1)), len(encode(old, SHA1))) == (145, 149)
+    assert len(encode(with_groups(GROUP, GROUP), SHA1)) == 163
     data = encode(largest_heartbeat(), KEYS[3])
-    assert len(data) == 1412 < MAX_BYTES
+    assert len(data) == 1417 < MAX_BYTES
     assert decode(data, KEYRING, CLUSTER, 256) == largest_heartbeat()
-    for figure in ("1412", "142 bytes", "146 after", "adds 18"):
+    for figure in ("1417", "145 bytes", "149 after", "adds 18"):
         assert figure in (envelope.__doc__ or "")
 
 
