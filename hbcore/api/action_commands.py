@@ -43,8 +43,10 @@ def _list_words(action: Action, display_names: Mapping[str, str]) -> Sequence[st
         case "cleanup" | "group-restart":
             name = verb.removeprefix("group-")
             return ["resource", name, action.resource, "--group", group] if action.resource else ["group", name, group]
+        case "fence" if action.confirm_off:
+            return ["fence", "confirm", node, "--ignore-arp" if action.ignore_arp else None]
         case "fence":
-            return ["fence", "confirm", node] if action.confirm_off else ["node", "fence", node]
+            return ["node", "fence", node]
         case "force-quorum":
             return ["cluster", verb]
         case "drbd-promote":

@@ -1008,6 +1008,8 @@ class Action(ApiStruct, frozen=True, kw_only=True):
         generation: The `generation` of the plan that the user confirmed. If the state has changed since, the action is
             refused with the code "state-changed". Null skips this check.
         confirm_off: For "fence": use no fence device, because the operator confirms that the node is already off.
+        ignore_arp: With `confirm_off`: the node is off even if the network answers ARP or NDP for it. This has no
+            effect with Pacemaker, which does not probe.
         tool: The name of the client program. Defaults to the one given in "hello".
         resource: For "cleanup", a resource of `group`, and for "group-restart", the first resource to restart; null
             for all. For "group-inherit", the group's former name.
@@ -1023,6 +1025,7 @@ class Action(ApiStruct, frozen=True, kw_only=True):
     reason: str = ""
     generation: int | None = None
     confirm_off: bool = False
+    ignore_arp: bool = False
     tool: str = ""
     resource: str | None = None
     duration_s: Annotated[int, msgspec.Meta(ge=0, le=MAX_PIN_DURATION_S)] = 0

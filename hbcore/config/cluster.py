@@ -149,7 +149,6 @@ def build_draft(
     has_errors = ha_report.has_errors or yaml_report.has_errors or parsed.ha_cf_failed or parsed.haresources_failed
     if not has_errors:  # otherwise the timers or the group count may be wrong
         _check_serial_speed(parsed.ha_cf.links, len(groups), timers, ha_report)
-    problems = (*ha_report.finish(), *resources_report.finish(), *yaml_report.finish())
     config = ClusterConfig(
         cluster=parsed.ha_cf.cluster,
         nodes=nodes,
@@ -170,7 +169,13 @@ def build_draft(
         logfacility=parsed.ha_cf.logfacility,
         applied_defaults=defaults,
         respawn=parsed.ha_cf.respawn,
+        trusts_arp=not parsed.yaml.untrusted_arp_line,
     )
+    # Storage fencing leaves the machine running, so it does not prove that its addresses are free.
+    unfenced = [name for name in nodes if not config.has_power_fencing(name)]
+    if nodes_valid and config.fences_all_groups and unfenced:
+        yaml_report.error(parsed.yaml.untrusted_arp_line, "arp-untrusted-unfenced", nodes=", ".join(unfenced))
+    problems = (*ha_report.finish(), *resources_report.finish(), *yaml_report.finish())
     return config, problems
 
 

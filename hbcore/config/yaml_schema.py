@@ -55,6 +55,7 @@ def build_schema() -> Schema:
         guard=_choice(hbcore_yaml.GUARD_CHOICES),
         witness=_ref("nodes"),
         quorum=_choice(hbcore_yaml.QUORUM_CHOICES),
+        arp_replies=_choice(hbcore_yaml.ARP_REPLIES_CHOICES),
         fencing=_mapping(_one_or_list(_ref("fence_entry"))),
         alerts=_record(
             alert_targets.ALERT_KEYS,

@@ -23,7 +23,7 @@ from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.policy import clearance, eligibility, fencing, forced_quorum, health, ownership_transfer, replication
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.engine.state import ConfigSync, EngineState, LocalMembership, PulseStatus
+from hbcore.engine.state import IGNORE_ARP_OVERRIDE, ConfigSync, EngineState, LocalMembership, PulseStatus
 from hbcore.model.commands import Command, CommandPlan
 from hbcore.model.config import SECOND, ClusterConfig, GroupDef
 from hbcore.model.effects import (
@@ -142,7 +142,9 @@ class Engine:
             if off is not None and same_run and max(pulse_started_ns, peer.heard_ns) < off.at_ns:
                 peer.confirm_off(off.at_ns, by_device=off.by_device)
         # A node that was confirmed off may have returned, and forced quorum, while this one was down.
-        overrides = (override for override in stored.overrides if resumed or override.kind != "off")
+        overrides = (
+            override for override in stored.overrides if resumed or override.kind not in ("off", IGNORE_ARP_OVERRIDE)
+        )
         self.state = EngineState(
             node_name,
             config,

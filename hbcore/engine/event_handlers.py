@@ -11,7 +11,7 @@ from typing import assert_never
 from hbcore.engine import controller
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.policy import clearance, fencing, replication, two_node
+from hbcore.engine.policy import arp_trust, clearance, fencing, replication, two_node
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.effects import Effect, LogEvent, ReportEvidence
@@ -208,7 +208,8 @@ def _on_probe_finished(state: EngineState, event: ProbeFinished, now_ns: int) ->
             and peer_report.state is GroupRunState.STARTED
         )
         expected = runs_on_peer and two_way and event.started_ns > group.lifecycle.since_ns
-        address_probe.record_round(event, state.cluster_macs, state.own_macs, veto=veto, expected=expected)
+        result = arp_trust.filter_replies(state, group, event, now_ns)
+        address_probe.record_round(result, state.cluster_macs, state.own_macs, veto=veto, expected=expected)
         address_probe.throttle_if_vetoed()
         if address_probe.peer_host_answered and group.holds_lease:
             evidence.append(ReportEvidence(group.name, "base", event.started_ns))
@@ -230,7 +231,8 @@ def _on_majority_probe_finished(state: EngineState, event: ProbeFinished, now_ns
                 group.address_probe.record_send_failure(event.ended_ns)
                 continue
             veto = bool(state.silent_holders(group, now_ns))
-            group.address_probe.record_round(event, state.cluster_macs, state.own_macs, veto=veto, expected=False)
+            result = arp_trust.filter_replies(state, group, event, now_ns)
+            group.address_probe.record_round(result, state.cluster_macs, state.own_macs, veto=veto, expected=False)
             group.address_probe.throttle_if_vetoed()
             if group.is_owner and (macs := _find_other_users(state, group, event)):
                 group.record_conflict(now_ns, macs[0])
@@ -243,6 +245,8 @@ def _find_other_users(state: EngineState, group: Group, event: ProbeFinished) ->
     Hosts outside the cluster always count. A cluster node counts only after a deadtime, by when the previous owner must
     have removed its addresses. This exposes a leftover address on a witness, which never checks for one itself.
     """
+    if not state.config.trusts_arp:
+        return ()
     probe = group.address_probe
     settled = event.started_ns - group.lifecycle.since_ns >= state.lease.deadtime_ns
     return probe.foreign_macs or (probe.peer_macs if settled and probe.peer_answered_ns == event.ended_ns else ())

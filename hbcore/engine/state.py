@@ -55,6 +55,7 @@ STEADY_STATE_TTL_NS = 1500 * MS  # how long SteadyStateBegan is valid; pulse rep
 NEIGHBOUR_FRESH_NS = 400 * MS  # four probe rounds
 MAX_STORED_MACS = 16  # how many of this node's MAC addresses are remembered across restarts
 FENCING_OVERRIDE = "fencing"  # its subject is the node being fenced, and its value the fencer
+IGNORE_ARP_OVERRIDE = "no-arp"  # its subject is a node, and its value the incarnation that is off despite ARP replies
 
 REACHABLE_STATES = (PeerState.TWO_WAY, PeerState.ONE_WAY)
 ACTIVE_STATES = (GroupRunState.STARTING, GroupRunState.STARTED, GroupRunState.STOPPING, GroupRunState.BLOCKED)
@@ -660,6 +661,10 @@ class EngineState:
         )
 
     # -- Fencing and placement -----------------------------------------------------------------------------------------
+
+    def needs_off_proof(self, group: Group) -> bool:
+        """True if a lost node that has a fence device must be fenced before the group is taken over from it."""
+        return group.exclusive or self.config.fences_all_groups
 
     def is_being_fenced(self, node: str) -> bool:
         return bool(self.overrides.value(FENCING_OVERRIDE, node))

@@ -48,6 +48,7 @@ class Command(Struct, frozen=True):
         also: For IF_OFF, further nodes that fail at the same time.
         resource: For RESTART, the first resource to restart, or "" for the whole group.
         duration_s: For a command that pins groups, when the pins expire; 0 means never.
+        ignore_arp: For FENCE without `device`, the confirmation also overrules ARP and NDP replies for the node.
     """
 
     verb: CommandVerb
@@ -59,6 +60,7 @@ class Command(Struct, frozen=True):
     also: tuple[str, ...] = ()
     resource: str = ""
     duration_s: int = 0
+    ignore_arp: bool = False
 
 
 class PlanStep(Struct, frozen=True):

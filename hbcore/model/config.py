@@ -692,6 +692,7 @@ class ClusterConfig(Struct, frozen=True):
     alerts: tuple[AlertTarget, ...] = ()  # node-local
     accepted_risks: tuple[AcceptedRisk, ...] = ()  # for display only; the daemon does not pass them to the engine
     version: ConfigVersion = ConfigVersion()  # not part of any digest
+    trusts_arp: bool = True  # False if the network may answer ARP and NDP for a machine that is off
 
     @property
     def storage_fenced_nodes(self) -> set[str]:
@@ -719,6 +720,11 @@ class ClusterConfig(Struct, frozen=True):
     def fenceable_nodes(self) -> tuple[str, ...]:
         """The nodes that have a fence device."""
         return tuple(dict.fromkeys(device.node for device in self.fencing))
+
+    @property
+    def fences_all_groups(self) -> bool:
+        """True if non-exclusive groups also need fencing, because a pair cannot probe whether they have stopped."""
+        return not self.trusts_arp and not self.uses_majority
 
     def list_reserving_nodes(self, new: ClusterConfig) -> set[str]:
         """Return the nodes that would be the first to reserve a disk, which locks out others until they register."""
@@ -804,6 +810,7 @@ class ClusterConfig(Struct, frozen=True):
                 "grace-ns": timing.grace_ns,
                 "stop-allowance-ns": timing.stop_allowance_ns,
                 **_omit_empty({"fence-delay-offset-ns": timing.fence_delay_ns - DEFAULT_FENCE_DELAY_NS}),
+                **_omit_empty({"arp-untrusted": not self.trusts_arp}),
             }
         )
 

@@ -223,6 +223,7 @@ class Override(Struct, frozen=True):
         clear     group    each new version clears the group's failures; "confirmed" also vouches for a failed stop
         forced    node     the incarnation on which quorum is forced
         off       node     the incarnation that is confirmed to have ended
+        no-arp    node     the incarnation that an operator has confirmed off despite ARP replies
         fencing   node     the node that is fencing it; nothing starts on it meanwhile
         reserved  group    the only node that may currently run it
         frozen    group    "on:NODE" during maintenance and "end:NODE" while it ends; NODE is the owner, if any

@@ -1,4 +1,4 @@
-"""The options of a command in the confirmation dialog: its destination, its scope, and how long a pin lasts."""
+"""The options of a command in the confirmation dialog, such as its destination or how long a pin lasts."""
 
 from __future__ import annotations
 
@@ -46,6 +46,8 @@ class CommandOptions(Vertical):
         scopes = [scope for scope in get_args(Scope) if capabilities is None or scope in capabilities.scopes]
         self.scopes = scopes if action.verb in ("standby", "takeover") and len(scopes) > 1 else []
         self.node_line, self.scope_line, self.stay_line = KeyLine(), KeyLine(), KeyLine()
+        self.can_ignore_arp = action.confirm_off and not model.is_pacemaker
+        self.arp_line = KeyLine()
         self.duration_input = Input(DEFAULT_DURATION, id="duration", max_length=8, compact=True)
         self.stay_row = Horizontal(Label(_("Stay")), self.stay_line, self.duration_input)
 
@@ -60,6 +62,8 @@ class CommandOptions(Vertical):
             yield Horizontal(Label(_("Node")), self.node_line)
         if self.scopes:
             yield Horizontal(Label(_("Groups")), self.scope_line)
+        if self.can_ignore_arp:
+            yield Horizontal(Label("ARP"), self.arp_line)
         yield self.stay_row
 
     def on_mount(self) -> None:
@@ -68,6 +72,7 @@ class CommandOptions(Vertical):
     def list_hints(self) -> list[KeyHint]:
         hints = [KeyHint("n", _("Node"), self.select_next_node)] if len(self.nodes) > 1 else []
         hints += [KeyHint("o", _("Groups"), self.select_next_scope)] if self.scopes else []
+        hints += [KeyHint("o", "ARP", self.toggle_arp)] if self.can_ignore_arp else []
         return hints + ([KeyHint("f", _("Stay"), self.toggle_duration)] if self.has_duration else [])
 
     def paint(self) -> None:
@@ -78,6 +83,8 @@ class CommandOptions(Vertical):
         self.node_line.show(self._build_radio(nodes, action.node, lambda name: self._change(node=name)))
         scopes = {scope: format_message(f"tui-scope-{scope}") for scope in self.scopes}
         self.scope_line.show(self._build_radio(scopes, action.scope, self.select_scope))
+        replies = {False: format_message("tui-arp-trust"), True: format_message("tui-arp-ignore")}
+        self.arp_line.show(self._build_radio(replies, action.ignore_arp, lambda value: self._change(ignore_arp=value)))
         forever = format_message("tui-stay-until-cleared" if action.verb == "group-ban" else "tui-stay-until-moved")
         stays = {False: forever, True: format_message("tui-stay-for")}
         hints = self._build_radio(stays, bool(action.duration_s), self.limit_duration)
@@ -111,6 +118,9 @@ class CommandOptions(Vertical):
     def select_next_scope(self) -> None:
         if self.scopes:
             self.select_scope(self.scopes[(self.scopes.index(self.action.scope) + 1) % len(self.scopes)])
+
+    def toggle_arp(self) -> None:
+        self._change(ignore_arp=not self.action.ignore_arp)
 
     def toggle_duration(self) -> None:
         if self.has_duration:

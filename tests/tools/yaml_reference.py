@@ -138,6 +138,12 @@ def _render_top_level_table(config: ClusterConfig) -> str:
             "`auto` uses majority voting with three or more nodes. `majority` also uses it with two, so that groups "
             "run only while both agree. `hbctl node` sets it temporarily; otherwise omit it",
         ),
+        "arp_replies": (
+            _format_literals(hbcore_yaml.ARP_REPLIES_CHOICES),
+            "`trusted`" if config.trusts_arp else "`untrusted`",
+            "`untrusted` is for [networks that answer ARP or NDP for a machine that is off](../guide/cloud.md). It "
+            "needs a majority, or power fencing for both nodes of a pair, which then fences for every group",
+        ),
         "fencing": ("mapping", NO_DEFAULT, "The [fence devices](#fencing) of each node"),
         "alerts": ("mapping", NO_DEFAULT, "The [recipients of alerts](#alerts)"),
         "checks": ("mapping", NO_DEFAULT, "[Health checks](#checks), by name"),

@@ -240,6 +240,31 @@ async def test_manual_fence_confirmation_requires_the_name_and_a_delay() -> None
         assert [(action.verb, action.confirm_off) for action in executed(tui)] == [("fence", True)]
 
 
+async def test_refused_fence_confirmation_can_ignore_arp_after_typing_the_name(monkeypatch: pytest.MonkeyPatch) -> None:
+    async with running_tui(NARROW, status_with_lost_peer()) as tui:
+        model = tui.app.model
+        plan_action = type(model).plan
+
+        async def plan(_: object, target: str, action: Action) -> ActionPlan:
+            result = await plan_action(model, target, action)
+            refusal = Message(code="fence-vip-responds", text="still responds")
+            return result if action.ignore_arp else replace(result, refusal=refusal, level=0)
+
+        monkeypatch.setattr(type(model), "plan", plan)
+        await tui.select(NODE2_ROW)
+        await tui.press("F")
+        await tui.shows("still responds", "ignore replies")
+        await tui.press("o")
+        await tui.shows("Type node2")
+        now = model.clock()
+        model.clock = lambda: now
+        await tui.press(*"node2", "enter")
+        await tui.shows("y is enabled in 3")
+        model.clock = lambda: now + CONFIRM_DELAY_S
+        await tui.confirm()
+        assert [(action.confirm_off, action.ignore_arp) for action in executed(tui)] == [(True, True)]
+
+
 async def test_plan_is_not_applied_after_the_connection_is_lost() -> None:
     async with running_tui(WIDE) as tui:
         await tui.select(NODE1_ROW)

@@ -50,14 +50,14 @@ class ClusterDescription(Struct, frozen=True):
         - "open": non-exclusive, with addresses but no guard.
         - "bare": non-exclusive, without addresses.
         - "unfenced-drbd": has DRBD, and needs an operator after the loss of a node because it lacks power fencing.
-        - "fenced": exclusive, and every node that can run it can be fenced.
+        - "fenced": exclusive or in a pair with `arp_replies: untrusted`, and every node that can run it can be fenced.
         - "watched": exclusive, and protected by majority voting and a watchdog.
         - "unfenced": exclusive with neither protection, with addresses.
         - "unfenced-bare": the same without addresses.
         """
         if self.config.list_unfenced_replicas(group):
             return "unfenced-drbd"
-        if group.exclusive:
+        if group.exclusive or self.config.fences_all_groups:
             if set(self.config.resource_nodes) <= set(self.config.fenceable_nodes):
                 return "fenced"
             if self.config.uses_majority and self.config.watchdog:

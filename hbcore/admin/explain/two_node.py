@@ -167,11 +167,12 @@ def _explain_all_links_down(cluster: ClusterDescription) -> FaultExplanation:
         "deadtime": cluster.deadtime,
         "takeover": cluster.takeover_delay,
     }
-    behavior.append(
-        ("behavior-partition-ping", times | {"ping": cluster.ping_nodes, "grace": cluster.grace})
-        if cluster.config.pings
-        else ("behavior-partition-gateway", {})
-    )
+    if not cluster.config.fences_all_groups:
+        behavior.append(
+            ("behavior-partition-ping", times | {"ping": cluster.ping_nodes, "grace": cluster.grace})
+            if cluster.config.pings
+            else ("behavior-partition-gateway", {})
+        )
     partition_gaps = (
         _describe_unfenced_gap(cluster, "H2", ping_nodes=cluster.ping_nodes)
         if cluster.config.pings
@@ -264,7 +265,9 @@ def explain_start_failure(cluster: ClusterDescription) -> FaultExplanation:
 
 def explain_stop_failure(cluster: ClusterDescription) -> FaultExplanation:
     timeouts = monitoring.describe_timeouts("behavior-stop-hangs", cluster.config.groups, lambda policy: policy.stop_ns)
-    fenced = cluster.describe_groups("behavior-stop-fenced", "fenced", grace=cluster.grace)
+    exclusive = [group for group in cluster.config.groups if group.exclusive]
+    names = ", ".join(group.display_name for group in exclusive if cluster.classify_group(group) == "fenced")
+    fenced: list[MessageSpec] = [("behavior-stop-fenced", {"groups": names, "grace": cluster.grace})] if names else []
     return FaultExplanation(
         "when-stop", (("behavior-stop", {"tries": 1 + STOP_RETRIES}), *fenced, *timeouts), (("heartbeat3-stop", {}),)
     )

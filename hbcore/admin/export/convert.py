@@ -123,6 +123,8 @@ def _report_node_settings(conversion: Conversion) -> None:
         conversion.warning(program.location, "export-respawn", program=program.argv[0])
     if config.alerts:
         conversion.warning(source.locate_key("alerts"), "export-alerts")
+    if not config.trusts_arp:  # Pacemaker never takes an ARP reply as evidence
+        conversion.note(source.locate_key("arp_replies"), "export-omitted", setting="arp_replies")
     for name in (*_UNUSED_DIRECTIVES, *_UNUSED_TIMERS):
         for location in (source.locate_directive(name), source.locate_key("timing", name)):
             if location.line:

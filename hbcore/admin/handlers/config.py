@@ -201,7 +201,12 @@ def list_settings(request: ListSettings, context: AdminContext) -> list[SettingI
     files, config = _read_files(context), context.load_draft()[0]
     editor = settings_edit.SettingsEditor(decode_file(files), decode_file(files, "hbcore.yaml"))
     effective = editor.get_effective_values(config)
-    choices = {"profile": list(PROFILES), "guard": list(hbcore_yaml.GUARD_CHOICES), "auto_failback": ["on", "off"]}
+    choices = {
+        "profile": list(PROFILES),
+        "guard": list(hbcore_yaml.GUARD_CHOICES),
+        "arp_replies": list(hbcore_yaml.ARP_REPLIES_CHOICES),
+        "auto_failback": ["on", "off"],
+    }
     return [
         SettingInfo(key=key, values=editor.get_values(key), effective=effective[key], choices=choices.get(key, []))
         for key in settings_edit.KEYS

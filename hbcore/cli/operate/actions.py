@@ -5,7 +5,7 @@ is already in force succeeds once that postcondition holds. `simulate node-loss`
 
 On a terminal, an action that is risky or interrupts a service runs only after the user has confirmed its plan, unless
 --yes or --json is given. Without a terminal there are no prompts: the command itself counts as confirmation, including
-`fence confirm`. The exceptions are force-quorum and `drbd promote`, which then require --yes.
+`fence confirm`. The exceptions are force-quorum, `drbd promote` and --ignore-arp, which then require --yes.
 """
 
 from __future__ import annotations
@@ -120,9 +120,10 @@ def fence_node(invocation: Invocation, node: str, is_off: bool) -> int:
 
 @command
 @argument("node", help="help-fence-node")
+@option("--ignore-arp", is_flag=True, help="help-ignore-arp")
 @action_options
-def confirm_off(invocation: Invocation, node: str) -> int:
-    return run_action(invocation, Action(verb="fence", node=node, confirm_off=True))
+def confirm_off(invocation: Invocation, node: str, ignore_arp: bool) -> int:
+    return run_action(invocation, Action(verb="fence", node=node, confirm_off=True, ignore_arp=ignore_arp))
 
 
 @command
@@ -297,6 +298,8 @@ def run_action(invocation: Invocation, action: Action, *, compat: bool = False) 
                 request = replace(request, generation=plan.generation)
         elif request.verb in UNCONFIRMED_ERRORS and not invocation.yes:
             raise ControlError(UNCONFIRMED_ERRORS[request.verb])
+        elif request.ignore_arp and not invocation.yes:
+            raise ControlError("data-loss-unconfirmed")
         response = await client.execute_action(request)
         plan, result = response.plan, None
         refusal = plan.refusal or (plan.unchanged if compat else None)

@@ -27,6 +27,7 @@ KEYS = (
     "auto_failback",
     "ping",
     "guard",
+    "arp_replies",
     "watchdog",
     "logfile",
     "debugfile",
@@ -34,6 +35,7 @@ KEYS = (
     "udpport",
     "baud",
 )
+_YAML_KEYS = ("profile", "guard", "arp_replies")  # at the top level of hbcore.yaml
 _PROFILE_TIMERS = ("keepalive", "deadtime")  # a profile fixes these
 
 
@@ -53,7 +55,7 @@ class SettingsEditor(Struct):
     def get_values(self, key: str) -> list[str]:
         """Return the values that are written for one of `KEYS`; none if its default applies."""
         path = ("timing", key) if key in TIMING_KEYS else (key,)
-        if key in (*TIMING_KEYS, "profile", "guard") and (value := yaml_edit.get_data(self.yaml, path)):
+        if key in (*TIMING_KEYS, *_YAML_KEYS) and (value := yaml_edit.get_data(self.yaml, path)):
             return [str(value)]
         directives = ha_cf_edit.list_directives(self.ha_cf, ["ping", "ping6"] if key == "ping" else [key])
         return [word for directive in directives for word in directive.split()[1:]]
@@ -67,6 +69,7 @@ class SettingsEditor(Struct):
             "profile": values["profile"] or ("" if has_timers else "standard"),
             "auto_failback": "on" if config.auto_failback else "off",
             "guard": values["guard"] or GuardMode.AUTO.value,
+            "arp_replies": "trusted" if config.trusts_arp else "untrusted",
         }
 
     def set_values(self, key: str, values: Sequence[str]) -> None:
@@ -74,7 +77,7 @@ class SettingsEditor(Struct):
         value = " ".join(values)
         if key in TIMING_KEYS:
             self._set_timer(key, _normalize_time(value))
-        elif key in ("profile", "guard"):
+        elif key in _YAML_KEYS:
             self._set_yaml((key,), value)
             for timer in _PROFILE_TIMERS if key == "profile" and value else ():
                 self._write_timer(timer, "")

@@ -94,6 +94,7 @@ TOP_LEVEL_KEYS = (
     "guard",
     "witness",
     "quorum",
+    "arp_replies",
     "fencing",
     "alerts",
     "checks",
@@ -124,6 +125,7 @@ FAILBACK_CHOICES = ("auto", "manual", "after 10s")  # "after" accepts any durati
 ALL_FAIL_CHOICES = tuple(a.value for a in AllFail)
 STALE_DATA_CHOICES = tuple(s.value for s in StaleData)
 QUORUM_CHOICES = ("auto", "majority")
+ARP_REPLIES_CHOICES = ("trusted", "untrusted")
 ON_FAIL_CHOICES = tuple(o.value for o in OnFail)
 MONITOR_NEVER = "never"
 TAKEOVER_CHOICES = ("auto", "manual", "after 5m")  # "after" accepts any duration
@@ -187,6 +189,7 @@ class HbcoreYaml(Struct, frozen=True):
     majority_line: int = 0  # the line of `quorum: majority`, or 0 if it is not set
     alerts: tuple[AlertTarget, ...] = ()
     accepted_risks: tuple[AcceptedRisk, ...] = ()
+    untrusted_arp_line: int = 0  # the line of `arp_replies: untrusted`, or 0 if it is not set
 
 
 @functools.lru_cache(maxsize=4)  # a change parses its old and new text many times
@@ -213,6 +216,7 @@ def _parse_root(root: yaml.Node, report: ProblemReport) -> HbcoreYaml:
     profile, profile_line = parse_choice(entries, "profile", PROFILES, report)
     guard, guard_line = parse_choice(entries, "guard", GUARD_CHOICES, report)
     quorum, quorum_line = parse_choice(entries, "quorum", QUORUM_CHOICES, report)
+    arp_replies, arp_replies_line = parse_choice(entries, "arp_replies", ARP_REPLIES_CHOICES, report)
     definitions = CheckDefinitions(entries, report)
     group_nodes = parse_section(entries, "groups", None, report)
     groups = [
@@ -232,6 +236,7 @@ def _parse_root(root: yaml.Node, report: ProblemReport) -> HbcoreYaml:
         quorum_line if quorum == "majority" else 0,
         alert_targets.parse(entries, report),
         accepted_risks.parse(entries, report),
+        arp_replies_line if arp_replies == "untrusted" else 0,
     )
 
 

@@ -314,6 +314,7 @@ class DaemonBackend:
             also=tuple(action.also),
             resource=action.resource or "",
             duration_s=action.duration_s,
+            ignore_arp=action.ignore_arp,
         )
         if command.verb is CommandVerb.INHERIT:
             return replace(command, other=action.resource or "")

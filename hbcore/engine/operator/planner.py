@@ -31,7 +31,7 @@ from hbcore.engine.operator.what_if import forecast_node_loss, list_targets, war
 from hbcore.engine.policy import constraints, eligibility, forced_quorum, health, replication
 from hbcore.engine.policy.placement import FAILBACK_DELAYED, FAILBACK_FAILED_EARLIER
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
-from hbcore.engine.state import FORCED_QUORUM_OVERRIDE, EngineState, definition_differs
+from hbcore.engine.state import FORCED_QUORUM_OVERRIDE, IGNORE_ARP_OVERRIDE, EngineState, definition_differs
 from hbcore.model.commands import (
     MAINTENANCE_VERBS,
     SUSPENSION_REASON,
@@ -863,36 +863,24 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
         raise CommandRefusedError("fence-node-alive", node=command.node, contact=peer_state.value)
     if state.is_witness and not _is_probed_by_server(state, command.node, now_ns):
         raise CommandRefusedError("fence-witness-unprobed", node=command.node)
-    for group in state.groups.values():
-        if state.uses_majority and state.peers[command.node] not in state.silent_holders(group, now_ns):
-            continue
-        # Two nodes store each other's MAC address, and cannot attribute a reply only if they have never met.
-        if (state.uses_majority or state.peer_macs) and group.address_probe.address_status(now_ns) is VipStatus.PEER:
-            raise CommandRefusedError(
-                "fence-vip-responds", node=command.node, group=group.name, ip=abbreviate_names(group.address_probe.ips)
-            )
-        # Two nodes accept the confirmation, and take over only once the machine is silent. A majority would not wait.
-        if (
-            state.uses_majority
-            and group.address_probe.peer_host_answered
-            and not state.is_confirmed_off(state.peers[command.node])
-        ):
-            base_ips = abbreviate_names(group.address_probe.peer_base_ips)
-            raise CommandRefusedError("fence-vip-responds", node=command.node, group=group.name, ip=base_ips)
-        if state.uses_majority and _is_first_probe_pending(state, group, command.node, now_ns):
-            raise CommandRefusedError("fence-probing", node=command.node)
+    trusts_arp = state.config.trusts_arp and not command.ignore_arp
+    if trusts_arp:
+        _require_silence(state, command.node, now_ns)
     steps = [PlanStep("mode", command.node, command.node, "", -1, "declared-off", (("node", command.node),))]
     warnings: list[tuple[str, MessageArgs]] = [("confirm-off-warning", (("node", command.node),))]
+    incarnation = str(state.current_incarnation(state.peers[command.node], now_ns))
+    overrides = []
+    if command.ignore_arp:
+        warnings.append(("ignore-arp-warning", (("node", command.node),)))
+        overrides.append((IGNORE_ARP_OVERRIDE, command.node, incarnation, 0))
     if state.uses_majority:  # the vote decides where the groups start
         for name, blocker, node in _list_replica_obstacles(state, command.node, now_ns):
             if node != state.node_name:  # its heartbeats do not tell whether it only waits for this confirmation
                 warnings.append(("fence-replica-blocked", (("group", name), ("node", node))))
             elif blocker != Blocker.REPLICA_PEER_UNFENCED:
                 steps.append(PlanStep("blocked", name, node, code=blocker))
-        incarnation = str(state.current_incarnation(state.peers[command.node], now_ns))
-        return CommandPlan(
-            command, tuple(steps), tuple(warnings), level=4, overrides=(("off", command.node, incarnation, 0),)
-        )
+        overrides.append(("off", command.node, incarnation, 0))
+        return CommandPlan(command, tuple(steps), tuple(warnings), level=4, overrides=tuple(overrides))
     expected = []
     for group in state.groups.values():
         if not group.is_owner:
@@ -904,10 +892,34 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
     waiting_groups = [
         group
         for group in state.groups.values()
-        if group.address_probe.peer_host_answered and (group.exclusive or not group.definition.addresses)
+        if trusts_arp and group.address_probe.peer_host_answered and (group.exclusive or not group.definition.addresses)
     ]
     warnings += [("fence-host-responds", (("node", command.node), ("group", group.name))) for group in waiting_groups]
-    return CommandPlan(command, tuple(steps), tuple(warnings), level=4, expected=tuple(expected))
+    return CommandPlan(
+        command, tuple(steps), tuple(warnings), level=4, overrides=tuple(overrides), expected=tuple(expected)
+    )
+
+
+def _require_silence(state: EngineState, node: str, now_ns: int) -> None:
+    """Raise CommandRefusedError if address probes contradict that the node is off, or are about to tell."""
+    for group in state.groups.values():
+        if state.uses_majority and state.peers[node] not in state.silent_holders(group, now_ns):
+            continue
+        # Two nodes store each other's MAC address, and cannot attribute a reply only if they have never met.
+        if (state.uses_majority or state.peer_macs) and group.address_probe.address_status(now_ns) is VipStatus.PEER:
+            raise CommandRefusedError(
+                "fence-vip-responds", node=node, group=group.name, ip=abbreviate_names(group.address_probe.ips)
+            )
+        # Two nodes accept the confirmation, and take over only once the machine is silent. A majority would not wait.
+        if (
+            state.uses_majority
+            and group.address_probe.peer_host_answered
+            and not state.is_confirmed_off(state.peers[node])
+        ):
+            base_ips = abbreviate_names(group.address_probe.peer_base_ips)
+            raise CommandRefusedError("fence-vip-responds", node=node, group=group.name, ip=base_ips)
+        if state.uses_majority and _is_first_probe_pending(state, group, node, now_ns):
+            raise CommandRefusedError("fence-probing", node=node)
 
 
 def _list_replica_obstacles(state: EngineState, lost_node: str, now_ns: int) -> list[tuple[str, str, str]]:

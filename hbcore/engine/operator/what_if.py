@@ -128,7 +128,7 @@ def _forecast_group(
         yield PlanStep("blocked", group.name, source, target, code=code, args=(("node", target),))
         return
     deadtime_ns, grace_ns = state.lease.deadtime_ns, state.lease.grace_ns
-    if not group.exclusive:
+    if not state.needs_off_proof(group):
         yield PlanStep("move", group.name, source, target, deadtime_ns)
     elif source in state.config.fenceable_nodes:
         yield PlanStep("move", group.name, source, target, code="after-fencing", args=(("node", source),))

@@ -7,6 +7,9 @@ incarnation (run of hbcored) that was known when fencing was requested.
 
 In two-node mode, a peer that has not been heard since this node started is only queried for its power status. Otherwise
 two nodes that boot with a broken heartbeat cable would fence each other forever. A majority does fence such a node.
+
+In a pair with `arp_replies: untrusted`, an unreachable peer is also fenced for non-exclusive groups, which then count
+like exclusive ones in a fence race.
 """
 
 from __future__ import annotations
@@ -23,8 +26,8 @@ from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import clearance, eligibility, replication
 from hbcore.engine.policy.two_node_inputs import decision_inputs
-from hbcore.engine.policy.two_node_table import PeerState, has_stable_connectivity
-from hbcore.engine.state import ACTIVE_STATES, FENCING_OVERRIDE, EngineState, definition_differs
+from hbcore.engine.policy.two_node_table import PeerState, VipStatus, has_stable_connectivity
+from hbcore.engine.state import ACTIVE_STATES, FENCING_OVERRIDE, IGNORE_ARP_OVERRIDE, EngineState, definition_differs
 from hbcore.model.config import SECOND, ClusterConfig, FenceDevice, SourceLocation
 from hbcore.model.effects import CancelFence, FenceNode, LogEvent
 from hbcore.model.events import FenceFinished
@@ -79,6 +82,8 @@ def on_config_loaded(state: EngineState, previous: ClusterConfig, now_ns: int) -
             peer.fence_attempt.retry_ns = 0
         if state.config.has_power_fencing(name) and not previous.has_power_fencing(name):
             replication.spend_device_proof(state, peer, now_ns)  # it may only have lost its shared disks
+        if state.config.fences_all_groups != previous.fences_all_groups:
+            peer.fence_attempt.held_since_ns = now_ns  # the peer does not know yet which groups this node counts
 
 
 def _list_devices(config: ClusterConfig, node: str) -> list[FenceDevice]:
@@ -155,8 +160,10 @@ def _revoke_confirmations(state: EngineState, now_ns: int) -> None:
 
     If hbcored has not restarted on that node since, the confirmation was wrong, and an error is logged.
     """
-    for peer in state.peers.values() if state.uses_majority else ():
-        override = state.overrides.get("off", peer.name)
+    for peer in state.peers.values():
+        if state.overrides.value(IGNORE_ARP_OVERRIDE, peer.name) and peer.two_way_for_ns(now_ns) >= IN_FLIGHT_GRACE_NS:
+            state.overrides.withdraw(IGNORE_ARP_OVERRIDE, peer.name, now_s=state.unix_s(now_ns), by=state.node_name)
+        override = state.overrides.get("off", peer.name) if state.uses_majority else None
         if override is None or not override.value or peer.two_way_for_ns(now_ns) < IN_FLIGHT_GRACE_NS:
             continue
         if state.is_confirmed_off(peer):
@@ -224,9 +231,9 @@ def _find_causes(state: EngineState, peer: PeerView, now_ns: int) -> list[tuple[
 
 
 def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> FenceCause | None:
-    """Return why the peer keeps an exclusive group from running, provided that this node could run it."""
-    is_exclusive = group.exclusive or group.awaits_all_servers
-    if not is_exclusive or state.maintenance_of(group.name) is not None:
+    """Return why the peer keeps a group that needs fencing from running, provided that this node could run it."""
+    needs_proof = state.needs_off_proof(group) or group.awaits_all_servers
+    if not needs_proof or state.maintenance_of(group.name) is not None:
         return None
     if replication.needs_fencing(state, group, peer, now_ns):
         return FenceCause.REPLICA
@@ -323,10 +330,13 @@ def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns:
     contact = peer.state(now_ns)
     if contact is PeerState.LOST and peer.name in clearance.list_nodes_to_fence(state, group, now_ns):
         return True
-    if not group.exclusive or group.is_owner or contact is PeerState.NEVER_SEEN or state.is_known_off(peer):
+    if not state.needs_off_proof(group) or contact is PeerState.NEVER_SEEN or state.is_known_off(peer):
+        return False
+    is_vetoed = _is_vetoed_by_untrusted_reply(state, group, now_ns)
+    if group.is_owner and not is_vetoed:
         return False
     report = peer.group_report(group.wire_id)
-    if contact is not PeerState.LOST and (report is None or report.state not in ACTIVE_STATES):
+    if contact is not PeerState.LOST and not is_vetoed and (report is None or report.state not in ACTIVE_STATES):
         return False  # it is heard, and reports that the group has stopped
     if state.uses_majority:
         suspects = {group.election.vote, *state.nodes_not_stopped(group, now_ns)} & state.peers.keys()
@@ -335,10 +345,20 @@ def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns:
             for node in suspects
         )
     if contact is PeerState.LOST:
-        return group.decision == "F2"
+        return group.is_owner or group.decision == "F2"
     # A peer that still gets ping replies only misses this node's heartbeats, and is serving its clients.
     is_deaf = report is not None and report.connectivity is not Connectivity.OK
     return is_deaf and has_stable_connectivity(decision_inputs(state, group, now_ns))
+
+
+def _is_vetoed_by_untrusted_reply(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a reply that only fencing can overrule keeps this node of a pair from starting the group.
+
+    That can also happen to the owner, if the peer is lost after a handover but before the address is reassigned.
+    """
+    if not state.config.fences_all_groups or group.phase is GroupPhase.RUNNING:
+        return False
+    return group.address_probe.address_status(now_ns) is VipStatus.PEER
 
 
 # -- Choosing the fencer -----------------------------------------------------------------------------------------------
@@ -388,14 +408,14 @@ def _race_turn_ns(state: EngineState, peer: PeerView, start_ns: int) -> int:
 
 
 def _list_held_groups(state: EngineState) -> list[Group]:
-    """Return the exclusive groups that this node's heartbeats report as held."""
+    """Return the groups that need fencing and that this node's heartbeats report as held."""
     groups = state.groups.values()
-    return [group for group in groups if group.exclusive and group.ownership_state is OwnershipState.HOLDS]
+    return [group for group in groups if state.needs_off_proof(group) and group.ownership_state is OwnershipState.HOLDS]
 
 
 def _count_peer_groups(state: EngineState, peer: PeerView) -> int:
-    """Return how many exclusive groups the peer last reported as held."""
-    reports = (peer.group_report(group.wire_id) for group in state.groups.values() if group.exclusive)
+    """Return how many groups that need fencing the peer last reported as held."""
+    reports = (peer.group_report(group.wire_id) for group in state.groups.values() if state.needs_off_proof(group))
     return sum(report is not None and report.ownership is OwnershipState.HOLDS for report in reports)
 
 
@@ -411,6 +431,8 @@ def _is_count_shared(state: EngineState, peer: PeerView) -> bool:
     """True if the peer has echoed a heartbeat with this node's current count, and defines those groups identically."""
     if peer.report_as_of_ns < peer.fence_attempt.held_since_ns:
         return False
+    if state.config.fences_all_groups and peer.report.config_digest != state.config_sync.digest:
+        return False  # the peer may count only exclusive groups
     return not any(definition_differs(peer, group) for group in _list_held_groups(state))
 
 

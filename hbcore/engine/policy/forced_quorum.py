@@ -44,7 +44,7 @@ def find_refusal(state: EngineState, now_ns: int) -> tuple[str, dict[str, str]] 
     for group in state.groups.values():
         probe = group.address_probe
         answered = probe.round_end_ns and (probe.peer_host_answered or probe.peer_answered_ns == probe.round_end_ns)
-        if answered and _is_unserved(state, group, now_ns):
+        if answered and state.config.trusts_arp and _is_unserved(state, group, now_ns):
             return "force-node-answers", {"group": group.name}
         # A majority may be waiting for this node's watchdog. Renewing the lease would prevent the reset.
         if group.exclusive and not group.lifecycle.stopped and state.pulse.watchdog_usable:

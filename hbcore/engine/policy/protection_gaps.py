@@ -39,7 +39,7 @@ def find_protection_gaps(state: EngineState, group: Group, key_bits: int, now_ns
 
 
 def _find_failover_gaps(state: EngineState, group: Group, key_bits: int, now_ns: int) -> list[ProtectionGap]:
-    if group.exclusive and set(state.peers) <= set(state.config.fenceable_nodes):
+    if state.needs_off_proof(group) and set(state.peers) <= set(state.config.fenceable_nodes):
         return list(_key_gaps(key_bits))
     if state.uses_majority:
         return list(_majority_gaps(state, group, key_bits))
@@ -98,13 +98,13 @@ def protection_level(gaps: list[ProtectionGap], group: Group, *, uses_majority: 
     """Return the protection level of a group with these gaps.
 
     Returns:
-        "full": The group is exclusive, and a lost owner is known to be off before a takeover.
+        "full": A lost owner is known to be off before a takeover.
         "address": A majority decides, and the kernel guard silences a node that has lost it.
         "two-node": Two-node mode presumes that a lost peer is dead, unless a ping target or address probe vetoes it.
         "none": Two-node mode with neither veto, or majority mode without the guard.
     """
     codes = {code for code, _ in gaps}
-    if group.exclusive and not codes & {"H2", "H3", "H5"}:
+    if not codes & {"H2", "H3", "H5"}:
         return "full"
     if uses_majority:
         return "none" if "H6" in codes else "address"

@@ -78,6 +78,8 @@ def is_address_used_by_peer(state: EngineState, group: Group, now_ns: int) -> bo
 
     That report counts only if it predates the probe and the peer has not been lost since.
     """
+    if not state.config.trusts_arp:
+        return False  # the network answers for the previous owner until the address is reassigned
     probe = group.address_probe
     if probe.round_start_ns < group.ownership.persist_requested_ns:
         return False  # the probe predates this node's ownership, so the previous owner was entitled to answer
@@ -244,8 +246,8 @@ def find_claim_blocker(state: EngineState, group: Group, inputs: DecisionInputs,
         return code
     if _may_still_be_stopping(state, group, inputs, now_ns):
         return "waits-for-stop"
-    # A fenced node probes the addresses when it boots, but cannot start an exclusive group while this host is up.
-    if now_ns < group.claim.backoff_until_ns and not (group.exclusive and state.peer.fenced_by_device):
+    # A fenced node probes the addresses when it boots, but cannot start such a group while this host is up.
+    if now_ns < group.claim.backoff_until_ns and not (state.needs_off_proof(group) and state.peer.fenced_by_device):
         return "peer-claim"
     report = state.peer.group_report(group.wire_id)
     peer_held_last = report is not None and report.ownership is OwnershipState.HOLDS

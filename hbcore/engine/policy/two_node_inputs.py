@@ -53,7 +53,7 @@ def decision_inputs(state: EngineState, group: Group, now_ns: int) -> DecisionIn
         peer_loss_settled=group.settled,
         one_way_for_deadtime=state.peer.not_two_way_ns(now_ns) >= max(state.lease.deadtime_ns, state.peer.deadtime_ns),
         fenced=state.peer.fenced and peer_state is PeerState.LOST,
-        needs_fencing=group.exclusive
+        needs_fencing=state.needs_off_proof(group)
         and state.peer.state(now_ns) is PeerState.LOST
         and state.peer.name in state.config.fenceable_nodes,
         peer_mac_known=bool(state.peer_macs),

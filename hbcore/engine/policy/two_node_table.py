@@ -82,7 +82,8 @@ class DecisionInputs(Struct, frozen=True):
             intervals, at which point this node had connectivity.
         one_way_for_deadtime: There has been no two-way contact for one deadtime.
         fenced: The peer is lost, and a fencing device or the operator has confirmed that it is off.
-        needs_fencing: The group is exclusive, and the peer is lost and can be fenced. It is then never presumed dead.
+        needs_fencing: The group is exclusive or ARP replies are untrusted, and the peer is lost and can be fenced.
+            It is then never presumed dead.
         peer_mac_known: A MAC address of the peer is known, so a probe reply can be attributed to it.
         in_hold_off: This node has released the group, and the peer may still take it
             (`ownership_transfer.begin_hold_off`).

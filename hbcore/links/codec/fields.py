@@ -95,6 +95,7 @@ class _WireOverrideKind(StrEnum):
     RESTART = "restart"
     CLEAR = "clear"
     FORCED = "forced"
+    IGNORE_ARP = "no-arp"
     OFF = "off"  # the value is the node's incarnation that is confirmed to have ended
     RESERVED = "reserved"
     FENCING = "fencing"

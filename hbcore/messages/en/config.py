@@ -456,6 +456,8 @@ YAML = {
     "fencing-missing": "{agent} is not installed, so {node} cannot be fenced: apt install fence-agents",
     "majority-of-two": "this setting requires both {nodes} to be up for any group to run. `hbctl node` adds it "
     "temporarily while changing the node list; remove it if no change is in progress",
+    "arp-untrusted-unfenced": "`arp_replies: untrusted` needs a majority or power fencing: add a witness, or a power "
+    "fence device for {nodes}",
     "prefer-witness": "{node} is a witness and cannot run groups: remove it from this list",
     "prefer-first-node": "the position of {node} in this list is ignored, because the preferred node in haresources "
     "always comes first: list it first, or omit it",

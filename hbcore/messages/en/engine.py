@@ -253,7 +253,9 @@ MESSAGES: dict[str, str] = {
     "{preferred_node}",
     "why-claiming-now": "{node} is taking over",
     "why-vip-answers": "no failover: {peer} sends no heartbeats, but MAC {holder} still answers for {ip}. Check the "
-    "network between the nodes",
+    "network between the nodes. "
+    "If it is off and the network answers for it, run `hbctl fence confirm {peer} --ignore-arp`, and see "
+    "`arp_replies: untrusted` in hbcore.yaml",
     "why-no-majority": "cannot run on {node}: no quorum",
     "why-vote-pending": "cannot run on {node} yet: hbcored has just started and must wait briefly before it can vote",
     "why-waits-for-fencing": "{previous_owner} is unreachable and may still be running it. Verify that it is off, "
@@ -381,7 +383,7 @@ MESSAGES: dict[str, str] = {
     "force-node-running": "{node} is running: it sends heartbeats but does not receive them. Repair the network",
     "force-initdead": "{node} may still be booting. Try again after the startup timeout (initdead)",
     "force-node-answers": "a node that appears offline still responds on the network of {group}. Repair the heartbeat "
-    "links, or power that node off",
+    "links, or power that node off. If the network answers for it: `hbctl fence confirm NODE --ignore-arp`",
     "force-watchdog": "{group} is still active on this node, and the other nodes may be waiting for the watchdog to "
     "reset it. Try again once the group has stopped",
     "command-no-quorum": "{node} has no quorum, so no group can start or move. Restore the other nodes. If they are "
@@ -392,7 +394,8 @@ MESSAGES: dict[str, str] = {
     "why-ping-target-lost": "no failover: {node} cannot reach ping target {ping_target}, so it may itself be isolated",
     "why-ping-target-unstable": "no failover yet: ping target {ping_target} must first respond for one full deadtime",
     "why-host-answers": "no failover: {peer} sends no heartbeats, but the host still responds; power it off, then run "
-    "`hbctl fence confirm {peer}`",
+    "`hbctl fence confirm {peer}`. If the network answers for it, add --ignore-arp, and see `arp_replies: untrusted` "
+    "in hbcore.yaml",
     "why-node-list-differs": "not started: {peer} has not been heard, and a host with the same key has another node "
     "list. If this node is still a member and {peer} is off: `hbctl fence confirm {peer}`",
     "why-timing-unconfirmed": "not started: {peer} has not confirmed this node's longer deadtime or grace period. "
@@ -536,7 +539,11 @@ MESSAGES: dict[str, str] = {
     "fence-witness-unprobed": "a witness cannot check whether {node} still responds, and no server reports that it "
     "does not. Run this command on a server",
     "witness-cannot-fence": "{node} is a witness, and has no access to fence devices. Run this command on a server",
-    "fence-vip-responds": "{node} is not off: it still responds on virtual IP {ip}",
+    "fence-vip-responds": "{node} does not seem to be off: it still responds on {ip}. "
+    "If it is off and the network answers for it, run `hbctl fence confirm {node} --ignore-arp`, and see "
+    "`arp_replies: untrusted` in hbcore.yaml",
+    "ignore-arp-warning": "ARP and NDP replies for {node} are ignored until it returns. They may be the only sign that "
+    "the wrong machine was powered off",
     "fence-host-responds": "{node} responded a moment ago and may still be running {group}: failover waits until it "
     "stops responding",
     "bad-group-name": "invalid group name: {group}",
@@ -594,10 +601,10 @@ MESSAGES: dict[str, str] = {
     "standby-by": "put in standby by {by}",
     "standby-because": "put in standby by {by}: {reason}",
     # -- The daemon and pulse ------------------------------------------------------------------------------------------
-    "fencing": "fencing {node}: it is unreachable and may still be running an exclusive group",
+    "fencing": "fencing {node}: it is unreachable and may still be running a group",
     "fence-canceled": "fencing of {node} was canceled because the node has recovered",
     "fencing-stop-failed": "fencing {node}: it failed to stop an exclusive group",
-    "fencing-one-way": "fencing {node}: it runs an exclusive group but has stopped receiving network traffic",
+    "fencing-one-way": "fencing {node}: it may be running a group but has stopped receiving network traffic",
     "fenced": "{node} was fenced, as confirmed by its fence device. Its groups can now fail over",
     "confirm-off-revoked": "{node} is sending heartbeats although {by} confirmed it off; the confirmation is revoked",
     "fence-failed": "fencing {node} failed: {error}. Retrying in a minute. If you have verified that it is off: "
@@ -626,7 +633,9 @@ MESSAGES: dict[str, str] = {
     "alarm-fence-redundancy": "fence device {agent} of {node} is not responding: {error}. {node} can still be fenced "
     "with another device",
     "why-fencing": "waiting until its previous node is fenced",
-    "why-still-answers": "not started: its previous node was confirmed off, but MAC {holder} still answers for {ip}",
+    "why-still-answers": "not started: its previous node was confirmed off, but MAC {holder} still answers for {ip}. "
+    "If it is off and the network answers for it, run `hbctl fence confirm NODE --ignore-arp`, and see "
+    "`arp_replies: untrusted` in hbcore.yaml",
     "why-being-fenced": "the node is being fenced, so nothing starts on it until the result is known",
     "why-waits-for-stop": "{peer} is unreachable and has no fence device. The takeover waits until {peer} has had "
     "time to stop the group. If it is off: `hbctl fence confirm {peer}`",

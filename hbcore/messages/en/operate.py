@@ -60,6 +60,8 @@ MESSAGES: dict[str, str] = {
     "example-node-fence": "hbctl node fence node2 --dry-run\nhbctl node fence node2",
     "help-fence-confirm": "Confirm that an unreachable node is powered off. Its groups then fail over without "
     "fencing. Verify it first: if the node is in fact running, shared data can be corrupted.",
+    "help-ignore-arp": "the node is off even though the network answers ARP or NDP for it. You must type its name, or "
+    "add --yes",
     "example-fence-confirm": "hbctl fence confirm node2",
     "help-cluster-force-quorum": "Let one node run groups without a majority. Use it only in an emergency, when most "
     "nodes are down for good, and run it on the surviving node.",

@@ -61,6 +61,8 @@ MESSAGES: dict[str, str] = {
     "tui-plan-not-ok": "Finished after {elapsed}, but not as planned.",
     "tui-plan-timeout": "Still running after {elapsed}.",
     "tui-plan-unknown": "Connection lost during the operation ({reason}); check the dashboard for the result.",
+    "tui-arp-trust": "trust replies",
+    "tui-arp-ignore": "ignore replies",
     "tui-fence-why": "Continue only if you have verified that {node} is powered off.",
     # Failovers and planned moves
     "tui-failover-done": "{groups} failed over {route}",

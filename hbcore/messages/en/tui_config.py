@@ -38,6 +38,8 @@ MESSAGES: dict[str, str] = {
     "network. Separate several with spaces.",
     "tui-setting-guard": "Whether nftables blocks a virtual IP when its node's lease expires. With required, a node "
     "on which that is impossible does not run the group.",
+    "tui-setting-arp-replies": "Choose untrusted if the network answers ARP for machines that are off, as in a cloud. "
+    "Two nodes then need fencing for every group.",
     "tui-setting-watchdog": "A watchdog device, normally /dev/watchdog, that resets the machine if hbcored hangs.",
     "tui-setting-logfile": "The path of the log file.",
     "tui-setting-debugfile": "The path of the debug log.",

@@ -462,6 +462,8 @@ class SimDaemon:
             macs_by_ip[FOREIGN_HOST_KEY] = FOREIGN_MAC
         if world.network.gateway_answers_arp(machine.index) and not world.draw_frame_loss():
             macs_by_ip |= {ip: GATEWAY_MAC for ip in probe.targets if ip in machine.config.pings}
+        if world.network.is_on_lan(machine.index):
+            macs_by_ip |= {ip: mac for ip, mac in world.network.arp_table.items() if ip in probe.targets}
         for other in machine.peers:
             if not other.powered or other.paused or not world.network.can_exchange_arp(machine.index, other.index):
                 continue

@@ -29,6 +29,8 @@ class SimNetwork(Struct):
         switches_down: Segments that carry no traffic.
         pairs_cut: Segments on which the nodes cannot reach each other, but still reach the other hosts.
         replication_cuts: One entry for each fault that currently cuts DRBD's connections.
+        arp_table: The MAC address with which the network itself answers for an IP address, whatever the state of the
+            machine. This is no fault, so `heal` keeps it.
     """
 
     service_interface: str
@@ -46,6 +48,7 @@ class SimNetwork(Struct):
     firewalled: set[int] = field(default_factory=set)  # these machines drop all IP input; ARP still works
     foreign_ip: str = ""  # an address that a host outside the cluster claims
     has_neighbors: bool = False  # a host outside the cluster responds on the service segment
+    arp_table: dict[str, bytes] = field(default_factory=dict)
 
     def heal(self) -> None:
         """Clear all network faults."""

@@ -115,6 +115,7 @@ def test_command_line_maps_to_its_action(served: ServerThread, words: list[str],
         Action(verb="maintenance-on", node=NODE2),
         Action(verb="maintenance-off", group="vip"),
         Action(verb="fence", node=NODE2, confirm_off=True),
+        Action(verb="fence", node=NODE2, confirm_off=True, ignore_arp=True),
         Action(verb="force-quorum", node=NODE1),
         Action(verb="drbd-promote", group="vip", node=NODE1),
     ],
@@ -455,6 +456,8 @@ def _run_in_terminal(served: ServerThread, args: list[str], answer: str, prompt:
         (["group", "stop", "vip"], "vip", "Type vip", True),
         (["fence", "node2", "--confirm-off"], "node2", "Type node2", False),
         (["fence", "node2", "--confirm-off"], NODE2, "Type node2", True),
+        (["fence", "confirm", "node2", "--ignore-arp"], "y", "Type node2", False),
+        (["fence", "confirm", "node2", "--ignore-arp"], NODE2, "Type node2", True),
     ],
 )
 def test_terminal_shows_the_plan_and_asks_for_confirmation(

@@ -288,3 +288,33 @@ def test_witness_needs_no_resource_scripts_or_vip_subnet(tmp_path: Path) -> None
     codes = {node: {p.code for p in run_preflight(directory, node).problems} for node in ("node2", "node3")}
     assert codes["node2"] - codes["node3"] == {"script-missing", "vip-no-subnet"}
     assert run_preflight(directory, "node3").config is not None and run_preflight(directory, "node2").config is None
+
+
+POWER_DEVICE = "{agent: fence_ipmilan, ip: 10.9.0.1}"
+DISK_DEVICE = "{agent: fence_scsi, devices: /dev/sdb, key: a1}"
+
+
+@pytest.mark.parametrize(
+    ("count", "yaml", "is_valid"),
+    [
+        (2, "", False),
+        (2, f"fencing: {{node1: {POWER_DEVICE}}}", False),
+        (2, f"fencing: {{node1: {POWER_DEVICE}, node2: {DISK_DEVICE}}}", False),
+        (2, f"fencing: {{node1: {POWER_DEVICE}, node2: {{agent: fence_ipmilan, ip: 10.9.0.2}}}}", True),
+        (3, "witness: [node3]", True),
+    ],
+)
+def test_untrusted_arp_needs_a_majority_or_power_fencing(tmp_path: Path, count: int, yaml: str, is_valid: bool) -> None:
+    loaded = load_config(write_config(tmp_path, cluster_files(count, f"arp_replies: untrusted\n{yaml}\n")))
+    if is_valid:
+        assert loaded.config is not None and not loaded.config.trusts_arp
+    else:
+        assert loaded.config is None and "arp-untrusted-unfenced" in [problem.code for problem in loaded.problems]
+
+
+@pytest.mark.parametrize(
+    ("delay", "code"), [("0", "time-zero"), ("100ms", "fence-delay-range"), ("3601", "fence-delay-range")]
+)
+def test_fence_delay_out_of_range_is_refused(tmp_path: Path, delay: str, code: str) -> None:
+    loaded = load_config(write_config(tmp_path, cluster_files(2, f"timing: {{fence_delay: {delay}}}\n")))
+    assert [problem.code for problem in loaded.problems if problem.severity is Severity.ERROR] == [code]

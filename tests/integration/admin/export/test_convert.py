@@ -138,6 +138,15 @@ def test_policy_that_pacemaker_lacks_is_reported(policy: str, severity: Severity
     assert f"haresources:1 {code}" in list_problems(result, severity)
 
 
+def test_fence_delay_is_rounded_up_and_untrusted_arp_needs_no_equivalent(tmp_path: Path) -> None:
+    yaml = """arp_replies: untrusted
+timing: {fence_delay: 2500ms}
+fencing: {node1: {agent: fence_ipmilan, ip: 10.9.0.1}, node2: {agent: fence_ipmilan, ip: 10.9.0.2}}"""
+    result = export(write_cluster(tmp_path, "node1 10.0.0.100/24 httpd", yaml))
+    assert [pair.get("value") for pair in read_cib(result).iterfind(".//nvpair[@name='pcmk_delay_base']")] == ["3s"]
+    assert "hbcore.yaml:2 export-omitted" in list_problems(result, Severity.NOTE)
+
+
 def test_fence_devices_keep_their_order_and_the_busier_node_wins_a_race(tmp_path: Path) -> None:
     yaml = """fencing:
       node1: {agent: fence_scsi, devices: /dev/sdb, key: a1}

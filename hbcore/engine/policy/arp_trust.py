@@ -1,0 +1,47 @@
+"""Decide which ARP and NDP replies count as evidence (safety.md 5, docs/decisions/0052).
+
+A virtual network may answer from its own table, even for a machine that is off. With `arp_replies: untrusted`, or after
+`hbctl fence confirm --ignore-arp`, the replies for a node are therefore discarded, but only once it is known to be off.
+Discarding them any earlier would turn them into silence, which other rules accept as evidence.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from hbcore.engine.groups.group import Group
+from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.state import IGNORE_ARP_OVERRIDE, REACHABLE_STATES, EngineState
+from hbcore.model.events import ProbeFinished, ProbeReply
+
+
+def filter_replies(state: EngineState, group: Group, event: ProbeFinished, now_ns: int) -> ProbeFinished:
+    """Return a probe round of the group without the replies that are attributed to the network itself."""
+    absent = [peer for peer in state.peers.values() if _is_impersonated(state, peer, group, now_ns)]
+    if state.config.trusts_arp and not absent:
+        return event
+    replies = tuple(reply for reply in event.replies if _is_evidence(state, group, reply, absent))
+    return replace(event, replies=replies)
+
+
+def _is_impersonated(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if a reply with the peer's MAC address cannot mean that the peer runs the group."""
+    if peer.state(now_ns) in REACHABLE_STATES:
+        return False
+    if state.config.trusts_arp:
+        incarnation = state.overrides.value(IGNORE_ARP_OVERRIDE, peer.name)
+        return incarnation.isdecimal() and int(incarnation) >= peer.incarnation and state.is_known_off(peer)
+    # A peer that has left and restarted unnoticed takes nothing from an owner that is not confirmed off.
+    return state.is_known_off(peer) or (peer.left and group.is_owner)
+
+
+def _is_evidence(state: EngineState, group: Group, reply: ProbeReply, absent: list[PeerView]) -> bool:
+    if reply.ip in group.address_probe.ping_ips:
+        return True
+    if reply.mac in state.peer_macs:
+        return not any(reply.mac in peer.macs for peer in absent)
+    if not state.cluster_macs:  # it may be from any server whose MAC addresses are unknown
+        servers = [peer for name, peer in state.peers.items() if name not in state.config.witnesses]
+        return any(not peer.macs and peer not in absent for peer in servers)
+    # Some networks answer for every address with their router's MAC address, which is no conflict.
+    return state.config.trusts_arp or reply.mac in state.cluster_macs
