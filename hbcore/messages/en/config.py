@@ -265,6 +265,8 @@ TIMING = {
     "unfenced-delay": "{group} has no fencing, so failover from an unreachable node waits {delay}. This is safe only "
     "if the group stops within {allowance} (`stop_allowance` under `timing` in hbcore.yaml)",
     "grace-range": "grace {grace} is out of range: use a value from {min} (deadtime) to {max}",
+    "fence-delay-range": "fence_delay {delay} is out of range: use a value from {min} to {max} that is longer than "
+    "the fence devices need",
     "deadping-short": "deadping {deadping} must be more than twice keepalive: use {min} or more",
     "warntime-long": (
         "warntime {warntime} is not shorter than deadtime, so it would never warn: use warntime {suggestion}"
@@ -459,6 +461,8 @@ YAML = {
     "fencing-missing": "{agent} is not installed, so {node} cannot be fenced: apt install fence-agents",
     "majority-of-two": "this setting requires both {nodes} to be up for any group to run. `hbctl node` adds it "
     "temporarily while changing the node list; remove it if no change is in progress",
+    "arp-untrusted-unfenced": "`arp_replies: untrusted` needs a majority or power fencing: add a witness, or a power "
+    "fence device for {nodes}",
     "prefer-witness": "{node} is a witness and cannot run groups: remove it from this list",
     "prefer-first-node": "the position of {node} in this list is ignored, because the preferred node in haresources "
     "always comes first: list it first, or omit it",
