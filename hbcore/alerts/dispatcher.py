@@ -24,6 +24,7 @@ from hbcore.alerts.incidents import TAKEN_OVER, Incident, IncidentTable, record_
 from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus
 from hbcore.host.process.run import call_helper
 from hbcore.host.storage import atomic_file
+from hbcore.host.timer_alignment import sleep_until_tick
 from hbcore.messages.coded_text import coded, get_argument, with_ref
 from hbcore.model.config import AlertTarget
 from hbcore.model.effects import LogEvent
@@ -147,7 +148,7 @@ class AlertDispatcher:
     async def _poll_loop(self) -> None:
         polls, last_generation = 0, -1
         while True:
-            await asyncio.sleep(POLL_INTERVAL_S)
+            await sleep_until_tick(POLL_INTERVAL_S)
             polls, generation = polls + 1, self._get_generation()
             if generation != last_generation or self._events or self._state.incidents or polls % IDLE_POLL_FACTOR == 0:
                 last_generation = generation

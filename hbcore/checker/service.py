@@ -17,6 +17,7 @@ from hbcore.checker.protocol import REPORT_INTERVAL_S, CheckerSetup, CheckReport
 from hbcore.checks.base import CheckResult, HealthCheck
 from hbcore.checks.health_monitor import HealthMonitor
 from hbcore.checks.runner import CheckImplementation, CheckRunner
+from hbcore.host.timer_alignment import seconds_until_tick
 from hbcore.model.config import SECOND, CheckKind
 
 DEFAULT_PORTS = {"http": 80, "https": 443}
@@ -79,7 +80,7 @@ class CheckReporter:
                 writer.write(msgspec.json.encode(self._take_reports()) + b"\n")
                 await writer.drain()
                 with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(REPORT_INTERVAL_S):
+                    async with asyncio.timeout(seconds_until_tick(REPORT_INTERVAL_S)):
                         await self._changed.wait()
 
     def _take_reports(self) -> list[CheckReport]:

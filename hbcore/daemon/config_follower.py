@@ -24,13 +24,13 @@ from hbcore.engine.state import EngineState
 from hbcore.host import clock
 from hbcore.host.storage import loaded_files
 from hbcore.host.storage.config_versions import StoredVersion, VersionStore
-from hbcore.host.timer_alignment import seconds_until_tick
 from hbcore.model.config import ClusterConfig
 from hbcore.model.config_sync import SyncAction, SyncStep, list_steps, list_superseded_groups
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import EngineStep, GroupsSuperseded, ProposalChanged, VersionDamaged
 from hbcore.model.heartbeat import Proposal
 
+# Not aligned with the other periodic jobs: the polling thread would wait for the GIL after each system call.
 POLL_INTERVAL_S = 1.0
 STEP_DELAY_S = 0.5  # the client that has made a change normally delivers it sooner
 FIRST_RETRY_S = 1.0
@@ -151,7 +151,7 @@ class ConfigFollower:
             self._report_failures()
             delays_s = (attempt.due_s - time.monotonic() for attempt in self._attempts.values())
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(min([seconds_until_tick(POLL_INTERVAL_S), *delays_s])):
+                async with asyncio.timeout(min([POLL_INTERVAL_S, *delays_s])):
                     await self._wakeup.wait()
 
     async def _poll_store(self) -> None:

@@ -65,7 +65,7 @@ RELOAD_SIGNALS = HOT_RESTART_SIGNALS | {signal.SIGHUP}
 GOODBYE_COUNT = 3
 MAX_DATAGRAMS_PER_READ = 200  # a few milliseconds of work
 STALL_THRESHOLD_NS = 10_000_000
-SMALL_CLUSTER_NODES = 8  # larger clusters send so many heartbeats that it pays to read them less often
+BATCHES_PER_INTERVAL = 4  # how often routine heartbeats are read if there are more peers than this
 REJECT_COALESCE_NS = 5_000_000
 GOODBYE_INTERVAL_S = 0.02
 HANG_TIMEOUT_NS = 10 * SECOND  # a daemon that is silent for longer is killed, so that a new one can adopt its groups
@@ -171,9 +171,9 @@ class PulseLoop:
         self._watchdog = Watchdog(config.watchdog)
         self._watchdog_error = ""  # as last reported to the daemon
         self._coalesce_ns = 0  # if not 0, delay the next read until the clock reaches a multiple of this
-        self._steady_coalesce_ns = settings.config.timing.keepalive_ns // (
-            8 if len(settings.config.nodes) <= SMALL_CLUSTER_NODES else 4
-        )
+        self._steady_coalesce_ns = 0  # with few peers, waiting for a batch adds more wakeups than it saves
+        if len(self._core.peers) > BATCHES_PER_INTERVAL:
+            self._steady_coalesce_ns = config.timing.keepalive_ns // BATCHES_PER_INTERVAL
         self._deferred: list[ForwardEvent] = []  # forwarded with this node's next heartbeat
         self._daemon_ready = False  # the current daemon has sent DaemonReady
         self._hot_restart: HotRestart | None = None
@@ -442,7 +442,7 @@ class PulseLoop:
                 if forward is not None:
                     self._forward(forward)
                 # In the steady state, heartbeats from several peers can be read in one batch.
-                elif len(self._nodes) > 2 and self._core.in_steady_state:
+                elif self._core.in_steady_state:
                     self._coalesce_ns = self._coalesce_ns or self._steady_coalesce_ns
                 if kind is HeartbeatClass.ACCEPTED:
                     self._counters.record_source(self._nodes[message.header.node], received.link, received.source)

@@ -23,7 +23,7 @@ from hbcore.engine.pulse.peer_session import HeartbeatClass, PeerSession, SavedP
 from hbcore.engine.pulse.ping_schedule import PingSchedule
 from hbcore.engine.pulse.stall_detector import StallDetector
 from hbcore.engine.pulse.steady_state import SteadyStateFilter
-from hbcore.model.config import NEVER, SECOND, Timing
+from hbcore.model.config import SECOND, Timing
 from hbcore.model.effects import PublishReport, ReportEvidence, SetLeases
 from hbcore.model.events import ElectionWon, GroupsAbandoned, HeartbeatReceived, PingReplied, ReceiveQueueDrained
 from hbcore.model.heartbeat import Heartbeat, HeartbeatHeader, IncarnationKey, NodeMode, NodeReport, OwnershipState
@@ -115,7 +115,6 @@ class PulseCore:
         self.handover = HandoverSchedule(timing)
         self._uses_majority = force_majority or node_count > 2
         self._elections = Elections(node_index, node_count)
-        self._last_renewal_ns, self._next_renewal_ns = 0, NEVER  # used in majority mode only
         self._timing = timing
         # The header of the latest heartbeat sent.
         self._last_header = HeartbeatHeader(cluster, node_index, incarnation, generation, 0, nonce)
@@ -356,7 +355,7 @@ class PulseCore:
                 return self._send_heartbeat(now_ns) if urgent and self.daemon.is_presumed_alive(now_ns) else []
             case SetLeases(specs, undetermined, at_risk, frozen, disarm_watchdog):
                 self._record_expired_leases()  # the daemon withdraws them
-                self._last_renewal_ns, self.daemon.at_risk = 0, at_risk
+                self.daemon.at_risk = at_risk
                 self.daemon.disarm_watchdog = disarm_watchdog
                 adopted = any(spec.group in self.leases.frozen for spec in specs)
                 effects = self.leases.set_leases(now_ns, specs, undetermined, frozen)
@@ -392,8 +391,6 @@ class PulseCore:
             # Pulse was not listening, so the stall does not count as daemon silence. The cap keeps the timestamp from
             # moving into the future.
             daemon.last_alive_ns = min(now_ns, daemon.last_alive_ns + stall.to_ns - stall.from_ns)
-        if now_ns >= self._next_renewal_ns:
-            self._next_renewal_ns = NEVER
         daemon_alive = daemon.is_presumed_alive(now_ns)
         if daemon.was_alive and not daemon_alive:
             effects += self._abandon_groups()
@@ -507,14 +504,6 @@ class PulseCore:
         if not self._uses_majority:
             (peer,) = peers
             return self.leases.renew_leases(now_ns, peer.echo_ns, self.pings.last_answered_ns, peer_left=peer.left)
-        # A large cluster delivers hundreds of heartbeats a second, each extending the leases only slightly. Renew once
-        # per quarter interval, when pulse reads them anyway, or when a lease deadline is reached.
-        quarter_ns = self._timing.keepalive_ns // 4
-        due_ns = (self._last_renewal_ns // quarter_ns + 1) * quarter_ns
-        if now_ns < min([due_ns, *self.leases.deadlines_ns()]):
-            self._next_renewal_ns = due_ns
-            return []
-        self._last_renewal_ns = now_ns
         wire_ids = [lease.spec.wire_id for lease in self.leases.by_group.values() if lease.spec.needs_majority]
         majority_ns = {group: self._elections.majority_confirmed_ns(group, peers) for group in wire_ids}
         return self.leases.renew_leases(
@@ -613,7 +602,7 @@ class PulseCore:
         Call this after every `on_timer()`. It also arms the stall detector: a call that comes more than one heartbeat
         interval after the deadline is reported as a stall.
         """
-        times = [self._next_heartbeat_ns, self._next_renewal_ns, self.handover.due_ns]
+        times = [self._next_heartbeat_ns, self.handover.due_ns]
         times += self.pings.due_ns.values()
         times.append(self._steady_state.update_deadline(self.peers, self.pings))
         times += self.leases.deadlines_ns()

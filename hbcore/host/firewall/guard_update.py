@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import functools
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 
 from msgspec import Struct
@@ -32,7 +32,7 @@ from hbcore.host.netlink.rtnetlink import pack_ip
 from hbcore.model.renewal import GateUpdate
 from hbcore.model.timing import timeout_ms
 
-MIN_SHARED_ADDRESSES = 8  # fewer addresses are just as cheap to renew individually
+MIN_SHARED_ADDRESSES = 8  # a single lease with fewer addresses is just as cheap to renew individually
 MAX_SPREAD_MS = 1  # leases based on the same evidence may differ by this much because of rounding
 
 LeasedAddresses = tuple[str, ...]  # addresses that are opened and renewed together
@@ -215,8 +215,9 @@ def _select_sharing_leases(
     return set(), 0
 
 
-def _is_worth_sharing(leases: Iterable[LeasedAddresses]) -> bool:
-    return sum(map(len, leases)) >= MIN_SHARED_ADDRESSES
+def _is_worth_sharing(leases: Collection[LeasedAddresses]) -> bool:
+    # Several leases can be renewed without reading the kernel's sets only if they share their timeout.
+    return len(leases) > 1 or sum(map(len, leases)) >= MIN_SHARED_ADDRESSES
 
 
 @functools.lru_cache(maxsize=8)

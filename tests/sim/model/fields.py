@@ -30,7 +30,6 @@ from hbcore.engine.pulse.peer_session import PeerSession
 from hbcore.engine.pulse.ping_schedule import PingSchedule
 from hbcore.engine.pulse.stall_detector import StallDetector
 from hbcore.engine.state import ConfigSync, EngineState, LocalMembership, PulseStatus
-from hbcore.model.config import NEVER
 from tests.sim.model.node import TICK_NS, EagerEngine, ModelNode, ModelSettings
 
 NOW_NS = 100_000 * TICK_NS  # the current time of a decoded node
@@ -89,8 +88,6 @@ FIELDS: dict[type, FieldSpec] = {
         reset={
             "released_epochs": dict,
             "_last_sent_ns": int,
-            "_last_renewal_ns": int,
-            "_next_renewal_ns": lambda: NEVER,
         },
     ),
     PingSchedule: _field_spec(constant="configured", custom="due_ns last_answered_ns"),

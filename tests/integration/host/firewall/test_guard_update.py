@@ -243,6 +243,12 @@ def test_renewal_falls_back_to_unshared_elements_under_constant_foreign_commits(
 
 
 @in_namespace
+def test_two_small_leases_share_their_timeout() -> None:
+    open_shared_leases(MANY[:1], (V4,))
+    assert read_shared_addresses() == {MANY[0], V4}
+
+
+@in_namespace
 def test_shared_element_expiring_between_read_and_commit_fails_the_renewal() -> None:
     """The kernel rejects the commit, whether all leases are renewed or only one that stops sharing."""
     for renewed in ([MANY, (V4,)], [(V4,)]):
