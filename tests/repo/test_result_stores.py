@@ -61,6 +61,12 @@ def test_bench_losses_are_the_figures_in_which_another_product_is_better() -> No
     }
 
 
+@pytest.mark.parametrize(("seconds", "is_missed"), [(0.59, False), (0.61, True)])
+def test_bench_target_is_relative_to_keepalived(seconds: float, is_missed: bool) -> None:
+    results = make_bench_results({"hbtui": {"address_failover": [seconds]}, "keepalived": {"address_failover": [3]}})
+    assert results.misses_target is is_missed
+
+
 def test_bench_page_reports_a_failed_measurement() -> None:
     assert "it broke" in page.render_page(make_bench_results({"hbtui": {"memory": [60]}, "Pacemaker": {}}))
 

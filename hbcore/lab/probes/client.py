@@ -23,7 +23,7 @@ from hbcore.lab.probes.outages import SLICE_S, ProbeHistory, ReplyGap, trim_olde
 from hbcore.lab.probes.udp import INTERVAL_S
 
 ProbeMessage = dict[str, Any]  # one JSON line from a probe process
-RETAINED_SIGHTINGS = 150_000  # 50 minutes at 50 per second
+RETAINED_SIGHTINGS = 210_000  # 70 minutes at 50 per second
 MAX_LINE_BYTES = 1 << 20
 RECENT_S = 0.35  # the period that a snapshot covers: three slices
 MAX_STEADY_GAP_S = 0.1  # `wait_served` requires all gaps to be shorter than this

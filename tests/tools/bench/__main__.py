@@ -3,6 +3,8 @@
 A complete run regenerates docs/internals/measurements.md, its plot and the figures in both READMEs. A measurement that
 fails is repeated once on a new cluster. If it fails again, the page says so, the others still run, and the exit status
 is 1. After that or an interruption, the same command measures only what is missing, if the code is unchanged.
+
+The exit status is also 1 if hbtui's virtual IP failover misses its target, which the page states.
 """
 
 from __future__ import annotations
@@ -131,7 +133,7 @@ def main() -> int:
         print_progress(f"Updated {page.PAGE}, its plot and the READMEs.")
     else:
         print_progress("The run is incomplete, so no file was updated. `make bench` measures the rest.")
-    return int(any(not measurement.samples for measurement in results.measurements))
+    return int(results.misses_target or any(not measurement.samples for measurement in results.measurements))
 
 
 if __name__ == "__main__":

@@ -50,11 +50,13 @@ class CpuTicks(Struct, frozen=True):
 
 
 def read_cpu_ticks(cluster: Cluster, node: str) -> dict[int, CpuTicks]:
-    """Return the CPU time of the node's processes by PID, except for the lab's echo server and the test database."""
+    """Return the CPU time of the node's processes by PID, except for the lab's servers and the test database."""
     ticks = {}
     for pid in cluster.pids(node, "all"):
         with suppress(OSError):  # the process has exited
             cmdline = Path(f"/proc/{pid}/cmdline").read_bytes()
+            if PROCESS_MATCHERS["web"](cmdline):
+                continue
             if not cmdline.endswith((f"\0{ECHO_PORT}\0".encode(), b"/db\0write\0")):
                 stat = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
                 user, system, child_user, child_system = map(int, stat[11:15])

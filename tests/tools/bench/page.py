@@ -10,7 +10,7 @@ from msgspec import Struct
 from tests.support.paths import ROOT
 from tests.tools.bench import scenarios
 from tests.tools.bench.results import BenchResults
-from tests.tools.bench.setups import HBTUI, SETUPS, Setup
+from tests.tools.bench.setups import HBTUI, MAX_FAILOVER_RATIO, SETUPS, Setup
 
 PAGE = ROOT / "docs/internals/measurements.md"
 PLOT = PAGE.with_suffix(".svg")
@@ -111,6 +111,9 @@ any amount. Of the idle figures, those of the active node are compared.
 
 {failover}
 
+The target for hbtui's virtual IP failover is at most {max_ratio} times keepalived's, both at their defaults.
+{verdict}
+
 - **Failover** follows a power loss of the active node ({power_losses} samples, spread over a heartbeat interval).
   The figure for the virtual IP is the longest gap seen by a client that sends a request every 2 ms.
 - **The database** has failed over when it writes on the other node. It needs no recovery, and the lab's fence device
@@ -144,6 +147,9 @@ the lab, so a node on its own machine uses more.
 The nodes are network namespaces on one machine, joined by a bridge. Each setup has one virtual IP. hbtui and Pacemaker
 also run a test database with its own address, monitor it every 10 s, and have a fence device. The configurations are in
 `tests/tools/bench/setups.py`.
+
+hbtui is configured by the README's `hbctl cluster setup` command, with the lab's web server in place of Apache. The
+database and the fence devices are added to the files that it writes. The 500 virtual IPs have their own configuration.
 
 The tuned setups are examples, not limits: keepalived accepts an `advert_int` down to 0.01 s. With so few samples,
 the figures show typical values, not the worst case.
@@ -219,6 +225,13 @@ def _describe_conditions(results: BenchResults) -> Iterator[str]:
             yield f"- {outcome}: {m.scenario} of {m.setup}: `{m.errors[-1].replace('`', '')}`"
 
 
+def _describe_target(results: BenchResults) -> str:
+    if results.failover_ratio is None:
+        return "This run did not measure it."
+    outcome = "**misses**" if results.misses_target else "meets"
+    return f"This run {outcome} it, with a ratio of {results.failover_ratio:.3f}."
+
+
 def render_page(results: BenchResults) -> str:
     return TEMPLATE.format(
         conditions="\n".join(_describe_conditions(results)),
@@ -229,6 +242,8 @@ def render_page(results: BenchResults) -> str:
         advantage=MIN_ADVANTAGE,
         losses="\n\n".join(_render_losses(results, setup) for setup in SETUPS if setup.product == HBTUI.product),
         failover=_render_metrics(results, (ADDRESS_FAILOVER, DATABASE_FAILOVER, SWITCHOVER, MANY_ADDRESSES)),
+        max_ratio=MAX_FAILOVER_RATIO,
+        verdict=_describe_target(results),
         power_losses=scenarios.POWER_LOSSES,
         switchovers=scenarios.SWITCHOVERS,
         many_runs=scenarios.MANY_ADDRESS_RUNS,

@@ -6,7 +6,7 @@ import statistics
 
 from msgspec import Struct, field, json
 
-from tests.tools.bench.setups import Setup
+from tests.tools.bench.setups import DEFAULT_KEEPALIVED, HBTUI, MAX_FAILOVER_RATIO, Setup
 from tests.tools.digest import RAW_RESULTS, digest_sources
 
 RESULTS_FILE = RAW_RESULTS / "bench.json"
@@ -58,6 +58,17 @@ class BenchResults(Struct):
     def median(self, setup: Setup, key: str) -> float | None:
         samples = self.samples(setup, key)
         return statistics.median(samples) if samples else None
+
+    @property
+    def failover_ratio(self) -> float | None:
+        """Hbtui's median virtual IP failover time divided by keepalived's, at defaults. None if one is missing."""
+        ours = self.median(HBTUI, "address_failover")
+        reference = self.median(DEFAULT_KEEPALIVED, "address_failover")
+        return ours / reference if ours and reference else None
+
+    @property
+    def misses_target(self) -> bool:
+        return self.failover_ratio is not None and self.failover_ratio > MAX_FAILOVER_RATIO
 
     def save(self) -> None:
         RESULTS_FILE.parent.mkdir(parents=True, exist_ok=True)

@@ -43,13 +43,14 @@ class SetupCluster(Cluster):
         super().__init__(("sh", "-c", f"rm /var/log/{BOOT_PERMIT} || exit\n{setup.boot_script}"), nodes=NODES)
         self.setup = setup
         self.boots = 0
+        self._files = setup.render_files()
         self._boot_pids = defaultdict[str, set[int]](set)
 
     def __enter__(self) -> Self:
         super().__enter__()
         self.ledger = Ledger(self, NODES)
         for node in NODES:
-            for name, text in self.setup.render_files().items():
+            for name, text in self._files.items():
                 write_file(self.directory(node, "config") / name, text)
         return self
 

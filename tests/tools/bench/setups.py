@@ -1,7 +1,8 @@
 """The cluster managers that `make bench` compares, each with its default timing and tuned for speed.
 
 Every setup has the same two nodes and a virtual IP that prefers node1. hbtui and Pacemaker also run the ledger's
-database with an address of its own, and fence through the lab's power switch.
+database with an address of its own, and fence through the lab's power switch. hbtui's configuration is what the
+README's setup command writes, with these two additions.
 """
 
 from __future__ import annotations
@@ -13,14 +14,15 @@ from abc import ABC, abstractmethod
 from dataclasses import dataclass
 from typing import ClassVar
 
-from tests.support.cluster import pacemaker
-from tests.support.cluster.database import AUTHKEYS, HA_CF, INSTALL_AGENT
+from tests.support.cluster import pacemaker, setup_command
+from tests.support.cluster.database import INSTALL_AGENT
 from tests.support.cluster.harness import VIP, Cluster, RunResult
 from tests.support.cluster.queries import HBCORED, peer_contact
 from tests.tools.bench.pair import KEEPALIVED
 
 NODES = ("node1", "node2")
 DATABASE_IP = "192.168.100.101"
+MAX_FAILOVER_RATIO = 0.2  # the target for the virtual IP's failover time, relative to keepalived's, both at defaults
 
 
 @dataclass(frozen=True)
@@ -67,12 +69,10 @@ class Hbtui(Setup):
 
     def render_files(self) -> dict[str, str]:
         devices = "".join(f"  {node}: {{agent: fence_lab}}\n" for node in NODES)
-        return {
-            "authkeys": AUTHKEYS,
-            "ha.cf": HA_CF.format(interface="eth0", nodes=" ".join(NODES)),
-            "haresources": f"node1 {VIP}/24/eth0\nnode1 {DATABASE_IP}/24/eth0 db\n",
-            "hbcore.yaml": f"schema: 1\n{self.tuning}\nfencing:\n{devices}",
-        }
+        files = dict(setup_command.generate_files(NODES))
+        files["haresources"] += f"node1 {DATABASE_IP}/24/eth0 db\n"
+        files["hbcore.yaml"] += f"{self.tuning}\nfencing:\n{devices}"
+        return files
 
     def is_ready(self, cluster: Cluster) -> bool:
         return all(peer_contact(cluster, node) == "two-way" for node in NODES)
@@ -81,7 +81,7 @@ class Hbtui(Setup):
         return cluster.hbctl("node2", "group", "move", VIP, node)
 
     def request_failback(self, cluster: Cluster, address: str) -> None:
-        """The automatic failback would wait longer after each fault."""
+        """A failback is either manual, or would wait longer after each fault."""
         cluster.hbctl("node2", "group", "move", address, "node1", timeout=20)
 
 
@@ -219,7 +219,7 @@ CIB = """<cib validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoc
 </cib>
 """
 
-HBTUI = Hbtui("heartbeat 0.1 s, deadtime 0.5 s, grace period 5 s", 0.1)
+HBTUI = Hbtui("as installed by `hbctl cluster setup`; heartbeat 0.1 s, deadtime 0.5 s, grace period 5 s", 0.1)
 DEFAULT_KEEPALIVED = Keepalived("`advert_int 1`", 1.0)
 # Without the last option, clients may keep the standby's MAC address after both nodes were master (keepalived.conf(5)).
 TUNED_KEEPALIVED = Keepalived(
@@ -229,7 +229,11 @@ TUNED_KEEPALIVED = Keepalived(
 )
 SETUPS: tuple[Setup, ...] = (
     HBTUI,
-    Hbtui("`profile: fast`: heartbeat 0.02 s, deadtime 0.1 s, grace period 5 s", 0.02, "profile: fast"),
+    Hbtui(
+        "`profile: fast` (heartbeat 0.02 s, deadtime 0.1 s), `grace: 500ms`",
+        0.02,
+        "profile: fast\ntiming: {grace: 500ms}",
+    ),
     DEFAULT_KEEPALIVED,
     TUNED_KEEPALIVED,
     # An idle Corosync holds the token for about a fifth of its timeout.

@@ -17,7 +17,7 @@ from tempfile import TemporaryDirectory
 
 from hbcore.model.config import SECOND
 from hbcore.model.timing import STANDARD
-from tests.support.cluster import majority
+from tests.support.cluster import majority, setup_command
 from tests.support.cluster.database import HA_CF, INSTALL_AGENT
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.ledger import Ledger, find_overlaps
@@ -35,12 +35,11 @@ from tests.tools.bench.pair import (
     require_program,
     spread_delays,
 )
-from tests.tools.bench.setups import DEFAULT_KEEPALIVED
+from tests.tools.bench.setups import DEFAULT_KEEPALIVED, MAX_FAILOVER_RATIO
 
 PREFIX = "target: "
 VIP_RUNS = 5
 SETTLE_S = 3.0  # from the first answer to the steady state
-MAX_RATIO = 0.2
 FENCED_MARGIN_S, UNFENCED_LIMIT_S = 1.0, 20.0
 IDLE_CPU_PERCENT, IDLE_MEMORY_MB, IDLE_TOLERANCE = 2.0, 60.0, 1.1
 BUSY_LOOPS_PER_CORE, OVERLOAD_LIMIT_S = 10, 55.0
@@ -82,18 +81,18 @@ def measure_keepalived_failover() -> Record:
 
 
 def measure_vip_failover(node_count: int, delay_s: float) -> Record:
+    """Compare a cluster that the README's setup command has configured with keepalived's defaults."""
     reference, outages = _measure_keepalived_outages(), []
     for phase_s in spread_delays(VIP_RUNS, STANDARD.keepalive_ns / SECOND):
-        with Cluster(nodes=majority.NODES if node_count == 3 else ()) as cluster:
-            if node_count == 3:
-                majority.write_config(cluster)
+        with Cluster(nodes=majority.NODES[:node_count]) as cluster:
+            setup_command.write_config(cluster)
             outages.append(_measure_outage(cluster, delay_s + phase_s))
     ratios = [summary(outages) / summary(reference) for summary in (statistics.median, max)]
     return {
         "result": f"{summarize(outages)}; {ratios[0]:.3f}, {ratios[1]:.3f} times keepalived",
         "runs": VIP_RUNS,
-        "target": f"under {MAX_RATIO} times keepalived",
-        "met": max(ratios) < MAX_RATIO,
+        "target": f"under {MAX_FAILOVER_RATIO} times keepalived",
+        "met": max(ratios) < MAX_FAILOVER_RATIO,
     }
 
 

@@ -76,7 +76,7 @@ TITLES = {
     "sim": "batches of 100 simulated runs; no violation outside the documented protection gaps",
     "freeze": "all hbcored processes on the owner frozen, then resumed; never two owners in the switch's capture",
     "flush": "`nft flush ruleset` on the owner, followed by a freeze one second later",
-    "load-cpu": "5 minutes with four busy processes per core; no lease expiry, no lost peer, one owner",
+    "load-cpu": "5 minutes with ten busy processes per core; no lease expiry, no lost peer, one owner",
     "load-disk": "5 minutes with four writers that call fsync; no lease expiry, no lost peer, one owner",
     "kill": "SIGKILL of the demo at a random time in its first 6 s; no interface, mount or process left behind",
 }
