@@ -14,6 +14,7 @@ from hbcore.model.heartbeat import MAX_NODES, max_groups
 
 MIN_NODES = 2
 MAX_CLUSTER_NODES = MAX_NODES
+MAX_SUPPORTED_NODES = 9  # the largest cluster that is tested with faults and edits
 MIN_RESOURCE_NODES = 2  # a takeover needs another node
 
 
@@ -33,6 +34,8 @@ def check_node_count(nodes: Sequence[LocatedWord], report: ProblemReport, *, has
         report.error(
             first_excess.line, "too-many-nodes", node=first_excess.word, count=len(nodes), max=MAX_CLUSTER_NODES
         )
+    elif len(nodes) > MAX_SUPPORTED_NODES:
+        report.warning(nodes[MAX_SUPPORTED_NODES].line, "nodes-unsupported", count=len(nodes), max=MAX_SUPPORTED_NODES)
     elif len(nodes) == 1 and not has_errors:
         report.error(nodes[0].line, "too-few-nodes", node=nodes[0].word)
     return MIN_NODES <= len(nodes) <= MAX_CLUSTER_NODES and not has_errors

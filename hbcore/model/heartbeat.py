@@ -18,6 +18,7 @@ from hbcore.model.config import DEFAULT_FENCE_DELAY_NS, MS, ConfigVersion
 
 VERSION = 2  # wire version of UDP heartbeats; any other version is rejected
 MAX_NODES = 32
+MAX_LINKS = 2 * MAX_NODES  # unicast needs one link for each node and network
 MAX_GROUPS = 64
 MAX_OVERRIDES = 16
 MAX_MACS = 8

@@ -50,13 +50,13 @@ CLEANUP_DELAY_S = 20  # the stops work again by then, and fencing has had its tu
 
 
 class EditScenario:
-    """One cluster and its operator."""
+    """One cluster and its operator. `size` is the number of nodes, or 0 to take it from `TOPOLOGIES`."""
 
-    def __init__(self, seed: int, *, has_fencing: bool = True) -> None:
+    def __init__(self, seed: int, *, has_fencing: bool = True, size: int = 0) -> None:
         self.rng = rng = RandomStream(seed, "edits")
-        size, witnesses = TOPOLOGIES[seed % len(TOPOLOGIES)]
+        default_size, witnesses = TOPOLOGIES[seed % len(TOPOLOGIES)]
         self._network_rng = RandomStream(seed, "cuts")
-        base = with_ping_node(build_cluster(size, witnesses=witnesses))
+        base = with_ping_node(build_cluster(size or default_size, witnesses=witnesses))
         if has_fencing:
             base = with_fence_devices(base)
         servers = base.resource_nodes
@@ -301,9 +301,9 @@ def _find_newest_number(node: SimConfigFollower) -> int:
     return max(numbers)
 
 
-def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> MajorityRunResult:
+def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, size: int = 0) -> MajorityRunResult:
     """Boot a cluster, make up to three edits with a fault shortly before or after each, and wait for convergence."""
-    scenario = EditScenario(seed, has_fencing=RandomStream(seed, "fencing").chance(0.75))
+    scenario = EditScenario(seed, has_fencing=RandomStream(seed, "fencing").chance(0.75), size=size)
     world = scenario.world
     checker = scenario.checker
     rng = RandomStream(seed, "course")

@@ -125,10 +125,10 @@ def with_constraint(config: ClusterConfig, kind: str) -> ClusterConfig:
     return replace(config, groups=(config.groups[0], *groups))
 
 
-def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> MajorityRunResult:
-    """Draw a cluster from the seed and run it with `run_cluster`."""
+def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, size: int = 0) -> MajorityRunResult:
+    """Draw a cluster from the seed and run it with `run_cluster`. `size` overrides the number of nodes."""
     rng = RandomStream(seed, "many")
-    nodes = int(rng.uniform(3, 8))
+    nodes = size or int(rng.uniform(3, 8))
     groups = int(rng.uniform(1, 4))
     config = build_cluster(nodes, groups, 1 if rng.chance(0.3) else 0, 1 if rng.chance(0.4) else 0)
     if RandomStream(seed, "takeover").chance(0.1):

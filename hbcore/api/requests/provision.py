@@ -11,7 +11,7 @@ from hbcore.api.requests.base import QueryRequest
 from hbcore.api.requests.config_files import MAX_FILES
 from hbcore.api.schema import ApiStruct, ClusterStatus
 
-MAX_ITEMS = 512  # 32 nodes with 16 links
+MAX_ITEMS = 512  # 32 nodes on 16 networks
 _Ipv4Address = Annotated[str, Meta(pattern=r"\A\d{1,3}(\.\d{1,3}){3}\Z")]
 
 

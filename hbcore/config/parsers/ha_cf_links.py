@@ -13,9 +13,9 @@ from hbcore.config.syntax import values
 from hbcore.config.syntax.lines import ProblemReport, split_words
 from hbcore.config.syntax.values import ParseFailure
 from hbcore.model.config import LinkConfig, Media, SourceLocation
+from hbcore.model.heartbeat import MAX_LINKS
 from hbcore.model.serial_timing import BAUD_RATES, DEFAULT_BAUD
 
-MAX_LINKS = 16
 DEFAULT_PORT = 694  # ha-cluster/udp
 MCAST_FIELDS = ("interface", "group", "port", "ttl", "loop")
 MCAST_EXAMPLE = ("eth0", "225.0.0.1", "694", "1", "0")

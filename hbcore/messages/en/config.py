@@ -118,6 +118,8 @@ HA_CF = {
     "other node's name",
     "too-few-nodes": "{node} is the only node, but a cluster needs at least two: add a `node` line for the other one",
     "too-many-nodes": "{count} nodes exceed the maximum of {max}: remove {node} and any nodes after it",
+    "nodes-unsupported": "a cluster of {count} nodes is not supported, because it is only lightly tested: use at most "
+    "{max} nodes",
     "serial-too-many-nodes": "serial link {device} connects only two of the {count} nodes: use mcast or bcast instead",
     "votes-even": "a cluster of {count} nodes needs {majority} votes for quorum, so it tolerates no more failures "
     "than a cluster of {smaller_count}: add a witness",

@@ -175,7 +175,7 @@ MESSAGES: dict[str, str] = {
     "man-cf-logfile": "PATH of the log file",
     "man-cf-mcast": "DEVICE GROUP PORT TTL LOOP: multicast heartbeats; TTL 1 to 4, LOOP 0 or 1",
     "man-cf-mcast6": "DEVICE GROUP PORT HOPS LOOP: IPv6 multicast heartbeats",
-    "man-cf-node": "NAME of a node; a cluster has 2 to 32 nodes",
+    "man-cf-node": "NAME of a node; a cluster has 2 to 9 nodes",
     "man-cf-pacemaker": "no; any other value is rejected",
     "man-cf-ping": "ADDRESS of a ping node, a host outside the cluster. It lets a node distinguish its own network "
     "failure from a failure of the other node",

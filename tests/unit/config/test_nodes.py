@@ -69,6 +69,14 @@ def test_exceeding_the_node_limit_gives_a_single_error(
     ]
 
 
+@pytest.mark.parametrize(("count", "codes"), [(9, []), (11, ["nodes-unsupported"]), (32, ["nodes-unsupported"])])
+def test_unicast_on_two_networks_is_accepted_at_any_size(tmp_path: Path, count: int, codes: list[str]) -> None:
+    media = "".join(f"ucast eth{net} 10.0.{net}.{node + 1}\n" for net in range(2) for node in range(count))
+    loaded = load_config(write_config(tmp_path / "ha.d", cluster_files(count, media=media)))
+    assert loaded.config is not None
+    assert [problem.code for problem in loaded.problems if problem.code != "key-weak"] == codes
+
+
 # -- valid configurations ----------------------------------------------------------------------------------------------
 
 
@@ -225,8 +233,7 @@ EVEN_VOTES_NOTE = "nodes needs {} votes for quorum, so it tolerates no more fail
             "witness: [node2]\n",
             "ha.cf:4: note: a cluster of 4 " + EVEN_VOTES_NOTE.format(3, 3) + "remove witness node2, or add a node",
         ),
-        (30, "", "ha.cf:30: note: a cluster of 30 " + EVEN_VOTES_NOTE.format(16, 29) + "add a witness"),
-        (32, "", ""),  # no node can be added
+        (8, "", "ha.cf:8: note: a cluster of 8 " + EVEN_VOTES_NOTE.format(5, 7) + "add a witness"),
     ],
 )
 def test_even_number_of_votes_gives_a_note(tmp_path: Path, count: int, yaml: str, note: str) -> None:

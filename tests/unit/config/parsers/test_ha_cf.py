@@ -304,7 +304,7 @@ def test_suggested_deadtime_and_keepalive_are_the_nearest_valid_values(keepalive
         ("deadping 2d", "time-too-long"),
         ("ping 10.0.0.1\nping 10.0.0.1", "ping-duplicate"),
         ("ping " + " ".join(f"10.0.0.{n}" for n in range(1, 18)), "too-many-ping-nodes"),
-        ("\n".join(f"mcast eth{n} 225.0.0.1 694 1 0" for n in range(1, 17)), "too-many-links"),
+        ("\n".join(f"mcast eth{n} 225.0.0.1 694 1 0" for n in range(1, 65)), "too-many-links"),
         ("respawn root /usr/lib/heartbeat/mgmtd -v", "respawn-obsolete"),
         ("node ,", "no-value"),
         ("debug 256", "number-range"),
