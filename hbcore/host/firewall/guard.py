@@ -92,6 +92,7 @@ class Guard:
         self.ruleset_unchanged = False
         self._generation = 0
         self._gates: dict[bytes, Gate] = {}
+        self._just_renewed: AbstractSet[LeasedAddresses] = frozenset()  # their tokens have been consumed
         self._shared: Elements | None = None  # cached contents of the `shared` sets; None if unknown
         self._shared_generation = 0  # the ruleset generation for which the cache is valid
         self._socket: NftSocket | None = None
@@ -206,10 +207,12 @@ class Guard:
         if ms < 1:
             return RenewalResult.EXPIRED
         token_keys, add_tokens = guard_update.plan_tokens(tuple(leases), ms)
+        may_have_tokens = set(leases) != self._just_renewed
+        self._just_renewed = frozenset()
 
         def build_transaction(attempt: int) -> Transaction:
             self.ruleset_unchanged = not attempt and self._generation > 0
-            must_read = attempt > 0 or len(leases) > 1
+            must_read = attempt > 0 or (len(leases) > 1 and may_have_tokens)
             old_tokens = (
                 {nft_set: keys & self._read_keys(nft_set) for nft_set, keys in token_keys.items()} if must_read else {}
             )
@@ -245,6 +248,8 @@ class Guard:
             return change.messages, self._shared_generation if may_share and change.uses_shared else 0
 
         result = self._commit_with_retries(build_transaction)
+        if result is RenewalResult.DONE:
+            self._just_renewed = leases.keys() - change.expired
         if result is RenewalResult.DONE and change.uses_shared:
             self._shared = change.apply_to_shared(self._shared) if may_share and self._shared else None
         return {lease: RenewalResult.EXPIRED if lease in change.expired else result for lease in leases}

@@ -11,6 +11,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from ipaddress import IPv6Address
+from unittest.mock import patch
 
 from hbcore.host.firewall.guard import MS, Gate, Guard, LeasedAddresses
 from hbcore.host.netlink.nftables import NftMessage
@@ -243,9 +244,10 @@ def test_renewal_falls_back_to_unshared_elements_under_constant_foreign_commits(
 
 
 @in_namespace
-def test_two_small_leases_share_their_timeout() -> None:
-    open_shared_leases(MANY[:1], (V4,))
-    assert read_shared_addresses() == {MANY[0], V4}
+def test_routine_renewal_of_two_small_leases_reads_no_set() -> None:
+    guard = open_shared_leases(MANY[:1], (V4,))
+    with patch.object(guard, "_query", side_effect=AssertionError):
+        assert renew_leases(guard, MANY[:1], (V4,)) == [RenewalResult.DONE] * 2
 
 
 @in_namespace
