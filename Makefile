@@ -88,7 +88,7 @@ differential: ## compare the engine with Pacemaker's scheduler in 2,000 generate
 	@scripts/setup test-system
 	@$(BIN)/python -m tests.tools.differential $(ARGS)
 
-bench: ## compare with keepalived and Pacemaker, and regenerate docs/internals/measurements.md (root, on an idle machine; 12 min; resumes)
+bench: ## compare with keepalived and Pacemaker, and regenerate docs/internals/measurements.md (root, on an idle machine; 14 min; resumes)
 	@scripts/setup bench
 	@$(BIN)/python -m tests.tools.bench $(ARGS)
 

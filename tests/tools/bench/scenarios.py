@@ -25,7 +25,8 @@ POWER_LOSSES, SWITCHOVERS, STALLS_PER_LENGTH, MANY_ADDRESS_RUNS = 4, 4, 3, 3
 STALLS_S = (0.3, 1.0, 3.0)
 AFTER_STALL_S = 1.0  # for the cluster to react before its state is read
 # Two monitor intervals. The measurement must end before hbcored's first installation check (see idle.WARMUP_S).
-IDLE_WARMUP_S, IDLE_S = 2.0, 20.0
+IDLE_S = 20.0
+IDLE_WARMUP_S = 10.0  # for the helper processes that run once after a start
 MANY_ADDRESSES = GroupLayout(1, 500)
 MANY_ADDRESS_PROGRAMS: dict[Setup, str] = {HBTUI: "hbcored", TUNED_KEEPALIVED: "keepalived"}
 TIMEOUT_S = 45.0
