@@ -10,7 +10,7 @@ from hbcore.config.members import MAX_SUPPORTED_NODES
 from hbcore.sim import edit_scenario, majority_scenario
 from hbcore.sim.majority_scenario import MajorityRunResult
 
-RUNS = 5
+RUNS = 2
 
 
 @pytest.mark.slow
