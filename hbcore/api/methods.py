@@ -138,6 +138,11 @@ def require_role(role: Role, method: str) -> None:
         raise ControlError("role-too-low", method=method, role=role, required_role=required)
 
 
+def is_open_to_witness(method: str, params: ApiStruct) -> bool:
+    """True for the calls beyond the viewer role with which a witness catches up. They never return a server's ha.cf."""
+    return method == "versions" or (isinstance(params, ConfigVersionParams) and bool(params.id))
+
+
 def decode_params(method: str, data: bytes) -> ApiStruct:
     """Decode and sanitize the parameters of a call. An administrative request and its reason are left to the worker.
 

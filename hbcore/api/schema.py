@@ -42,6 +42,7 @@ GroupState = Literal["started", "starting", "stopped", "stopping", "failed", "bl
 MonitorGap = Literal["", "disabled", "missing"]
 ProtectionLevel = Literal["full", "address", "two-node", "none"]
 Role = Literal["viewer", "operator", "admin"]
+PeerCredential = Literal["authkeys", "witness", "server"]
 Scope = Literal["all", "local", "foreign", "failback"]
 Operation = Literal["start", "stop", "status"]
 AgentClass = Literal["script", "lsb", "ocf", "systemd"]
@@ -1091,6 +1092,8 @@ class ServerHello(ApiStruct, frozen=True, kw_only=True):
         node: The name of the responding node.
         cluster: The name of its cluster.
         capabilities: The supported features; null if the server predates this field.
+        peer_credential: On a connection through the tunnel, what the responding node has proved; otherwise null. The
+            caller's own tunnel sets it in the first line, and it must be ignored in the result of "hello".
     """
 
     product: str
@@ -1100,6 +1103,7 @@ class ServerHello(ApiStruct, frozen=True, kw_only=True):
     node: str = ""
     cluster: str = ""
     capabilities: BackendCapabilities | None = None
+    peer_credential: PeerCredential | None = None
 
 
 class EmptyPayload(ApiStruct, frozen=True, kw_only=True):
@@ -1116,12 +1120,15 @@ class HelloParams(ApiStruct, frozen=True, kw_only=True):
             changed on the same connection.
         node: Set only for connections from another cluster node, to the name of that node. The server then returns only
             its own events, output, directors and history, and sends no "status" notifications.
+        witness: That node has proved a witness's credential, so the connection may still fetch committed versions
+            after its role is lowered. It is ignored unless the current role is admin.
     """
 
     role: Role | None = None
     tool: str = ""
     ssh: str = ""
     node: str = ""
+    witness: bool = False
 
 
 class EventsParams(ApiStruct, frozen=True, kw_only=True):

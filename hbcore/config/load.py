@@ -15,10 +15,10 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore.config import cluster
-from hbcore.config.parsers import authkeys, ha_cf, haresources, hbcore_yaml
+from hbcore.config.parsers import authkeys, ha_cf, haresources, hbcore_yaml, tunnel_key
 from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.model.config import AlertTarget, ClusterConfig, Problem, Severity
-from hbcore.model.keys import Keyring
+from hbcore.model.keys import TUNNEL_KEY, TUNNEL_PEM, Keyring
 
 MAX_FILE_BYTES = 64 * 1024
 MAX_LVS_FILE_BYTES = 256 * 1024  # load balancer files are larger; one of 86 KB is known to be in use
@@ -122,6 +122,35 @@ def _load_keys(config_dir: Path, problems: list[Problem]) -> Keyring | None:
     keys, key_problems = authkeys.parse(text)
     problems += key_problems
     return None if _has_errors(problems[start:]) else keys
+
+
+class TunnelCredential(Struct, frozen=True):
+    """A server's `keys` or a witness's `bundle`. Both are empty if the file is missing or has `problems`."""
+
+    keys: tuple[bytes, ...] = ()
+    bundle: bytes = b""
+    problems: tuple[Problem, ...] = ()
+
+    def __repr__(self) -> str:
+        return f"TunnelCredential(problems={self.problems!r})"
+
+
+def load_tunnel_credential(config_dir: Path) -> TunnelCredential:
+    """Load tunnel.key, or else tunnel.pem. Neither is part of `load_config`, because a failover does not need them."""
+    name = TUNNEL_KEY if os.path.lexists(config_dir / TUNNEL_KEY) else TUNNEL_PEM
+    if not os.path.lexists(config_dir / name):
+        return TunnelCredential()
+    problems: list[Problem] = []
+    text = read_config_file(config_dir, name, problems, secret=True)
+    if text is None or problems:
+        return TunnelCredential(problems=tuple(problems))
+    if name == TUNNEL_KEY and (keys := tunnel_key.parse(text)):
+        return TunnelCredential(keys=tuple(keys))
+    if name == TUNNEL_PEM and text.isascii() and text.count("-----END CERTIFICATE-----") >= 2:
+        return TunnelCredential(bundle=text.encode())
+    report = ProblemReport(name)
+    report.error(0, "tunnel-credential-invalid")
+    return TunnelCredential(problems=report.finish())
 
 
 def _check_unsupported_files(config_dir: Path, problems: list[Problem]) -> None:

@@ -231,6 +231,7 @@ class DaemonLoop:
             hello.node,
             config,
             hello.keys,
+            Path(hello.config_dir),
             self._runtime,
             on_event=self._event_log.add_peer_event,
             log=self._log,
@@ -619,7 +620,7 @@ class DaemonLoop:
                 case protocol.KeysReloaded(keys):
                     self._hello = replace(self._hello, keys=keys)
                     self._inputs.key_bits = keys.weakest_bits
-                    self._peers.set_keys(keys)
+                    self._peers.reload_keys(keys)
                 case protocol.PulseLogEvent(code, args, severity, kind):
                     self._event_log.write(LogEvent(code, args, severity, kind, self._hello.node))
                 case protocol.SignalReceived("leave"):

@@ -24,6 +24,7 @@ from typing import Any, Literal
 from msgspec import Struct, field
 
 from hbcore import python_argv
+from hbcore.lab import credentials
 from hbcore.lab.demo import config as demo_config
 from hbcore.lab.demo import software
 from hbcore.lab.errors import LabError
@@ -132,6 +133,7 @@ class Lab:
             m.name: LabNode(m, self._create_disk(m.name), self.switch, f"{IPV4_PREFIX}.254", hosts_entries, install)
             for m in machines
         }
+        credentials.provide_key([node.disk.config for node in self.nodes.values()])
         self._containers = {name: self._create_host(machine) for name, machine in self._hosts.items()}
         names = {n.machine.hostname: n.machine.name for n in self.nodes.values()}
         names |= {m.mac: m.name for m in (*machines, *self._hosts.values())}
@@ -179,7 +181,9 @@ class Lab:
 
     def power_on(self, name: str) -> None:
         command = self.spec.command
-        self.get_node(name).power_on((*software.BOOT_COMMAND, *command) if self.spec.demo else command or None)
+        node = self.get_node(name)
+        credentials.restrict_witness(node.disk.config, node.machine.hostname)
+        node.power_on((*software.BOOT_COMMAND, *command) if self.spec.demo else command or None)
 
     def power_off(self, name: str) -> PowerOffTiming:
         node = self.get_node(name)

@@ -1,4 +1,4 @@
-"""The keys that authenticate heartbeats, as listed in authkeys.
+"""The keys that authenticate heartbeats, as listed in authkeys, and the names of all files with keys.
 
 A secret must never appear in a repr, a log or an error message.
 """
@@ -10,6 +10,10 @@ from enum import StrEnum
 from msgspec import Struct
 
 MIN_STRONG_KEY_BITS = 128  # shorter keys allow forged heartbeats (safety.md 4, protection gap H7)
+TUNNEL_KEY = "tunnel.key"  # a server's credential
+TUNNEL_PEM = "tunnel.pem"  # a witness's credential
+TUNNEL_FILES = (TUNNEL_KEY, TUNNEL_PEM)
+KEY_FILES = ("authkeys", *TUNNEL_FILES)
 
 
 class AuthMethod(StrEnum):

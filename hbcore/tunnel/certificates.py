@@ -1,13 +1,14 @@
-"""Derive the tunnel's certificates from the keys in authkeys.
+"""Derive the tunnel's certificates from a shared key.
 
-Every node derives the same certificate authority from a shared key (HKDF, RFC 5869; Ed25519, RFC 8032) and uses it to
-issue its own certificate. Nothing has to be distributed or stored, and no private key is ever written to disk.
+Every holder of a key derives the same certificate authority from it (HKDF, RFC 5869; Ed25519, RFC 8032). The nodes'
+private keys are derived too, so issuing a witness's certificate again changes no file.
 """
 
 from __future__ import annotations
 
 import datetime
 import hashlib
+from collections.abc import Sequence
 
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -16,63 +17,61 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from msgspec import Struct
 
-from hbcore.model.keys import AuthKey, Keyring
+from hbcore.api.schema import PeerCredential
 
-HKDF_INFO = b"hbcore channel 1"
+HKDF_INFO = b"hbcore tunnel 1 "
 # A node's clock may be wrong, so the certificates are valid at all times.
 _NOT_BEFORE = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 _NOT_AFTER = datetime.datetime(9999, 12, 31, tzinfo=datetime.UTC)
 
 
-class CertificateAuthority(Struct, frozen=True):
-    """The authority derived from one key. `certificate` is DER-encoded and identical on every node."""
+class Identity(Struct, frozen=True):
+    """The subject or the issuer of a certificate."""
 
-    name: str
+    name: x509.Name
     key: Ed25519PrivateKey
-    certificate: bytes
 
 
-def derive_authority(key: AuthKey, cluster_id: bytes) -> CertificateAuthority:
-    """Derive the certificate authority from `key`. `cluster_id` keeps clusters that use the same key apart."""
-    seed = HKDF(SHA256(), 32, cluster_id, HKDF_INFO).derive(key.secret)
-    private_key = Ed25519PrivateKey.from_private_bytes(seed)
-    name = hashlib.sha256(b"name" + seed).hexdigest()[:16]  # OpenSSL finds an issuer by its name
-    return CertificateAuthority(
-        name, private_key, _sign_certificate(name, name, private_key, private_key, ca=True).public_bytes(Encoding.DER)
-    )
-
-
-def issue_certificate(node: str, cluster_id: bytes, keys: Keyring) -> tuple[bytes, tuple[bytes, ...]]:
-    """Generate a private key and a certificate for this node.
+def issue_bundle(node: str, credential: PeerCredential, keys: Sequence[bytes], salt: bytes = b"") -> bytes:
+    """Return a node's private key, its certificate and the certificates of the trusted authorities, in PEM format.
 
     Args:
         node: The node's name, which becomes the certificate's common name.
-        cluster_id: `ClusterConfig.cluster_id`.
-        keys: The keys from authkeys. The signing key must not use the crc method, which has no secret.
-
-    Returns:
-        The private key and the certificate as one PEM string, and the DER certificates of all trusted authorities.
+        credential: Becomes its organizational unit.
+        keys: The keys of the trusted authorities. The first one issues the certificate.
+        salt: Keeps clusters that use the same key apart.
     """
-    signer = derive_authority(keys.signing_key, cluster_id)
-    private_key = Ed25519PrivateKey.generate()
-    key_pem = private_key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
-    node_pem = key_pem + _sign_certificate(node, signer.name, private_key, signer.key, ca=False).public_bytes(
-        Encoding.PEM
-    )
-    return node_pem, tuple(derive_authority(key, cluster_id).certificate for key in keys.keys if key.secret)
+    authorities = [_derive_authority(key, salt) for key in keys]
+    unit = x509.NameAttribute(x509.NameOID.ORGANIZATIONAL_UNIT_NAME, credential)
+    name = x509.Name([unit, x509.NameAttribute(x509.NameOID.COMMON_NAME, node)])
+    seed = _derive_seed(keys[0], salt, f"{credential} {node}")
+    subject = Identity(name, Ed25519PrivateKey.from_private_bytes(seed))
+    parts = [subject.key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())]
+    parts.append(sign_certificate(subject, authorities[0]))
+    parts += (sign_certificate(authority, authority) for authority in authorities)
+    return b"".join(parts)
 
 
-def _sign_certificate(
-    subject: str, issuer: str, key: Ed25519PrivateKey, issuer_key: Ed25519PrivateKey, *, ca: bool
-) -> x509.Certificate:
-    subject_name, issuer_name = (
-        x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)]) for name in (subject, issuer)
+def sign_certificate(subject: Identity, issuer: Identity) -> bytes:
+    """Return a certificate in PEM format. Only a self-signed one may issue others."""
+    is_authority = subject is issuer
+    builder = x509.CertificateBuilder(
+        issuer_name=issuer.name,
+        subject_name=subject.name,
+        public_key=subject.key.public_key(),
+        serial_number=int.from_bytes(hashlib.sha256(subject.name.public_bytes()).digest()[:16]),
+        not_valid_before=_NOT_BEFORE,
+        not_valid_after=_NOT_AFTER,
     )
-    builder = x509.CertificateBuilder().subject_name(subject_name).issuer_name(issuer_name).public_key(key.public_key())
-    builder = (
-        builder.serial_number(1 if ca else x509.random_serial_number())
-        .not_valid_before(_NOT_BEFORE)
-        .not_valid_after(_NOT_AFTER)
-    )
-    builder = builder.add_extension(x509.BasicConstraints(ca, 0 if ca else None), critical=True)
-    return builder.sign(issuer_key, None)
+    builder = builder.add_extension(x509.BasicConstraints(is_authority, 0 if is_authority else None), critical=True)
+    return builder.sign(issuer.key, None).public_bytes(Encoding.PEM)
+
+
+def _derive_authority(key: bytes, salt: bytes) -> Identity:
+    name = _derive_seed(key, salt, "name").hex()[:16]  # OpenSSL finds an issuer by its name
+    private_key = Ed25519PrivateKey.from_private_bytes(_derive_seed(key, salt, "authority"))
+    return Identity(x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)]), private_key)
+
+
+def _derive_seed(key: bytes, salt: bytes, purpose: str) -> bytes:
+    return HKDF(SHA256(), 32, salt or None, HKDF_INFO + purpose.encode()).derive(key)

@@ -11,14 +11,6 @@ from pathlib import Path
 import msgspec
 
 
-class TunnelKey(msgspec.Struct, frozen=True):
-    """One key from authkeys. `id` is its number in that file."""
-
-    id: int
-    method: str
-    secret: bytes
-
-
 class ListenEndpoint(msgspec.Struct, frozen=True):
     """Where to accept TCP connections: a heartbeat link's interface, port number and address family."""
 
@@ -34,20 +26,18 @@ class TunnelSetup(msgspec.Struct, frozen=True, kw_only=True):
         node: The name of this node.
         peers: The names of the other nodes.
         cluster_id: `ClusterConfig.cluster_id`.
-        keys: All keys from authkeys.
-        signing_key_id: The ID of the key from which this node's certificate is derived.
+        heartbeat_keys: The secrets from authkeys, with that of the signing key first; none if that key uses crc.
+        config_dir: The directory of tunnel.key or tunnel.pem.
         runtime_dir: The directory of the control socket.
-        role: The API role that other nodes get on this node. They share its keys, so they grant it the same role.
         listeners: Where to accept connections.
     """
 
     node: str
     peers: list[str]
     cluster_id: bytes
-    keys: list[TunnelKey]
-    signing_key_id: int
+    heartbeat_keys: list[bytes]
+    config_dir: str
     runtime_dir: str
-    role: str
     listeners: list[ListenEndpoint]
 
 

@@ -1,7 +1,8 @@
 """Forward API connections between the nodes of a cluster over TLS.
 
-A connection to a peer's local socket (`node_socket_path`) is forwarded unchanged to that peer's control socket. In the
-other direction, connections from peers are forwarded to this node's control socket.
+A connection to a peer's local socket (`node_socket_path`) is forwarded to that peer's control socket. Only the first
+line of the reply is changed, to tell the caller which credential the peer has proved. In the other direction,
+connections from peers are forwarded to this node's control socket, with the role that their credential grants.
 
 The tunnel listens only on the interfaces of heartbeat links, and accepts connections only from addresses from which a
 peer's heartbeats arrive. An unauthenticated host therefore costs this process little, and the daemon nothing.
@@ -19,19 +20,17 @@ import ssl
 from collections.abc import Callable
 from ipaddress import ip_address
 from pathlib import Path
-from typing import cast
 
 import msgspec
 
-from hbcore.api.client.relay import encode_refusal, open_control_socket
+from hbcore.api.client.relay import decode_hello, encode_refusal, open_control_socket
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import HelloParams, Role
+from hbcore.api.schema import HelloParams, PeerCredential, Role
 from hbcore.api.server.auth import read_peer_pid
 from hbcore.api.server.listener import SOCKET_NAME, accept, listen
 from hbcore.api.tasks import run_until_first_done
-from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from hbcore.tunnel.protocol import ListenEndpoint, TunnelProblem, TunnelSetup, node_socket_path
-from hbcore.tunnel.tls import TlsContexts, get_common_name
+from hbcore.tunnel.tls import TlsContexts, load_contexts
 
 CONNECT_TIMEOUT_S = 3.0  # for the connection and the TLS handshake
 RETRY_INTERVAL_S = 2.0  # for an interface or port that is unavailable
@@ -40,6 +39,8 @@ LISTEN_BACKLOG = 8
 PRIVILEGED_PORT_LIMIT = 1024  # only root can bind lower ports, ip(7)
 DEAD_PEER_TIMEOUT_S = 10  # a connection is closed if the other end does not respond for this long
 DRAIN_TIMEOUT_S = 600.0  # local clients keep their connections this long after the daemon exits; see Tunnel.drain
+AUTHORITY_ACCEPTED = b"+"  # the replies to the caller's choice of an `Authority`
+AUTHORITY_REFUSED = b"-"
 _CHUNK_BYTES = 65536
 
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
@@ -53,12 +54,11 @@ class Tunnel:
     """
 
     def __init__(self, setup: TunnelSetup, on_problem: Callable[[TunnelProblem], None]) -> None:
-        keys = tuple(AuthKey(key.id, AuthMethod(key.method), key.secret) for key in setup.keys)
         self.addresses: dict[str, list[tuple[str, int]]] = {}
         self._setup = setup
         self._on_problem = on_problem
         self._runtime_dir = Path(setup.runtime_dir)
-        self._tls = TlsContexts(setup.node, setup.cluster_id, Keyring(setup.signing_key_id, keys))
+        self._contexts = {tls.authority.value: tls for tls in load_contexts(setup)}
         self._connection_counts: dict[str, int] = {}  # inbound, by node, including unfinished handshakes
         self._tasks: set[asyncio.Task[None]] = set()
         self._daemon_pid = os.getppid()
@@ -131,10 +131,18 @@ class Tunnel:
         """Authenticate a peer, connect to the local control socket on its behalf and relay data in both directions."""
         remote: Streams | None = None
         try:
-            remote = await _accept_tls(connection, self._tls.server)
-            if get_common_name(remote[1].get_extra_info("peercert")) != node:
+            async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                connection.setblocking(False)
+                tls = self._contexts.get(await asyncio.get_running_loop().sock_recv(connection, 1))
+                connection.send(AUTHORITY_REFUSED if tls is None else AUTHORITY_ACCEPTED)
+                if tls is None:
+                    return
+                remote = await _accept_tls(connection, tls.server)
+            credential = tls.identify(remote[1].get_extra_info("peercert"), node)
+            if credential is None:
                 return
-            params = HelloParams(role=cast(Role, self._setup.role), tool="hbcored", node=node)
+            role: Role = "admin" if credential == "server" else "viewer"
+            params = HelloParams(role=role, tool="hbcored", node=node, witness=credential == "witness")
             try:
                 sock, hello = await asyncio.to_thread(open_control_socket, self._runtime_dir / SOCKET_NAME, params)
             except ControlError as error:
@@ -171,7 +179,8 @@ class Tunnel:
                 self._clients.add(task)
                 task.add_done_callback(self._clients.discard)
             try:
-                remote = await self._connect_to_node(node)
+                remote, credential = await self._connect_to_node(node)
+                writer.write(await _read_hello(remote, credential))
                 await _relay_streams((reader, writer), remote)
             except ControlError as error:
                 writer.write(encode_refusal(error))
@@ -188,32 +197,61 @@ class Tunnel:
         with contextlib.closing(await asyncio.start_unix_server(handle_client, sock=sock)):
             await asyncio.Event().wait()
 
-    async def _connect_to_node(self, node: str) -> Streams:
-        """Open a TLS connection to `node`, trying each of its addresses in turn.
+    async def _connect_to_node(self, node: str) -> tuple[Streams, PeerCredential]:
+        """Open a TLS connection to `node` under the best common authority, trying each of its addresses in turn.
 
         Raises:
-            ControlError: With the code "tunnel-no-heartbeat" if no address is known, or "tunnel-unreachable" if all
-                fail.
+            ControlError: With the code "tunnel-no-heartbeat" if no address is known, "tunnel-unreachable" if one
+                fails, or "tunnel-no-credential" if the nodes have no authority in common.
         """
         addresses = self.addresses.get(node)
         if not addresses:
             raise ControlError("tunnel-no-heartbeat", node=node)
-        reason = ""
+        failure = ControlError("tunnel-no-credential", node=node)
         for address, port in addresses:
             try:
-                async with asyncio.timeout(CONNECT_TIMEOUT_S):
-                    sock = await _connect_from_privileged_port(address, port)
-                    handshake = asyncio.open_connection(sock=sock, ssl=self._tls.client, server_hostname="node")
-                    reader, writer = await handshake
+                for tls in self._contexts.values():
+                    if (remote := await _connect_tls(address, port, tls)) is None:
+                        continue
+                    if credential := tls.identify(remote[1].get_extra_info("peercert"), node):
+                        return remote, credential
+                    remote[1].transport.abort()
             except OSError as error:
                 reason = f"{address}:{port}: {_describe_error(error)}"
-                continue
-            _enable_keepalive(writer.get_extra_info("socket"))
-            if get_common_name(writer.get_extra_info("peercert")) == node:
-                return reader, writer
-            writer.transport.abort()
-            reason = f"{address}:{port}: {get_common_name(writer.get_extra_info('peercert'))}"
-        raise ControlError("tunnel-unreachable", node=node, reason=reason)
+                failure = ControlError("tunnel-unreachable", node=node, reason=reason)
+        raise failure
+
+
+async def _connect_tls(address: str, port: int, tls: TlsContexts) -> Streams | None:
+    """Open a TLS connection, or return None if the peer has no certificate from this authority. Raises OSError."""
+    async with asyncio.timeout(CONNECT_TIMEOUT_S):
+        with contextlib.ExitStack() as cleanup:
+            sock = cleanup.enter_context(await _connect_from_privileged_port(address, port))
+            _enable_keepalive(sock)
+            sock.send(tls.authority.value)
+            if await asyncio.get_running_loop().sock_recv(sock, 1) == AUTHORITY_REFUSED:
+                return None
+            cleanup.pop_all()
+        try:
+            return await asyncio.open_connection(sock=sock, ssl=tls.client, server_hostname="node")
+        except ssl.SSLCertVerificationError:
+            return None
+
+
+async def _read_hello(remote: Streams, credential: PeerCredential) -> bytes:
+    """Return the peer's first line, with the credential that it has proved in place of any that it claims.
+
+    On failure, close the connection and raise ControlError or OSError.
+    """
+    with contextlib.ExitStack() as cleanup:
+        cleanup.callback(remote[1].transport.abort)
+        try:
+            async with asyncio.timeout(DEAD_PEER_TIMEOUT_S):
+                hello = decode_hello(await remote[0].readuntil())
+        except (asyncio.IncompleteReadError, asyncio.LimitOverrunError):
+            raise ConnectionResetError from None
+        cleanup.pop_all()
+    return msgspec.json.encode(msgspec.structs.replace(hello, peer_credential=credential)) + b"\n"
 
 
 async def _connect_from_privileged_port(address: str, port: int) -> socket.socket:

@@ -414,6 +414,8 @@ def prepare(
         if not snapshot.has_edits:
             raise _make_conflict_error(head)
         raise ControlError("config-has-edits", node=rollout.local_node if rollout else get_local_node_name())
+    if rollout is not None:
+        rollout.witnesses = parse_draft(after).witnesses
     if rollout is not None and policy is not EditPolicy.REFUSE and before["ha.cf"] == after["ha.cf"]:
         rollout.detach_unreachable(compute_wire_digest(after))
     if rollout is not None:

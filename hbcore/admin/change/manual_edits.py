@@ -19,8 +19,9 @@ from hbcore.messages.coded_text import coded
 def find_baseline(context: AdminContext, current: FileContents) -> FileContents:
     """Return this node's files, `current`, without the manual edits.
 
-    The shared files come from the committed version, the cluster-wide directives from a peer, and the links and ping
-    nodes from the local daemon. Edits of other directives, such as log files, are not detected and stay on this node.
+    The shared files come from the committed version, the cluster-wide directives from another server, and the links
+    and ping nodes from the local daemon. Edits of other directives, such as log files, are not detected and stay on
+    this node.
     """
     files: FileContents = context.store.read_committed().files
     shared = select_shared(files)
@@ -28,11 +29,13 @@ def find_baseline(context: AdminContext, current: FileContents) -> FileContents:
     if rollout is None:
         return {**current, **shared}
     text = _restore_loaded(current, rollout.status.local_settings or LocalSettings())
-    if rollout.peers:
+    if set(rollout.peers) - set(parse_draft(files).witnesses):
         files = current  # without a tunnel, every node keeps its own ha.cf
+    for node in list(rollout.peers):
         with contextlib.suppress(ControlError):
-            rollout.require_tunnel(rollout.peers[0])
-            files = rollout.fetch_files(rollout.peers[0])
+            rollout.require_tunnel(node)
+            files = rollout.fetch_files(node)
+            break
     sync = build_sync_edit(decode_file(files))
     return {"ha.cf": encode_text(ha_cf_edit.edit(text, sync.remove, sync.add)) or None, **shared}
 

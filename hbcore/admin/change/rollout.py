@@ -22,6 +22,7 @@ from hbcore.admin.change.transition import Transition
 from hbcore.api.client.changes import apply_and_follow, build_apply_params
 from hbcore.api.client.public import RELOAD_TIMEOUT_S, ApiClient, ConnectionTarget, ControlError, connect
 from hbcore.api.errors import RETRYABLE_ERRORS
+from hbcore.api.methods import require_role
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.schema import (
     Action,
@@ -87,6 +88,7 @@ class Rollout:
         quorum_forced: Whether an operator has forced quorum.
         groups: The status of each group that the daemon knows, by name.
         detached: The nodes that are up but cannot be reached, and commit the change from their own identical files.
+        witnesses: The nodes that are sent only a witness's part of the change, and so need no server's credential.
     """
 
     def __init__(self, runtime_dir: Path, status: ClusterStatus) -> None:
@@ -100,6 +102,7 @@ class Rollout:
         self.quorum_forced = status.quorum.forced
         self.groups = {group.name: group for group in status.groups}
         self.detached: list[str] = []
+        self.witnesses: Sequence[str] = ()
         self._runtime_dir = runtime_dir
         self._earlier_events: list[ClusterEvent] = []  # those from before the commit
         self._peer_timeout_s = REQUEST_TIMEOUT_S
@@ -290,7 +293,12 @@ class Rollout:
         """Raise ControlError unless a peer accepts changes through the tunnel."""
         if reason := next(peer.unreachable for peer in self.status.nodes if peer.name == node):
             raise ControlError.from_message(reason)
-        self._call_peer(node, ApiClient.ping)
+
+        async def check(client: ApiClient) -> None:
+            client.require_credential()
+            require_role(client.hello.role, "install-config")  # a witness would be refused
+
+        self._call_peer(node, check)
 
     def detach_unreachable(self, digest: int) -> None:
         """Move to `detached` the unreachable peers whose shared files have this digest, according to heartbeats."""
@@ -310,7 +318,7 @@ class Rollout:
         """Validate each peer's new `files` there, and return the results by node. Peers that go down are skipped.
 
         Raises:
-            ControlError: A peer that is up is unreachable or grants only read access.
+            ControlError: A peer that is up is unreachable or lacks its credential.
         """
         validate = partial(ApiClient.validate_config, nodes=node_change_to_api(node_change), ha_cf=ha_cf)
         with ThreadPoolExecutor(len(self.nodes)) as pool:
@@ -332,6 +340,7 @@ class Rollout:
                 async with connect(
                     ConnectionTarget(socket=node_socket_path(self._runtime_dir, node)), tool="hbctl"
                 ) as client:
+                    client.allow_witness = True
                     return await client.get_inventory(local_only=True)
             return []
 
@@ -495,15 +504,14 @@ class Rollout:
 
         Raises:
             NodeWentDownError: The peer went down.
-            ControlError: The call failed, or the peer grants only read access.
+            ControlError: The call failed, or either node lacks the credential for it.
         """
 
         async def connect_and_call() -> T:
             async with connect(
                 ConnectionTarget(socket=node_socket_path(self._runtime_dir, node)), tool="hbctl"
             ) as client:
-                if client.hello.role != "admin":
-                    raise ControlError("change-weak-key", node=node)
+                client.allow_witness = node in self.witnesses
                 return await request(client)
 
         deadline = time.monotonic() + self._peer_timeout_s
@@ -511,6 +519,8 @@ class Rollout:
             try:
                 return asyncio.run(connect_and_call())
             except ControlError as error:
+                if error.code == "role-too-low":
+                    raise ControlError("change-on-witness", node=self.local_node) from None
                 if error.code not in RETRYABLE_ERRORS:
                     raise
                 self._raise_if_down(node)

@@ -299,8 +299,13 @@ class FailoverTest:
     def _query(self, node: str, request: QueryRequest[T]) -> T:
         if node == self.before.node:
             return run_query(request, self.context)
+
+        async def query(client: ApiClient) -> T:
+            client.allow_witness = True  # it may probe the group's addresses
+            return await client.query(request)
+
         path = node_socket_path(get_runtime_dir(), node)
-        return asyncio.run(query_node(lambda client: client.query(request), str(path), tool="hbctl"))
+        return asyncio.run(query_node(query, str(path), tool="hbctl"))
 
 
 def find_unrelated(

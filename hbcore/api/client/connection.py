@@ -127,12 +127,15 @@ class ApiClient:
     Attributes:
         target_name: The target, for use in messages.
         hello: The server's response to "hello".
+        allow_witness: Permit configuration methods on a peer that has proved only a witness's credential. Set it only
+            for calls that send no secret, and whose results are not installed.
         last_received_at: When the last line arrived, in `time.monotonic()` seconds.
     """
 
     def __init__(self, transport: ApiTransport, target_name: str) -> None:
         self.target_name = target_name
         self.hello: ServerHello
+        self.allow_witness = False
         self.last_received_at = time.monotonic()
         self._transport = transport
         self._ids = itertools.count(1)
@@ -332,7 +335,20 @@ class ApiClient:
                 local_api=API_VERSION,
             )
         self._read_task = asyncio.create_task(self._read_loop(reader))
-        self.hello = await self._call("hello", params, ServerHello)
+        reply = await self._call("hello", params, ServerHello)
+        # Only the first line comes from this node's tunnel. The peer could claim anything in its reply.
+        role = "viewer" if hello.peer_credential == "authkeys" else reply.role
+        self.hello = msgspec.structs.replace(reply, role=role, peer_credential=hello.peer_credential)
+
+    def require_credential(self) -> None:
+        """Raise ControlError if the tunnel leads to a peer with which no configuration may be exchanged.
+
+        Every configuration method checks this before it sends anything.
+        """
+        if self.hello.peer_credential == "authkeys":
+            raise ControlError("tunnel-no-credential", node=self.hello.node)
+        if self.hello.peer_credential == "witness" and not self.allow_witness:
+            raise ControlError("tunnel-not-a-server", node=self.hello.node)
 
     async def _read_hello(self, reader: asyncio.StreamReader) -> ServerHello:
         for _ in range(_MAX_BANNER_LINES):
@@ -412,6 +428,8 @@ class ApiClient:
 
     async def _call(self, method: str, params: ApiStruct, result_type: type[T], timeout_s: float = CALL_TIMEOUT_S) -> T:
         assert method in METHODS, "unknown API method"
+        if METHODS[method].is_config:
+            self.require_credential()
         decode_result = decode_envelope if result_type is msgspec.Raw else decode
         if self._disconnect_error is not None:
             raise self._disconnect_error

@@ -44,10 +44,10 @@ def _exchange_hello(sock: socket.socket, path: Path, params: HelloParams) -> Ser
     """Send "hello" and return the response. On failure, close the socket and raise ControlError."""
     sock.settimeout(_HELLO_TIMEOUT_S)
     try:
-        _decode_hello(_read_line(sock))
+        decode_hello(_read_line(sock))
         request = RpcRequest(method="hello", id=0, params=msgspec.Raw(msgspec.json.encode(params)))
         sock.sendall(msgspec.json.encode(request) + b"\n")
-        hello = _decode_hello(_read_line(sock))
+        hello = decode_hello(_read_line(sock))
     except BaseException as error:
         sock.close()
         if isinstance(error, TimeoutError):
@@ -75,7 +75,8 @@ def _read_line(sock: socket.socket) -> bytes:
     return bytes(line)
 
 
-def _decode_hello(line: bytes) -> ServerHello:
+def decode_hello(line: bytes) -> ServerHello:
+    """Decode a server's first line or its response to "hello". Raises ControlError for a refusal or anything else."""
     try:
         if b'"product"' in line and b'"result"' not in line:
             return decode(line, ServerHello)

@@ -24,6 +24,7 @@ from hbcore.api.methods import (
     MAX_REQUEST_BYTES,
     METHODS,
     decode_params,
+    is_open_to_witness,
     lower_role,
     require_role,
 )
@@ -110,6 +111,13 @@ class _RequestError(Exception):
         self.error = RpcError(code=rpc_code, message=coded(code, **args), data=code)
 
 
+def _decode_request(request: RpcRequest) -> ApiStruct:
+    try:
+        return decode_params(request.method, bytes(request.params))
+    except MalformedMessageError as error:
+        raise _RequestError(_INVALID_PARAMS, "bad-params", method=request.method, error=error) from None
+
+
 class ClientConnection:
     """The server side of one client's connection.
 
@@ -121,6 +129,7 @@ class ClientConnection:
         role: The client's role. It can be lowered, but never raised.
         caller: The client's kernel credentials.
         from_node: The name of the node from which the connection is tunneled, or "" for an ordinary client.
+        from_witness: That node has proved a witness's credential.
     """
 
     MAX_QUEUE_BYTES = 4 << 20  # about 10,000 events; all connections share the encoded lines
@@ -145,6 +154,7 @@ class ClientConnection:
         self.role = role
         self.caller = caller
         self.from_node = ""
+        self.from_witness = False
         self._node = node
         self._cluster = cluster
         self._last_request_at = asyncio.get_running_loop().time()
@@ -296,7 +306,8 @@ class ClientConnection:
             request_id = request.id
             if request.method not in METHODS:
                 raise _RequestError(_METHOD_NOT_FOUND, "no-such-method", method=sanitize_text(request.method, MAX_NAME))
-            require_role(self.role, request.method)
+            if not (self.from_witness and is_open_to_witness(request.method, _decode_request(request))):
+                require_role(self.role, request.method)
             self._dispatch(request)
         except ControlError as error:
             self._send_response(request_id, error=RpcError(code=_NOT_PERMITTED, message=error.coded, data=error.code))
@@ -304,10 +315,7 @@ class ClientConnection:
             self._send_response(request_id, error=request_error.error)
 
     def _dispatch(self, request: RpcRequest) -> None:
-        try:
-            params = decode_params(request.method, bytes(request.params))
-        except MalformedMessageError as error:
-            raise _RequestError(_INVALID_PARAMS, "bad-params", method=request.method, error=error) from None
+        params = _decode_request(request)
         if request.method in ASYNC_METHODS:
             if len(self._in_flight) >= self.MAX_IN_FLIGHT:
                 raise _RequestError(_BUSY, "too-many-requests", max=self.MAX_IN_FLIGHT)
@@ -325,6 +333,7 @@ class ClientConnection:
     def _call_sync(self, params: ApiStruct, method: str) -> Any:
         match params:
             case HelloParams():
+                self.from_witness |= params.witness and self.role == "admin"
                 self.role = lower_role(self.role, params.role)
                 self._tool = sanitize_text(params.tool, MAX_NAME) or self._tool
                 self._ssh = self._ssh or sanitize_text(params.ssh, MAX_NAME * 2)

@@ -41,11 +41,10 @@ from hbcore.api.schema import (
 from hbcore.host.process.run import kill_process
 from hbcore.model.config import ClusterConfig, Media
 from hbcore.model.effects import LogCallback
-from hbcore.model.keys import MIN_STRONG_KEY_BITS, Keyring
+from hbcore.model.keys import Keyring
 from hbcore.tunnel.protocol import (
     ListenEndpoint,
     PeerAddresses,
-    TunnelKey,
     TunnelProblem,
     TunnelSetup,
     node_socket_path,
@@ -72,6 +71,7 @@ class PeerClients:
         node: str,
         config: ClusterConfig,
         keys: Keyring,
+        config_dir: Path,
         runtime: Path,
         *,
         on_event: Callable[[ClusterEvent], None],
@@ -82,7 +82,8 @@ class PeerClients:
         Args:
             node: This node's name.
             config: The cluster configuration.
-            keys: The authentication keys for the tunnel.
+            keys: The keys from authkeys.
+            config_dir: The configuration directory, from which the tunnel reads this node's credential.
             runtime: The runtime directory, in which the tunnel creates a socket for each peer.
             on_event: Called with each event of a peer.
             log: Writes to the event log.
@@ -90,6 +91,8 @@ class PeerClients:
         self._node = node
         self._config = config
         self._keys = keys
+        self._config_dir = config_dir
+        self._is_reloading = False
         self._runtime = runtime
         self._on_event = on_event
         self._log = log
@@ -126,21 +129,16 @@ class PeerClients:
             node: reason for node, (since, reason) in self._disconnected.items() if now - since > UNREACHABLE_AFTER_S
         }
 
-    @property
-    def are_trusted(self) -> bool:
-        """False if a weak key lets anyone pose as a peer. Peers then get no admin role, and supply no files."""
-        return self._keys.weakest_bits >= MIN_STRONG_KEY_BITS
-
     def can_fetch_config(self, node: str) -> bool:
-        """True if the peer is trusted, and can be reached through the tunnel."""
+        """True if the peer is connected, and has proved a server's credential."""
         session = self._sessions.get(node)
-        return self.are_trusted and session is not None and session.client is not None
+        return session is not None and session.client is not None and session.client.hello.peer_credential == "server"
 
-    def set_keys(self, keys: Keyring) -> None:
-        """Restart the tunnel if the authentication keys have changed."""
-        if keys != self._keys:
-            self._keys = keys
-            self._stop_tunnel()
+    def reload_keys(self, keys: Keyring) -> None:
+        """Restart the tunnel with new authkeys. It rereads its credential, and ends the connections of the old one."""
+        self._keys = keys
+        self._is_reloading = True
+        self._stop_tunnel()
 
     async def fetch_output(self, params: OutputParams) -> list[OperationOutput]:
         """Return the matching script output from all peers that respond."""
@@ -170,13 +168,13 @@ class PeerClients:
         return await self._query_all(ApiClient.get_directors)
 
     async def fetch_secrets(self, files: Sequence[str]) -> dict[str, SecretsResult]:
-        """Return, for each peer that responds, the digests of its secrets and those of the shared `files` it has."""
+        """Return, for each server that responds, the digests of its secrets and the shared `files` it has."""
         nodes = {session.client: node for node, session in self._sessions.items()}
 
         async def request(client: ApiClient) -> list[tuple[str, SecretsResult]]:
             return [(nodes[client], await client.get_secrets(files))]
 
-        return dict(await self._query_all(request)) if self.are_trusted else {}
+        return dict(await self._query_all(request))
 
     async def fetch_statuses(self, nodes: Container[str]) -> list[tuple[ClusterStatus, float]]:
         """Return the status of each of `nodes` that responds, with the Unix time at which it arrived."""
@@ -221,28 +219,23 @@ class PeerClients:
                 self._stop_tunnel()
 
     async def _supervise_tunnel(self) -> None:
-        """Keep the tunnel process running, unless the signing key has no secret (the crc method).
+        """Keep the tunnel process running.
 
         If the process exits repeatedly for the same reason, that is logged only once.
         """
         last_reason = ""
         while True:
-            keys = self._keys
-            if keys.signing_key.secret:
-                started = time.monotonic()
-                try:
-                    reason = f"exit status {await self._run_tunnel()}"
-                except (OSError, ValueError, msgspec.MsgspecError) as error:
-                    reason = str(error)
-                if time.monotonic() - started > STABLE_UPTIME_S:
-                    last_reason = ""
-                if self._keys == keys and reason != last_reason:
-                    last_reason = reason
-                    self._log("tunnel-process-exited", {"reason": reason}, "error")
-            else:
-                self._disconnected = {
-                    node: (float("-inf"), make_message("tunnel-insecure-key")) for node in self._peers
-                }
+            self._is_reloading = False
+            started = time.monotonic()
+            try:
+                reason = f"exit status {await self._run_tunnel()}"
+            except (OSError, ValueError, msgspec.MsgspecError) as error:
+                reason = str(error)
+            if self._is_reloading:
+                continue
+            if reason != last_reason or time.monotonic() - started > STABLE_UPTIME_S:
+                last_reason = reason
+                self._log("tunnel-process-exited", {"reason": reason}, "error")
             await asyncio.sleep(RESTART_DELAY_S)
 
     async def _run_tunnel(self) -> int:
@@ -285,14 +278,14 @@ class PeerClients:
             for link in self._config.links
             if link.is_network
         ]
+        secrets = dict.fromkeys(key.secret for key in (self._keys.signing_key, *self._keys.keys) if key.secret)
         return TunnelSetup(
             node=self._node,
             peers=self._peers,
             cluster_id=self._config.cluster_id,
-            keys=[TunnelKey(key.id, key.method, key.secret) for key in self._keys.keys],
-            signing_key_id=self._keys.signing_key_id,
+            heartbeat_keys=list(secrets) if self._keys.signing_key.secret else [],
+            config_dir=str(self._config_dir),
             runtime_dir=str(self._runtime),
-            role="admin" if self.are_trusted else "viewer",
             listeners=list(dict.fromkeys(listeners)),
         )
 
@@ -314,7 +307,7 @@ class PeerClients:
             match item:
                 case Connected():
                     self._disconnected.pop(node, None)
-                case Disconnected(code, text) if self._keys.signing_key.secret:
+                case Disconnected(code, text):
                     is_tunnel_error = code.startswith("tunnel-")
                     reason = (
                         Message(code=code, text=text) if is_tunnel_error else make_message("tunnel-lost", node=node)

@@ -19,6 +19,7 @@ from msgspec import Struct
 from hbcore.lab.machines import syscalls
 from hbcore.lab.machines.namespace import SOURCE_ROOT
 from hbcore.lab.machines.sandbox import SANDBOX_DIR
+from hbcore.model.keys import KEY_FILES
 
 HOST_ETC = "/.host/etc"
 STORAGE_DIR = "/.storage"  # a directory that all nodes share
@@ -44,7 +45,7 @@ class NodeDisk(Struct, frozen=True):
         Args:
             base_dir: The parent of the configuration, state and log directories.
             runtime: The directory that becomes /run/hbcore.
-            template: The initial configuration. The copy of authkeys is readable by its owner only.
+            template: The initial configuration. The copies of keys are readable by their owner only.
             host_services: Whether the host's init scripts appear in /etc/init.d.
             state_mb: If not 0, the state directory is a tmpfs of this many MiB, so that a test can fill it.
         """
@@ -58,8 +59,9 @@ class NodeDisk(Struct, frozen=True):
             shutil.copytree(template, disk.config)
             for script in disk.config.glob("resource.d/*"):
                 script.chmod(0o755)
-            for keys in disk.config.glob("authkeys"):
-                keys.chmod(0o600)
+            for name in KEY_FILES:
+                if (disk.config / name).exists():
+                    (disk.config / name).chmod(0o600)
         return disk
 
     def clear_runtime(self) -> None:

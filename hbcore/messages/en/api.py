@@ -62,8 +62,10 @@ MESSAGES: dict[str, str] = {
     "timeout": "{target} did not respond to {method} within {seconds} s.",
     "bad-response": "{target} sent an invalid message: {error}.",
     # The tunnel between daemons
-    "tunnel-insecure-key": "The management tunnel between the nodes is disabled, because authkeys has only crc, which "
-    "provides no security. Add a sha256 key.",
+    "tunnel-not-a-server": "{node} has only a witness's credential, but this needs a server's. To turn a witness into"
+    " a server, remove the node and add it again.",
+    "tunnel-no-credential": "This node and {node} have no common tunnel key, which changes and other administration "
+    "between nodes need. Run `hbctl cluster rotate-key` on a server to install one on all nodes.",
     "tunnel-no-heartbeat": "hbcored on {node} is unreachable: no heartbeats arrive from it over the network.",
     "tunnel-unreachable": (
         "hbcored on {node} is unreachable ({reason}). Run `hbctl system firewall` to see the required rules."

@@ -227,9 +227,6 @@ MESSAGES: dict[str, str] = {
     "review-partly-written": "The change is committed on {done} and takes effect there, but {node} has not accepted "
     "it: {reason}",
     "review-rejected-by-peer": "Nothing was written: {node} rejected the change. {reason}",
-    "change-weak-key": "{node} accepts no changes from other nodes, because a key in authkeys is too weak (less than "
-    "128 bits). Run `hbctl cluster rotate-key` and try again, or make the change with --local and run `hbctl config "
-    "copy`.",
     "config-load-timeout": "{node} did not load the new configuration within {seconds} s. Check `hbctl events`.",
     "draft-invalid": "Invalid request: {reason}",
     "config-changed-by": "The configuration on that node was changed by {by}: {command}",

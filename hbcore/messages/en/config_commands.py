@@ -153,7 +153,7 @@ MESSAGES: dict[str, str] = {
     "try again.",
     "change-outdated": "Nothing was written: {node} lacks configuration version {newest}. Start a server that has it. "
     "To continue without it, run `hbctl config apply --force`.",
-    "change-on-witness": "Nothing was written: only the witness {node} would have the change. Make it on a server.",
+    "change-on-witness": "{node} is a witness, and cannot administer the cluster. Run this command on a server.",
     "review-outcome-unknown": "{node} may have committed the change before contact was lost. Check `hbctl config "
     "history` when it is back. {reason}",
     "review-one-server": "only {node} will have this change until another server returns; do not start another one "

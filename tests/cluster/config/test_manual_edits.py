@@ -15,7 +15,6 @@ from tests.support.cluster.queries import start_hbcored, until, write_file
 
 NODES = ("node1", "node2")
 SECOND = "192.168.100.101"
-WEAK_AUTHKEYS = "auth 1\n1 sha1 secret\n"  # the tunnel then carries no configuration
 SERVICE = """#!/bin/sh
 case $2 in start) touch /var/log/data-$1;; stop) rm -f /var/log/data-$1;;
 *) [ -e /var/log/data-$1 ] && echo running || exit 3;; esac
@@ -27,13 +26,15 @@ def edit(c: Cluster, node: str, data: str, more: str = "") -> None:
 
 
 @contextmanager
-def start_pair(authkeys: str) -> Iterator[Cluster]:
+def start_pair(*, has_tunnel_key: bool = True) -> Iterator[Cluster]:
     with Cluster(nodes=NODES) as c:
         for node in NODES:
             config = c.directory(node, "config")
             write_file(config / "ha.cf", HA_CF.format(interface="eth0", nodes=" ".join(NODES)))
             write_file(config / "hbcore.yaml", f"schema: 1\nprofile: vm\ngroups:\n  {VIP}: {{exclusive: true}}\n")
-            write_file(config / "authkeys", authkeys)
+            write_file(config / "authkeys", AUTHKEYS)
+            if not has_tunnel_key:
+                (config / "tunnel.key").unlink()
             write_file(config / "resource.d/db", SERVICE, 0o755)
             edit(c, node, "old")
         c.start()
@@ -68,7 +69,7 @@ def stop_hbcored(c: Cluster, node: str) -> None:
 
 @pytest.mark.system
 def test_identical_files_need_no_tunnel_but_a_restart_needs_an_operator() -> None:
-    with start_pair(WEAK_AUTHKEYS) as c:
+    with start_pair(has_tunnel_key=False) as c:
         for node in NODES:
             edit(c, node, "old", f"node2 {SECOND}/24\n")
         until(lambda: "alarm-config-edited" in list_alarms(c, "node1"))
@@ -89,7 +90,7 @@ def test_identical_files_need_no_tunnel_but_a_restart_needs_an_operator() -> Non
 
 @pytest.mark.slow
 def test_edit_found_at_startup_holds_the_group_and_diverged_histories_wait_for_a_choice() -> None:
-    with start_pair(AUTHKEYS) as c:
+    with start_pair() as c:
         stop_hbcored(c, "node2")
         edit(c, "node2", "new", "nobody 300.1.1.1\n")
         start_hbcored(c, "node2")
@@ -119,7 +120,7 @@ def test_edit_found_at_startup_holds_the_group_and_diverged_histories_wait_for_a
 
 @pytest.mark.slow
 def test_node_with_a_damaged_newest_version_does_not_start_the_previous_one() -> None:
-    with start_pair(AUTHKEYS) as c:
+    with start_pair() as c:
         edit(c, "node1", "new")
         run(c, "node1", "config apply")
         stop_hbcored(c, "node2")
@@ -144,7 +145,7 @@ def test_node_with_a_damaged_newest_version_does_not_start_the_previous_one() ->
 
 @pytest.mark.slow
 def test_owner_with_a_damaged_newest_version_does_not_return_to_the_previous_one() -> None:
-    with start_pair(AUTHKEYS) as c:
+    with start_pair() as c:
         edit(c, "node1", "new")
         run(c, "node1", "config apply")
         stop_hbcored(c, "node2")
@@ -165,7 +166,7 @@ def test_owner_with_a_damaged_newest_version_does_not_return_to_the_previous_one
 
 @pytest.mark.slow
 def test_invalid_ha_cf_raises_an_alarm_until_it_is_corrected() -> None:
-    with start_pair(AUTHKEYS) as c:
+    with start_pair() as c:
         file = c.directory("node2", "config") / "ha.cf"
         original = file.read_text()
         for corrected in (original, f"# edited\n{original}"):
@@ -179,7 +180,7 @@ def test_invalid_ha_cf_raises_an_alarm_until_it_is_corrected() -> None:
 
 @pytest.mark.slow
 def test_group_keeps_running_while_another_with_its_agent_is_added_and_deleted() -> None:
-    with start_pair(AUTHKEYS) as c:
+    with start_pair() as c:
         run(c, "node1", "group add db::first --prefer node1")
         assert c.run("node1", "sh", "-c", "echo kept >/var/log/data-first").code == 0  # a stop deletes the file
         for command in ("group add db::second", "group delete db::second"):

@@ -193,16 +193,15 @@ def test_group_whose_secret_is_unusable_is_adopted_after_a_daemon_crash(c: Clust
 
 
 @pytest.mark.slow
-def test_node_that_accepts_a_weak_key_takes_no_secret_from_a_peer(c: Cluster) -> None:
-    """The peer still grants it the admin role, as an impostor would."""
+def test_secret_is_fetched_only_with_the_tunnel_key(c: Cluster) -> None:
     (path,) = _find_secret_files(c, SERVER2, PASSWORD)
-    authkeys = c.directory(SERVER2, "config") / "authkeys"
-    write_file(authkeys, AUTHKEYS + "9 sha1 weak\n")
+    key_path = c.directory(SERVER2, "config") / "tunnel.key"
+    hidden_key = key_path.rename(key_path.with_name("hidden"))
     assert c.hbctl(SERVER2, "restart").code == 0
     path.unlink()
     time.sleep(2 * POLL_INTERVAL_S + 1)
     assert not path.exists()
-    write_file(authkeys, AUTHKEYS)
+    hidden_key.rename(key_path)
     assert c.hbctl(SERVER2, "restart").code == 0
     until(path.exists, 30)
 

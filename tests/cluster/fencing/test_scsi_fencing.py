@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 import pytest
 
+from tests.support.cluster.database import TUNNEL_KEY
 from tests.support.cluster.queries import until
 from tests.support.cluster.uml import FREEZE, HA_CF, HBCORED, LOAD_MODULES, LOAD_SOFTDOG, NET, UmlCluster
 
@@ -28,7 +29,7 @@ pytestmark = [
 VIP = f"{NET}.100"
 NAMES = ("one", "two", "disk")
 TARGET = "iqn.2026-12.lab"
-AUTHKEYS = f"auth 1\n1 sha256 {secrets.token_hex(32)}\n"  # peers accept changes only with a strong key
+AUTHKEYS = f"auth 1\n1 sha256 {secrets.token_hex(32)}\n"
 START_TARGET = (
     LOAD_MODULES % "configfs target_core_mod target_core_file iscsi_target_mod"
     + f"""mount -t configfs none /sys/kernel/config
@@ -109,6 +110,8 @@ def running_cluster(directory: Path, start: str, ha_cf: str = "", fencing: str =
         (config / "hbcore.yaml").write_text(f"schema: 1\nprofile: vm\n{fencing}")
         (config / "authkeys").write_text(AUTHKEYS)
         (config / "authkeys").chmod(0o600)
+        (config / "tunnel.key").write_text(TUNNEL_KEY)
+        (config / "tunnel.key").chmod(0o600)
     with UmlCluster(NAMES, directory, VIP) as machines:
         assert machines.run("disk", START_TARGET).strip() == "1"
         for node in NAMES[:2]:

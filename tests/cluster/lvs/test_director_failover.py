@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.cluster.database import TUNNEL_KEY
 from tests.support.cluster.queries import until
 from tests.support.cluster.uml import COPY_CONFIG, HA_CF, HBCORED, LOAD_MODULES, NET, UmlCluster
 
@@ -60,6 +61,8 @@ def pair(tmp_path: Path) -> Iterator[UmlCluster]:
         files.mkdir(parents=True)
         (files / "authkeys").write_text(f"auth 1\n1 sha256 {'5a' * 32}\n")
         (files / "authkeys").chmod(0o600)
+        (files / "tunnel.key").write_text(TUNNEL_KEY)
+        (files / "tunnel.key").chmod(0o600)
         (files / "ha.cf").write_text(HA_CF)
         # At ten heartbeats a second, the real-time heartbeat process takes all the CPU time that a guest gets.
         (files / "hbcore.yaml").write_text("schema: 1\nprofile: vm\n")

@@ -14,7 +14,6 @@ from tests.support.cluster.queries import HOST, until
 
 pytestmark = pytest.mark.system
 
-STRONG_KEY = "auth 1\n1 sha256 00112233445566778899aabbccddeeff\n"
 # Attempts a TLS handshake without the key and prints the outcome. argv: ADDRESS SOURCE_PORT [SOURCE_ADDRESS]
 CONNECT = """
 import socket, ssl, sys
@@ -23,6 +22,9 @@ sock = socket.create_connection((address, 694), 5, (own[0] if own else "", int(p
 context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
 try:
+    sock.sendall(b"T")
+    if not sock.recv(1):
+        raise ConnectionResetError
     with context.wrap_socket(sock) as wrapped:
         print("tls", len(wrapped.recv(100)))
 except OSError as error:
@@ -58,6 +60,8 @@ def _try_peer_command(c: Cluster) -> tuple[str, str] | None:
 
 def test_tunnel_shares_events_with_the_peer_and_rejects_unauthenticated_clients() -> None:
     with Cluster() as c:
+        key_path = c.directory("node2", "config") / "tunnel.key"
+        hidden_key = key_path.rename(key_path.with_name("hidden"))
         c.start()
         c.wait_served(by="node1")
         until(lambda: "daemon-started" in _codes(c, "node2", "node1"))
@@ -67,10 +71,10 @@ def test_tunnel_shares_events_with_the_peer_and_rejects_unauthenticated_clients(
         output = c.hbctl("node2", "output", "httpd").out
         assert re.search(r"stop of httpd on node1\S+ ok", output) and re.search(r"start of httpd on node2", output)
 
-        assert until(lambda: _try_peer_command(c)) == ("viewer", "role-too-low"), "the lab's key has 64 bits"
+        assert until(lambda: _try_peer_command(c)) == ("viewer", "role-too-low"), "node2 has only authkeys"
         source = next(a for a in c.run("node2", "hostname", "-I").out.split() if a != VIP)
         target = next(a for a in c.run("node1", "hostname", "-I").out.split() if a != VIP)
-        before_tls = [f"closed {error}\n" for error in ("ConnectionResetError", "SSLEOFError", "SSLZeroReturnError")]
+        before_tls = ("closed ConnectionResetError\n", "closed BrokenPipeError\n")
         assert c.run("client", sys.executable, "-c", CONNECT, target, "1000").out in before_tls
         assert c.run("node2", sys.executable, "-c", CONNECT, target, "0", source).out in before_tls, (
             "an unprivileged source port must be rejected"
@@ -80,8 +84,6 @@ def test_tunnel_shares_events_with_the_peer_and_rejects_unauthenticated_clients(
             "closed SSLError\n",
         )
 
-        for node in HOST:
-            (c.directory(node, "config") / "authkeys").write_text(STRONG_KEY)
-        for node in HOST:
-            c.kill(node, "pulse", "HUP")
+        hidden_key.rename(key_path)
+        c.kill("node2", "pulse", "HUP")
         until(lambda: _try_peer_command(c) == ("admin", "done"))

@@ -50,7 +50,7 @@ def test_apache_is_upgraded_and_hbcored_restarted_while_the_address_answers(tmp_
         config / "ha.cf", f"mcast eth0 225.100.0.1 694 1 0\nnode {' '.join(HOST.values())}\nping 192.168.100.254\n"
     )
     write_file(config / "haresources", f"{HOST['node1']} {VIP_RESOURCE} site\n")
-    write_file(config / "authkeys", f"auth 1\n1 sha1 {secrets.token_hex(32)}\n", 0o600)  # edits need a strong key
+    write_file(config / "authkeys", f"auth 1\n1 sha1 {secrets.token_hex(32)}\n", 0o600)
     (config / "resource.d").mkdir()
     write_file(config / "resource.d/site", INIT_SCRIPT, 0o755)
     settings = f"groups:\n  {VIP}:\n    exclusive: false\n    resources:\n      site: {{monitor: 1}}\n"

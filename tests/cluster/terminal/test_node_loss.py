@@ -79,7 +79,7 @@ def test_failover_is_shown_through_another_node_when_the_ssh_target_loses_power(
 
 def test_local_tui_continues_through_the_tunnel_and_a_later_one_explains_the_move() -> None:
     with Cluster() as c:
-        for node in HOST:  # with the tutorial's weak key, the tunnel grants only the viewer role
+        for node in HOST:
             (c.directory(node, "config") / "authkeys").write_text(f"auth 1\n1 sha1 {STRONG_KEY}\n")
         c.start()
         reset_cluster(c)

@@ -1,4 +1,4 @@
-"""Test with real handshakes that certificates derived from authkeys admit only nodes with a listed key."""
+"""Test with real handshakes what each credential proves, and that none can be used to issue a better one."""
 
 from __future__ import annotations
 
@@ -7,19 +7,22 @@ import ssl
 import threading
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
-from hbcore.model.keys import AuthKey, AuthMethod, Keyring
-from hbcore.tunnel.tls import TlsContexts, get_common_name
+from hbcore.tunnel.certificates import Identity, issue_bundle, sign_certificate
+from hbcore.tunnel.tls import Authority, TlsContexts
 
-CLUSTER = b"12345678"
-FIRST, SECOND, OTHER = (AuthKey(n, AuthMethod.SHA256, letter * 40) for n, letter in ((1, b"a"), (2, b"b"), (1, b"c")))
-CRC = AuthKey(3, AuthMethod.CRC)
+FIRST, SECOND = b"a" * 32, b"b" * 32
 
 
-def _handshake(server: TlsContexts, client: TlsContexts) -> tuple[str, str]:
-    """Return the peer names seen by the server and by the client, with "" for a side on which the connection failed."""
+def _handshake(first: bytes, second: bytes, authority: Authority = Authority.TUNNEL_KEY) -> tuple[str, str]:
+    """Connect node2 to node1 with these bundles. Return what each has proved to the other, or "" for nothing."""
+    server = TlsContexts(authority, first)
+    client = TlsContexts(authority, second)
     server_sock, client_sock = socket.socketpair()
-    peer_names = ["", ""]
+    proved = ["", ""]
 
     def run_side(side: int, sock: socket.socket, context: ssl.SSLContext) -> None:
         try:
@@ -27,7 +30,7 @@ def _handshake(server: TlsContexts, client: TlsContexts) -> tuple[str, str]:
                 certificate = wrapped.getpeercert()
                 wrapped.sendall(b"!")
                 if wrapped.recv(1):  # in TLS 1.3, the client learns of a rejection only after the handshake
-                    peer_names[side] = get_common_name(certificate)
+                    proved[1 - side] = server.identify(certificate, ("node2", "node1")[side]) or ""
         except OSError:
             sock.close()
 
@@ -35,22 +38,40 @@ def _handshake(server: TlsContexts, client: TlsContexts) -> tuple[str, str]:
     thread.start()
     run_side(1, client_sock, client.client)
     thread.join()
-    return peer_names[0], peer_names[1]
+    return proved[0], proved[1]
 
 
 @pytest.mark.parametrize(
-    ("keys", "theirs", "cluster", "met"),
+    ("keys", "theirs", "salt", "met"),
     [
-        (Keyring(1, (FIRST,)), Keyring(1, (FIRST,)), CLUSTER, True),
-        (Keyring(1, (FIRST, SECOND)), Keyring(2, (FIRST, SECOND)), CLUSTER, True),  # key rotation
-        (Keyring(1, (FIRST, CRC)), Keyring(1, (FIRST, CRC)), CLUSTER, True),
-        (Keyring(1, (FIRST,)), Keyring(1, (OTHER,)), CLUSTER, False),
-        (Keyring(1, (FIRST,)), Keyring(2, (FIRST, SECOND)), CLUSTER, False),  # node1 does not have the second key yet
-        (Keyring(1, (FIRST,)), Keyring(1, (FIRST,)), b"87654321", False),
+        ([FIRST], [FIRST], b"", True),
+        ([FIRST, SECOND], [SECOND, FIRST], b"", True),  # key rotation
+        ([FIRST], [SECOND], b"", False),
+        ([FIRST], [SECOND, FIRST], b"", False),  # node1 does not have the second key yet
+        ([FIRST], [FIRST], b"87654321", False),
     ],
 )
 def test_handshake_requires_a_listed_key_and_the_same_cluster(
-    keys: Keyring, theirs: Keyring, cluster: bytes, met: bool
+    keys: list[bytes], theirs: list[bytes], salt: bytes, met: bool
 ) -> None:
-    server, client = TlsContexts("node1", CLUSTER, keys), TlsContexts("node2", cluster, theirs)
-    assert _handshake(server, client) == (("node2", "node1") if met else ("", ""))
+    proved = _handshake(issue_bundle("node1", "server", keys), issue_bundle("node2", "witness", theirs, salt))
+    assert proved == (("server", "witness") if met else ("", ""))
+
+
+def test_holder_of_authkeys_cannot_claim_to_be_a_server() -> None:
+    bundles = [issue_bundle(node, "server", [FIRST]) for node in ("node1", "node2")]
+    assert _handshake(bundles[0], bundles[1], Authority.AUTHKEYS) == ("authkeys", "authkeys")
+
+
+def test_witness_cannot_use_another_name() -> None:
+    assert _handshake(issue_bundle("node1", "server", [FIRST]), issue_bundle("node3", "witness", [FIRST]))[1] == ""
+
+
+def test_witness_cannot_issue_a_certificate() -> None:
+    bundle = issue_bundle("node2", "witness", [FIRST])
+    key = load_pem_private_key(bundle, None)
+    assert isinstance(key, Ed25519PrivateKey)
+    name = x509.Name.from_rfc4514_string("CN=node2,OU=server")
+    for issuer in x509.load_pem_x509_certificates(bundle):
+        forged = sign_certificate(Identity(name, key), Identity(issuer.subject, key))
+        assert _handshake(issue_bundle("node1", "server", [FIRST]), forged + bundle) == ("", "")

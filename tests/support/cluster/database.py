@@ -36,7 +36,8 @@ BOOT_SECONDS = (0, 1, 2, 0, 1)
 FSYNC_MS = (0, 20, 60, 5, 0)
 STATE_DIR, STATE_MB = "/var/lib/hbcore", 8
 HA_CF = "logfile /var/log/ha-log\nmcast {interface} 225.100.0.1 694 1 0\nnode {nodes}\nping 192.168.100.254\n"
-AUTHKEYS = f"auth 1\n1 sha256 {'5d9a8133' * 8}\n"  # nodes accept configuration changes only under a strong key
+AUTHKEYS = f"auth 1\n1 sha256 {'5d9a8133' * 8}\n"
+TUNNEL_KEY = f"{'7c41e0b6' * 8}\n"  # for machines that are not in a lab, which provides its own
 INSTALL_AGENT = shlex.join(
     (sys.executable, "-c", "from hbcore.lab.pacemaker import install_fence_agent; install_fence_agent()")
 )

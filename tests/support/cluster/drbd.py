@@ -29,7 +29,7 @@ from msgspec import Struct
 from hbcore.api.schema import ClusterStatus
 from hbcore.lab import fence_agent
 from tests.support.cluster import uml_agent
-from tests.support.cluster.database import AUTHKEYS
+from tests.support.cluster.database import AUTHKEYS, TUNNEL_KEY
 from tests.support.cluster.harness import RunResult, call_api
 from tests.support.cluster.queries import until, write_file
 from tests.support.cluster.tutorial_setups import MOUNT_POINT, init_database
@@ -179,6 +179,7 @@ class DrbdSetup(Struct, frozen=True):
             "etc/drbd.conf": DRBD_CONF.format(policy=self.policy),
             "etc/ha.d/ha.cf": HA_CF,
             "etc/ha.d/authkeys": AUTHKEYS,
+            "etc/ha.d/tunnel.key": TUNNEL_KEY,
             "etc/ha.d/haresources": f"{resources}\n",
             "etc/ha.d/hbcore.yaml": yaml + (f"fencing: {{{devices}}}\n" if self.fencing else ""),
             MY_CNF_PATH: MY_CNF.format(data_dir=f"{GUIDE_DATA_DIR if self.systemd else MOUNT_POINT}/mysql"),
@@ -243,7 +244,8 @@ class DrbdCluster(UmlCluster):
             for name, text in self.setup.build_files().items():
                 path = self.directory(node) / "root" / name
                 path.parent.mkdir(parents=True, exist_ok=True)
-                write_file(path, text, 0o755 if text.startswith("#!") else 0o600 if text == AUTHKEYS else 0o644)
+                mode = 0o600 if text in (AUTHKEYS, TUNNEL_KEY) else 0o644
+                write_file(path, text, 0o755 if text.startswith("#!") else mode)
             self._disks[node] = {name: self._create_disk(size_mb) for name, size_mb in DISKS_MB.items()}
             subprocess.run(["mkfs.ext4", "-q", self._disks[node]["state"]], check=True)
         with tempfile.TemporaryDirectory() as content:

@@ -12,7 +12,7 @@ from tests.support.cluster.queries import assert_nothing_lost, until, write_file
 NODES = ("node1", "node2", "node3", "node4")
 HA_CF = "logfile /var/log/ha-log\nmcast eth0 225.100.0.1 694 1 0\nnode {nodes}\nping 192.168.100.254\n"
 HARESOURCES = "node1 192.168.100.100/24/eth0 httpd\n"
-AUTHKEYS = "auth 1\n1 sha256 00112233445566778899aabbccddeeff\n"  # long enough to permit changes on other nodes
+AUTHKEYS = "auth 1\n1 sha256 00112233445566778899aabbccddeeff\n"
 
 
 def write_config(c: Cluster, nodes: Sequence[str], ha_cf: str = HA_CF) -> None:

@@ -20,6 +20,7 @@ from typing import NamedTuple
 import pytest
 
 from tests.support.cluster.containers import NET, VIP, Container, create_network
+from tests.support.cluster.database import TUNNEL_KEY
 from tests.support.cluster.ledger import SERVICE_SCRIPT, find_overlaps
 from tests.support.cluster.rack import BMC_PASSWORD, GATEWAY, WEBHOOK_URL, Rack, describe_fence_device, run_rack
 from tests.support.cluster.shared_disk import DISK_LINK, SharedDisk
@@ -80,7 +81,7 @@ groupadd --gid {{haclient}} haclient
 mkdir -p {MOUNT_POINT} /etc/corosync/uidgid.d /var/log/journal /root/.ssh
 rm -f /var/lib/pacemaker/cib/* /var/lib/pacemaker/pengine/* /var/log/pacemaker/*.log /var/log/ha-log
 touch /var/log/ha-log
-chmod -R go= /etc/ha.d/authkeys /etc/ha.d/secrets
+chmod -R go= /etc/ha.d/authkeys /etc/ha.d/tunnel.* /etc/ha.d/secrets
 hbctl system install service
 systemctl daemon-reload
 systemctl add-wants sysinit.target systemd-journald.service systemd-journal-flush.service
@@ -202,6 +203,7 @@ def run_cluster(
         "haresources": haresources,
         "hbcore.yaml": HBCORE_YAML + devices + yaml,
         "authkeys": f"auth 1\n1 sha256 {'5d9a8133' * 8}\n",
+        "tunnel.key": TUNNEL_KEY,
         "secrets/bmc": f"{BMC_PASSWORD}\n",
         "resource.d/db": DB_SCRIPT,
     }
