@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from hbcore.admin.channel import AdminChannel, ChannelFactory
 from hbcore.admin.dispatch import ProgressCallback
+from hbcore.api.client.target import parse_target
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.host import DescribeNode, NodeDescription
@@ -67,7 +68,9 @@ def open_nodes(
         descriptions.setdefault(description.node, description)
 
     for host in hosts:
-        add_node(host, names)
+        name = parse_target(host).host.lower()
+        # A host that is addressed by a node's name must not pass for another node, and receive that node's keys.
+        add_node(host, [node for node in names if name in (node, node.partition(".")[0])] or names)
     for node in sorted(set(names) - set(channels)):
         try:
             add_node(node, [node])

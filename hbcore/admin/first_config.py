@@ -10,11 +10,13 @@ from hbcore.admin.new_config import format_comment, render_authkeys
 from hbcore.api.errors import ControlError
 from hbcore.config.edit import group_edit
 from hbcore.config.load import HBCORE_YAML, REQUIRED_FILES
+from hbcore.config.parsers import tunnel_key
 from hbcore.config.parsers.ha_cf_links import MCAST_EXAMPLE
 from hbcore.config.syntax import address, paste_artifacts, values
 from hbcore.config.syntax.values import ParseFailure
 from hbcore.messages import format_message
 from hbcore.model.config import Address
+from hbcore.model.keys import TUNNEL_KEY
 from hbcore.model.timing import PROFILES
 from hbcore.redact import mask_secrets
 
@@ -83,7 +85,7 @@ def check_services(services: Iterable[str]) -> None:
 
 
 def render_files(options: InitOptions) -> dict[str, str]:
-    """Return the text of each configuration file by name. authkeys has a newly generated key."""
+    """Return the text of each configuration file by name. authkeys and tunnel.key have newly generated keys."""
     nodes = (options.node, *options.peers)
     timing = PROFILES[options.profile or "standard"]
     timers = {"keepalive": values.format_time(timing.keepalive_ns), "deadtime": values.format_time(timing.deadtime_ns)}
@@ -120,6 +122,7 @@ def render_files(options: InitOptions) -> dict[str, str]:
     if settings:
         files[HBCORE_YAML] = ["schema: 1", *settings]
     texts = {name: "\n".join(lines) + "\n" for name, lines in files.items()}
+    texts[TUNNEL_KEY] = tunnel_key.generate_file()
     if len(group) > 1:
         group_files = group_edit.GroupFiles(texts["haresources"], texts.get(HBCORE_YAML, ""))
         if options.name:

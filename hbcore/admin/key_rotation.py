@@ -1,26 +1,28 @@
-"""Rotate the key that signs heartbeats on all nodes, without losing a heartbeat. This runs in the client.
+"""Rotate the heartbeat key and the tunnel key on all nodes. This runs in the client.
 
-There are three steps, each completed on all nodes before the next: add the new key, sign with it, and remove the old
-keys. The nodes accept each other's heartbeats throughout, so an interrupted rotation can simply be run again. Keys are
-never printed or passed on a command line.
+There are three steps, each completed on all nodes before the next: add the new keys, sign with them, and remove the old
+keys. The nodes accept each other's heartbeats and certificates throughout, so an interrupted rotation can simply be run
+again. A node that had no tunnel credential gets one. Keys are never printed or passed on a command line.
 """
 
 from __future__ import annotations
 
 import re
 import secrets
+from collections.abc import Mapping, Sequence
 
-from hbcore.admin.channel import AdminChannel
 from hbcore.admin.cluster_nodes import ClusterNodes, require_applied, require_preview
 from hbcore.admin.dispatch import ChangePlan, ProgressCallback
 from hbcore.admin.handlers.config_files import compute_files_digest
 from hbcore.admin.new_config import KEY_BYTES
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.requests.config_files import InstallFiles, ReadHostFiles
+from hbcore.api.requests.config_files import HostFiles, InstallFiles, ReadHostFiles
 from hbcore.api.schema import ApplyResult, DraftResult
-from hbcore.config.parsers import authkeys
+from hbcore.config.load import parse_draft
+from hbcore.config.parsers import authkeys, tunnel_key
 from hbcore.messages.coded_text import coded
-from hbcore.model.keys import Keyring
+from hbcore.model.keys import KEY_FILES, Keyring
+from hbcore.tunnel import credentials
 
 AUTHKEYS_FILE = "authkeys"
 
@@ -28,36 +30,45 @@ AUTHKEYS_FILE = "authkeys"
 def plan_rotation(nodes: ClusterNodes) -> ChangePlan:
     """Plan replacing the keys of all nodes, starting from the first node's authkeys.
 
-    Nodes are updated in name order, and each replaces authkeys only if it is unchanged since the previous step. Of two
-    concurrent rotations, at most one therefore reaches the second step, and until then all nodes sign with the old key.
+    Nodes are updated in name order, and each replaces its keys only if they are unchanged since the previous step. Of
+    two concurrent rotations, at most one therefore reaches the second step, and until then the old keys sign.
 
     Raises:
         ControlError: A node is unreachable, would refuse the file, or has an authkeys that is invalid or does not
-            match the first node's. Replacing that one node at a time could partition the cluster.
+            match the first node's. Replacing that one node at a time could partition the cluster. Or the nodes disagree
+            about which of them are witnesses.
     """
     for node, error in nodes.errors.items():
         raise ControlError("key-not-accepted", node=node, reason=error)
-    current = {node: _read_authkeys(node, channel) for node, channel in nodes.channels.items()}
+    hosts = {node: channel.query(ReadHostFiles()) for node, channel in nodes.channels.items()}
+    current = {node: _parse_authkeys(node, host) for node, host in hosts.items()}
     text, keys = current[nodes.first]
     for node, (_, other) in current.items():
         if keys.signing_key not in other.keys or other.signing_key not in keys.keys:
             raise ControlError("key-differs", node=node, first=nodes.first)
-    requests = [
-        InstallFiles(files=_encode_authkeys(step), reload_keys=True)
-        for step in build_rotation_steps(text, keys, secrets.token_hex(KEY_BYTES))
-    ]
+    texts = build_rotation_steps(text, keys, secrets.token_hex(KEY_BYTES))
+    requests = {
+        node: [
+            InstallFiles(files=_encode_authkeys(step) | credential, reload_keys=True)
+            for step, credential in zip(texts, steps, strict=True)
+        ]
+        for node, steps in _build_credential_steps(hosts, _list_witnesses(hosts, nodes.first)).items()
+    }
     for node, channel in nodes.channels.items():
         try:
-            require_preview(channel, requests[0])
+            require_preview(channel, requests[node][0])
         except ControlError as error:
             raise ControlError("key-not-accepted", node=node, reason=error) from None
-    bases = {node: compute_files_digest(_encode_authkeys(old)) for node, (old, _) in current.items()}
+    bases = {
+        node: compute_files_digest({name: host.files.get(name) for name in KEY_FILES}) for node, host in hosts.items()
+    }
     names = ", ".join(nodes.channels)
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
         changed = False
-        for number, request in enumerate(requests, 1):
+        for index in range(len(texts)):
             for node, channel in nodes.channels.items():
+                request = requests[node][index]
                 try:
                     require_applied(channel, request, on_progress, bases[node])
                 except ControlError as error:
@@ -65,15 +76,40 @@ def plan_rotation(nodes: ClusterNodes) -> ChangePlan:
                         changed=changed, refusal=make_message("key-not-accepted", node=node, reason=error)
                     )
                 changed, bases[node] = True, compute_files_digest(request.files)
-            on_progress(make_message(f"key-step-{number}", nodes=names))
+            on_progress(make_message(f"key-step-{index + 1}", nodes=names))
         return ApplyResult(changed=True, messages=[make_message("key-rotated", nodes=names)])
 
     steps, details = [make_message("key-plan", nodes=names)], {"nodes": list(nodes.channels)}
     return ChangePlan(DraftResult(command="hbctl cluster rotate-key", steps=steps, details=details), apply)
 
 
-def _read_authkeys(node: str, channel: AdminChannel) -> tuple[str, Keyring]:
-    source = channel.query(ReadHostFiles())
+def _list_witnesses(hosts: Mapping[str, HostFiles], first: str) -> Sequence[str]:
+    """Return the witnesses. All nodes must agree, or one could obtain the tunnel key by editing its own files."""
+    witnesses = parse_draft(hosts[first].files).witnesses
+    for node, host in hosts.items():
+        if set(parse_draft(host.files).witnesses) != set(witnesses):
+            raise ControlError("key-roles-differ", node=node, first=first)
+    return witnesses
+
+
+def _build_credential_steps(
+    hosts: Mapping[str, HostFiles], witnesses: Sequence[str]
+) -> dict[str, list[dict[str, bytes | None]]]:
+    """Return each node's credential files for the three steps. Nothing is taken from a witness."""
+    new_key = tunnel_key.generate_key()
+    server_keys = {node: credentials.read_keys(host.files) for node, host in hosts.items() if node not in witnesses}
+    all_keys = list(dict.fromkeys(key for keys in server_keys.values() for key in keys))
+    steps = {}
+    for node in hosts:
+        old_keys = server_keys.get(node) or all_keys
+        steps[node] = [
+            credentials.build_files(keys, node, is_witness=node in witnesses)
+            for keys in ([*old_keys, new_key], [new_key, *old_keys], [new_key])
+        ]
+    return steps
+
+
+def _parse_authkeys(node: str, source: HostFiles) -> tuple[str, Keyring]:
     text = source.files.get(AUTHKEYS_FILE, b"").decode("utf-8", "surrogateescape")
     if (keys := authkeys.parse(text)[0]) is None:
         raise ControlError(

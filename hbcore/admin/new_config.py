@@ -1,6 +1,6 @@
 """Create the files of a new configuration, for `hbctl config init`, `hbctl config import` and `hbctl export`.
 
-Either all files are written or none, and no existing file is overwritten. The key is never printed.
+Either all files are written or none, and no existing file is overwritten. Keys are never printed.
 """
 
 from __future__ import annotations
@@ -16,10 +16,11 @@ from hbcore.config.load import HBCORE_YAML, REQUIRED_FILES
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.messages import format_message
 from hbcore.messages.text_width import wrap_text
+from hbcore.model.keys import KEY_FILES
 
 KEY_BYTES = 32  # 256 bits, the size of a SHA-256 digest
 COMMENT_WIDTH = 100
-CONFIG_MODES: Mapping[str, int] = {"authkeys": 0o600}
+CONFIG_MODES: Mapping[str, int] = dict.fromkeys(KEY_FILES, 0o600)
 
 
 def format_comment(code: str, **args: object) -> list[str]:

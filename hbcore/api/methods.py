@@ -6,12 +6,13 @@ exist, and the role that a request requires is defined only in this module.
 
 from __future__ import annotations
 
+import contextlib
 from typing import Any
 
 import msgspec
 
 from hbcore.api.errors import ControlError
-from hbcore.api.sanitize import decode, decode_envelope, sanitize_text
+from hbcore.api.sanitize import MalformedMessageError, decode, decode_envelope, sanitize_text
 from hbcore.api.schema import (
     Action,
     ActionPlan,
@@ -138,9 +139,12 @@ def require_role(role: Role, method: str) -> None:
         raise ControlError("role-too-low", method=method, role=role, required_role=required)
 
 
-def is_open_to_witness(method: str, params: ApiStruct) -> bool:
+def is_open_to_witness(method: str, params: bytes) -> bool:
     """True for the calls beyond the viewer role with which a witness catches up. They never return a server's ha.cf."""
-    return method == "versions" or (isinstance(params, ConfigVersionParams) and bool(params.id))
+    if method == "version":
+        with contextlib.suppress(MalformedMessageError):
+            return bool(decode(params, ConfigVersionParams).id)
+    return method == "versions"
 
 
 def decode_params(method: str, data: bytes) -> ApiStruct:

@@ -20,6 +20,8 @@ MAX_TEXT_BYTES = 4096  # UTF-8; longer than any built-in message, but 2,000 reso
 
 # U+061C, U+200E-F, U+202A-E and U+2066-9 reorder displayed text; U+2028-9 break lines; U+FEFF is invisible.
 _UNSAFE_CHARS = re.compile("[\x00-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]+")
+# What may reach a terminal nevertheless: line breaks, tabs, and the colors of `hbcore.cli.render.Colorizer`.
+_TERMINAL_FORMATTING = re.compile(r"([\n\t]|\x1b\[(?:0|3[123])m)")
 
 # The same characters in encoded JSON. A backslash is suspect too, because an escape can encode any of them.
 _SUSPECT_BYTES = re.compile(
@@ -40,6 +42,13 @@ def sanitize_text(text: str, max_bytes: int = MAX_TEXT_BYTES) -> str:
         return text
     raw = text.encode("utf-8", "replace")
     return text if len(raw) <= max_bytes else raw[:max_bytes].decode("utf-8", "ignore")
+
+
+def sanitize_output(text: str) -> str:
+    """Replace unsafe characters in text for a terminal, but keep its length unlimited and its formatting intact."""
+    parts = _TERMINAL_FORMATTING.split(text)
+    parts[::2] = (_UNSAFE_CHARS.sub(" ", part) for part in parts[::2])
+    return "".join(parts)
 
 
 def _sanitize_value(value: Any) -> Any:

@@ -4,7 +4,7 @@ There are three ways to start: a cold start, a hot restart that replaces a runni
 and a resume, in which the daemon (pulse's child process) replaces a pulse that has died. No link is opened before the
 configuration has been validated.
 
-SIGTERM stops and hands over this node's groups, and exits with status 0. SIGHUP reloads authkeys.
+SIGTERM stops and hands over this node's groups, and exits with status 0. SIGHUP reloads the keys.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Print results, progress and questions, and define hbctl's exit codes."""
+"""Print results, progress and questions, and define hbctl's exit codes.
+
+All text is filtered here, because it may quote another host's files, which the API passes on unchanged.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +11,7 @@ from typing import Any
 
 import msgspec
 
+from hbcore.api.sanitize import sanitize_output
 from hbcore.cli import render
 
 EXIT_OK, EXIT_FAILURE, EXIT_USAGE, EXIT_NO_DAEMON, EXIT_NOT_PERMITTED = range(5)
@@ -27,14 +31,14 @@ def print_lines(lines: Iterable[str]) -> None:
         import shutil  # slow to import
 
         width = shutil.get_terminal_size().columns
-    sys.stdout.write("".join(f"{line}\n" for line in render.wrap_lines(lines, width)))
+    sys.stdout.write("".join(f"{line}\n" for line in render.wrap_lines(map(sanitize_output, lines), width)))
     sys.stdout.flush()
 
 
 def print_notice(text: str) -> None:
     """Print progress or an error on stderr, which keeps it out of the result."""
     sys.stdout.flush()
-    sys.stderr.write(text + "\n")
+    sys.stderr.write(sanitize_output(text) + "\n")
     sys.stderr.flush()
 
 
@@ -46,7 +50,7 @@ def has_terminal() -> bool:
 def ask(question: str) -> str:
     """Ask a question on stderr and return the answer, without surrounding whitespace."""
     sys.stdout.flush()
-    sys.stderr.write(question + " ")
+    sys.stderr.write(sanitize_output(question) + " ")
     sys.stderr.flush()
     return sys.stdin.readline().strip()
 

@@ -32,6 +32,7 @@ from hbcore.host.net.procfs_net import PROC, list_connected_subnets
 from hbcore.host.storage.config_versions import VersionStore, choose_new_file_mode, compute_shared_digest, select_shared
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import SECRETS_DIR, Problem, is_shared_secret
+from hbcore.model.keys import KEY_FILES, TUNNEL_FILES
 
 STAGING_PREFIX = ".hbcore-"
 STALE_AFTER_S = 600.0  # far longer than any validation takes
@@ -52,7 +53,7 @@ def stage_files(config_dir: Path, files: Mapping[str, bytes | None]) -> Iterator
     _remove_stale_dirs(parent_dir)
     with tempfile.TemporaryDirectory(prefix=STAGING_PREFIX, dir=parent_dir) as temp_dir:
         staging_dir = Path(temp_dir)
-        for name in CONFIG_FILES:
+        for name in (*CONFIG_FILES, *TUNNEL_FILES):
             if (data := files.get(name)) is not None:
                 _create_file(staging_dir / name, data, choose_file_mode(config_dir, name, data))
         (staging_dir / SECRETS_DIR).mkdir(mode=0o700)
@@ -75,8 +76,8 @@ def choose_file_mode(config_dir: Path, name: str, data: bytes) -> int:
 
 
 def is_private_file(name: str) -> bool:
-    """True for authkeys and for secret files, whose contents are never shown."""
-    return name == "authkeys" or is_shared_secret(name)
+    """True for keys and for secret files, whose contents are never shown."""
+    return name in KEY_FILES or is_shared_secret(name)
 
 
 def _create_file(path: Path, data: bytes, mode: int) -> None:

@@ -136,6 +136,7 @@ def run_preflight(
                 *_check_network(local_config, proc),
                 *mounts.find_problems(local_config),
                 *fence_agents.find_problems(draft),
+                *secrets.check_credential(draft, config_dir, local_node),
                 *secrets.find_unusable_files(draft, config_dir, local_node),
             )
             if any(group.all_checks or group.hooks for group in local_config.groups):

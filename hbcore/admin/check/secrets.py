@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import stat
 from collections.abc import Iterator
 from pathlib import Path
 
-from hbcore.config.load import HBCORE_YAML, read_config_file
+from msgspec.structs import replace
+
+from hbcore.config.load import HBCORE_YAML, load_tunnel_credential, read_config_file
 from hbcore.config.parsers import haresources, hbcore_yaml
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.host.storage.secret_files import read_secret
-from hbcore.model.config import ClusterConfig, Problem
+from hbcore.model.config import ClusterConfig, Problem, Severity
+from hbcore.model.keys import TUNNEL_KEY
 from hbcore.redact import find_secrets
 
 
@@ -27,6 +31,20 @@ def find_unusable_files(config: ClusterConfig, config_dir: Path, node: str) -> t
         except OSError as error:
             findings.warning(0, "secret-file-unusable", path=config_dir / path, reason=error.strerror or "")
     return findings.finish()
+
+
+def check_credential(config: ClusterConfig, config_dir: Path, node: str) -> tuple[Problem, ...]:
+    """Warn if the tunnel credential of `node`, which is this host, is unusable or does not fit its role.
+
+    Having none is no problem: heartbeat's three files are a complete configuration.
+    """
+    credential = load_tunnel_credential(config_dir)
+    findings = ProblemReport(TUNNEL_KEY)
+    if node in config.witnesses and os.path.lexists(config_dir / TUNNEL_KEY):
+        findings.warning(0, "tunnel-key-on-witness", node=node)
+    elif node not in config.witnesses and credential.bundle:
+        findings.warning(0, "tunnel-key-missing", node=node)
+    return (*findings.finish(), *(replace(problem, severity=Severity.WARNING) for problem in credential.problems))
 
 
 def find_exposed_secrets(config: ClusterConfig, config_dir: Path) -> tuple[Problem, ...]:

@@ -53,6 +53,7 @@ from hbcore.host.services import (
 )
 from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Problem, Severity
+from hbcore.model.keys import TUNNEL_FILES
 
 QUERY_TIMEOUT_S = 3.0  # for each external command and for the daemon
 MAX_READ_BYTES = 4 << 20
@@ -180,7 +181,7 @@ def compute_file_digests(config_dir: Path) -> Iterator[ConfigFileDigest]:
 
     That of ha.cf leaves out the names of the links' interfaces, which may differ.
     """
-    for name in CONFIG_FILES:
+    for name in (*CONFIG_FILES, *TUNNEL_FILES):
         if data := read_text(config_dir / name, MAX_READ_BYTES).encode("utf-8", "replace"):
             if name == "ha.cf":
                 links = parse_draft({name: data}).links

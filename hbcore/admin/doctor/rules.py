@@ -13,6 +13,7 @@ from msgspec import Struct, field
 from hbcore.api.node_facts import ConfigProblemFact, NodeFacts, ServiceFact
 from hbcore.messages import format_message
 from hbcore.model.config import SECOND, Severity
+from hbcore.model.keys import TUNNEL_FILES, TUNNEL_KEY
 
 MAX_CLOCK_SKEW_NS = SECOND  # skew confuses logs and the expiry of overrides; leases do not use the wall clock
 PROBLEM_FIXES = {
@@ -220,8 +221,11 @@ def _compare_files(local: NodeFacts, peer: NodeFacts) -> Iterator[DoctorFinding]
     if any(alarm.code.startswith("alarm-config") for alarm in (*local.alarms, *peer.alarms)):
         return
     peer_digests = {file.name: file.digest for file in peer.files}
-    for name, digest in ((file.name, file.digest) for file in local.files):
-        if peer_digests and peer_digests.get(name) != digest:
+    local_digests = {file.name: file.digest for file in local.files}
+    if _have_different_credentials(local_digests, peer_digests):
+        yield _make_warning(peer, "credentials-differ", "key", node=local.node)
+    for name, digest in local_digests.items():
+        if peer_digests and name not in TUNNEL_FILES and peer_digests.get(name) != digest:
             args = {"name": name, "node": local.node}
             is_authkeys = name == "authkeys"
             yield (
@@ -229,6 +233,15 @@ def _compare_files(local: NodeFacts, peer: NodeFacts) -> Iterator[DoctorFinding]
                 if is_authkeys
                 else _make_warning(peer, "config-differs", "config-differs", **args)
             )
+
+
+def _have_different_credentials(first: Mapping[str, str], second: Mapping[str, str]) -> bool:
+    """True if two nodes' file digests show different tunnel keys, or a credential on only one of them."""
+    if "authkeys" not in first or "authkeys" not in second:  # the user may not read keys
+        return False
+    if TUNNEL_KEY in first and TUNNEL_KEY in second:
+        return first[TUNNEL_KEY] != second[TUNNEL_KEY]
+    return first.keys().isdisjoint(TUNNEL_FILES) != second.keys().isdisjoint(TUNNEL_FILES)
 
 
 def _lacks_same_agent(peer: NodeFacts, problem: ConfigProblemFact) -> bool:

@@ -1,7 +1,7 @@
 """Read and replace whole configuration files on this host.
 
 No file is replaced until this host has validated the resulting configuration. Each file is replaced atomically.
-authkeys and secret files are always written with mode 0600, and never appear in a preview.
+Keys and secret files are always written with mode 0600, and never appear in a preview.
 """
 
 from __future__ import annotations
@@ -28,14 +28,17 @@ from hbcore.host.net.procfs_net import list_interfaces
 from hbcore.host.storage import atomic_file, node_state
 from hbcore.host.storage.config_versions import VERSIONED_FILES, FileContents, VersionStore
 from hbcore.model.config import Severity, is_shared_secret
+from hbcore.model.keys import TUNNEL_FILES
 from hbcore.paths import get_state_dir
+
+HOST_FILES = (*CONFIG_FILES, *TUNNEL_FILES)
 
 
 @answer_query.register
 def read_host_files(request: ReadHostFiles, context: AdminContext) -> HostFiles:
     context.store.complete_pending()
     directory = context.config_dir
-    files = {name: data for name in CONFIG_FILES if (data := read_config_file(directory / name)) is not None}
+    files = {name: data for name in HOST_FILES if (data := read_config_file(directory / name)) is not None}
     problems = run_preflight(directory, os.environ.get("HBCORE_NODE")).problems
     return HostFiles(
         node=get_local_node_name(),
@@ -49,7 +52,7 @@ def read_host_files(request: ReadHostFiles, context: AdminContext) -> HostFiles:
 def plan_install(request: InstallFiles, context: AdminContext) -> ChangePlan:
     directory, node = context.config_dir, get_local_node_name()
     for name, data in request.files.items():
-        if name not in CONFIG_FILES and not is_shared_secret(name):
+        if name not in HOST_FILES and not is_shared_secret(name):
             raise ControlError("receive-name", name=name[:64])
         if len(data or b"") > get_size_limit(name):
             raise ControlError("receive-large", name=name, max=get_size_limit(name))
@@ -114,7 +117,9 @@ def _drop_unneeded_secrets(directory: Path, offered: FileContents, node: str) ->
 
 def _describe_private_files(directory: Path, before: FileContents, after: FileContents) -> Iterator[Message]:
     for name in filter(is_private_file, after):
-        if before[name] != after[name]:
+        if before[name] is not None and after[name] is None:
+            yield make_message("install-private-removed", name=name)
+        elif before[name] != after[name]:
             yield make_message("install-private-new" if before[name] is None else "install-private-differs", name=name)
         elif _is_exposed(directory / name):
             yield make_message("install-private-mode", name=name)
@@ -122,6 +127,11 @@ def _describe_private_files(directory: Path, before: FileContents, after: FileCo
 
 def _is_exposed(path: Path) -> bool:
     return path.exists() and bool(stat.S_IMODE(path.stat().st_mode) & 0o077)
+
+
+def _needs_backup(request: InstallFiles, name: str) -> bool:
+    """False for a credential of this cluster. A copy would remain valid on a server that becomes a witness."""
+    return name not in TUNNEL_FILES or (request.clear_overrides and request.files[name] is not None)
 
 
 def _install(request: InstallFiles, directory: Path, before: FileContents, after: FileContents) -> ApplyResult:
@@ -146,7 +156,7 @@ def _install(request: InstallFiles, directory: Path, before: FileContents, after
                     path.chmod(mode)
                 continue
             path.parent.mkdir(mode=0o700, exist_ok=True)  # the secrets directory
-            if previous is not None:
+            if previous is not None and _needs_backup(request, name):
                 atomic_file.write_bytes(directory / (name + request.backup_suffix), previous, mode)
                 backups.append(name + request.backup_suffix)
             if data is None:
@@ -158,6 +168,7 @@ def _install(request: InstallFiles, directory: Path, before: FileContents, after
         refusal = make_message("receive-failed", path=error.filename or "-", error=error.strerror or error)
     if refusal is None and request.reload_keys and (reason := asyncio.run(reload_authkeys())):
         refusal = make_message("install-keys-not-loaded", reason=reason)
-    messages = [make_message("install-done", names=", ".join(replaced), dir=directory)] if replaced else []
+    written = [name for name in replaced if after[name] is not None]
+    messages = [make_message("install-done", names=", ".join(written), dir=directory)] if written else []
     messages += [make_message("install-backups", names=", ".join(backups))] if backups else []
     return ApplyResult(changed=bool(replaced) or refusal is None, refusal=refusal, messages=messages)

@@ -11,11 +11,12 @@ from msgspec import Struct, field
 from hbcore.admin.keepalived.plan import ClusterPlan, PlannedGroup, PlannedLink
 from hbcore.admin.new_config import format_comment, render_authkeys
 from hbcore.config.load import HBCORE_YAML, LDIRECTORD_CF
-from hbcore.config.parsers import haresources
+from hbcore.config.parsers import haresources, tunnel_key
 from hbcore.config.parsers.ha_cf_links import MCAST6_EXAMPLE, MCAST_EXAMPLE
 from hbcore.config.syntax.lines import shorten
 from hbcore.config.syntax.values import format_config_time
 from hbcore.model.config import SECOND, CheckDef, CheckKind, HookEvent, SourceLocation
+from hbcore.model.keys import TUNNEL_KEY
 
 MAX_LINE_CHARS = 100  # a longer group is written with one resource per line
 
@@ -38,7 +39,7 @@ class RenderedFile(Struct):
 
 
 def render_plan(plan: ClusterPlan) -> dict[str, RenderedFile]:
-    """Return the files by name. authkeys has a newly generated key."""
+    """Return the files by name. authkeys and tunnel.key have newly generated keys."""
     directors = [group for group in plan.groups if group.services]
     director_files = {
         group.title: LDIRECTORD_CF if len(directors) == 1 else f"ldirectord-{group.title}.cf" for group in directors
@@ -49,6 +50,7 @@ def render_plan(plan: ClusterPlan) -> dict[str, RenderedFile]:
     return {
         "ha.cf": _render_ha_cf(plan),
         "authkeys": RenderedFile(render_authkeys()),
+        TUNNEL_KEY: RenderedFile(tunnel_key.generate_file().split()),
         "haresources": resources,
         HBCORE_YAML: _render_yaml(plan, names if len(names) == len(plan.groups) else []),
         **{director_files[group.title]: _render_ldirectord(group) for group in directors},

@@ -24,6 +24,8 @@ from hbcore.config.parsers import authkeys
 from hbcore.config.syntax import values
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.messages.coded_text import coded
+from hbcore.model.keys import KEY_FILES, TUNNEL_FILES
+from hbcore.tunnel import credentials
 
 T = TypeVar("T")
 
@@ -56,6 +58,14 @@ class Host(Struct, frozen=True):
         """True if this host has one of the keys in `files`."""
         own, other = (_read_keys(contents) for contents in (self.files, files))
         return any(key in other for key in own)
+
+    def has_only(self, files: FileContents) -> bool:
+        """True if installing `files` would replace nothing, except keys that no ha.cf uses.
+
+        An installation that was interrupted on its first host leaves such keys.
+        """
+        unused = () if "ha.cf" in self.files else KEY_FILES
+        return all(files.get(name) == data for name, data in self.files.items() if name not in unused)
 
     def was_member(self, files: FileContents) -> bool:
         """True if this host has some version of the configuration in `files`.
@@ -151,11 +161,12 @@ def describe_subnets(hosts: Sequence[Host]) -> str:
 
 
 def adapt_files(files: FileContents, source: Host, host: Host) -> dict[str, bytes | None]:
-    """Return `source`'s configuration with `host`'s names for the interfaces of its heartbeat links.
+    """Return `source`'s configuration with `host`'s credential and its names for the heartbeat interfaces.
 
     ha.cf comes last. Files are installed in order, so a host that has ha.cf has all of them.
     """
     common = {subnet.device: host.find_subnet(subnet.network) for subnet in list_common_networks([source, host])}
     names = {device: subnet.device for device, subnet in common.items() if subnet is not None and source is not host}
     ha_cf = rename_interfaces(files["ha.cf"] or b"", parse_draft(files).links, names)
-    return {**{name: data for name, data in files.items() if name != "ha.cf"}, "ha.cf": ha_cf}
+    common_files = {name: data for name, data in files.items() if name not in ("ha.cf", *TUNNEL_FILES)}
+    return {**common_files, **credentials.derive_files(files, host.node), "ha.cf": ha_cf}

@@ -21,6 +21,7 @@ from hbcore.api.requests.host import CollectFacts, StartDaemon
 from hbcore.config.load import parse_draft
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.model.config import Severity
+from hbcore.model.keys import KEY_FILES
 
 MANAGER_CODES = ("dr-manager-running", "dr-keepalived-master")
 
@@ -40,12 +41,13 @@ def plan_installation(hosts: Sequence[Host], texts: Mapping[str, str]) -> tuple[
     if set(nodes) != set(names):
         raise ControlError("import-other-hosts", nodes=", ".join(nodes), hosts=", ".join(names))
     source = hosts[names.index(nodes[0])]
-    for host in hosts:  # an interrupted installation has already chosen the key
-        if "authkeys" in host.files:
-            files = {**files, "authkeys": host.files["authkeys"]}
+    # An interrupted installation has already chosen the keys. A host with any other ha.cf is refused below.
+    installed = next((host for host in hosts if "ha.cf" in host.files), None)
+    if installed is not None:
+        files = {**files, **{name: data for name, data in installed.files.items() if name in KEY_FILES}}
     drafts = {host.node: adapt_files(files, source, host) for host in hosts}
     for host in hosts:
-        if host.survey.daemon_running or any(drafts[host.node].get(name) != data for name, data in host.files.items()):
+        if host.survey.daemon_running or not host.has_only(drafts[host.node]):
             raise ControlError("import-host-configured", node=host.node)
     found = check_hosts(hosts, drafts)
     findings = [
@@ -57,7 +59,10 @@ def plan_installation(hosts: Sequence[Host], texts: Mapping[str, str]) -> tuple[
     if not plan.has_errors(findings):
         steps += (step for host in hosts for step in (*plan.plan_files(host, drafts[host.node]), *plan.plan_unit(host)))
     outcome = ProvisionOutcome(False, [make_message("import-installed", nodes=", ".join(names))], [])
-    result = ProvisionPlan(nodes=names, findings=findings, steps=steps, files={}, verify=lambda *_: outcome)
+    summary = [plan.describe_key_source(installed)]
+    result = ProvisionPlan(
+        nodes=names, summary=summary, findings=findings, steps=steps, files={}, verify=lambda *_: outcome
+    )
     return result, [finding.node for finding in found if finding.code == "dr-keepalived-master"]
 
 

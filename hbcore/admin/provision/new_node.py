@@ -79,8 +79,10 @@ def plan_new_node(
     if not plan.has_errors(findings):
         services = plan.plan_services([host], host_files, status)
         findings += plan.list_service_findings(services)
-        summary = services.summary
-        steps += () if is_configured else plan.plan_files(host, host_files)
+        summary += services.summary
+        if isinstance(request, ReplaceNode) and change.changed:
+            summary.append(make_message("node-removed-has-keys", node=request.old))
+        steps += plan.plan_credential(host, files) if is_configured else plan.plan_files(host, host_files)
         steps += (*plan.plan_unit(host), *plan.plan_release(host, services))
         if change.changed:
             description = make_message("node-step-load", nodes=", ".join(draft.nodes))

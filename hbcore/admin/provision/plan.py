@@ -25,6 +25,8 @@ from hbcore.config.load import CONFIG_FILES, parse_draft
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.messages.coded_text import coded, join_sentences
 from hbcore.model.config import Severity
+from hbcore.model.keys import TUNNEL_FILES
+from hbcore.tunnel import credentials
 
 CONTACT_TIMEOUT_S = 10.0
 POLL_INTERVAL_S = 0.25
@@ -71,7 +73,7 @@ class ProvisionPlan(Struct, frozen=True, kw_only=True):
         files: The lines to show of each configuration file that is written.
         verify: Waits, after the steps, until the result works. It takes a progress callback and a timeout in seconds,
             and raises ControlError if that does not happen.
-        summary: Where the services run now, and which copies are kept.
+        summary: Where the keys come from, where the services run now, and which copies are kept.
     """
 
     nodes: list[str]
@@ -129,7 +131,8 @@ def preview(node: str, channel: AdminChannel, request: ChangeRequest) -> DraftRe
 
 def complete_files(host: Host, files: FileContents) -> dict[str, bytes | None]:
     """Return `files`, preceded by the removal of the host's configuration files that are not among them."""
-    return {**{name: None for name in CONFIG_FILES if name in host.files and name not in files}, **files}
+    names = (*CONFIG_FILES, *TUNNEL_FILES)
+    return {**{name: None for name in names if name in host.files and name not in files}, **files}
 
 
 def plan_files(host: Host, files: FileContents) -> Iterator[ProvisionStep]:
@@ -140,6 +143,20 @@ def plan_files(host: Host, files: FileContents) -> Iterator[ProvisionStep]:
         code = "setup-step-replace" if host.files else "setup-step-write"
         description = make_message(code, suffix=request.backup_suffix)
         yield ProvisionStep(host.node, host.channel, request, draft.base, [description])
+
+
+def describe_key_source(source: Host | None) -> Message:
+    """Say that the keys are taken from `source`, or that they are new if it is None."""
+    return make_message("setup-keys-new") if source is None else make_message("setup-keys-from", node=source.node)
+
+
+def plan_credential(host: Host, files: FileContents) -> Iterator[ProvisionStep]:
+    """Yield the step that gives a configured host its credential, if it has none. `files` are those of a server."""
+    credential = credentials.derive_files(files, host.node)
+    if credential and host.files.keys().isdisjoint(TUNNEL_FILES):
+        request = InstallFiles(files=credential, reload_keys=True)
+        draft = preview(host.node, host.channel, request)
+        yield ProvisionStep(host.node, host.channel, request, draft.base, draft.steps)
 
 
 def plan_unit(host: Host) -> Iterator[ProvisionStep]:

@@ -1,8 +1,8 @@
 """Plan `hbctl cluster setup`: a new cluster, or whatever is missing of one whose setup was interrupted.
 
-A host that already has a configuration with the requested nodes and group defines the cluster: the other hosts get its
-files and its key, and it is left as it is, including later changes. Any other configuration is replaced only on
-request, and never while hbcored is running with it.
+A server that already has a configuration with the requested nodes and group defines the cluster: the other hosts get
+its files and keys, and it is left as it is, including later changes. Nothing is ever taken from a witness. Any other
+configuration is replaced only on request, and never while hbcored is running with it.
 """
 
 from __future__ import annotations
@@ -34,6 +34,7 @@ from hbcore.admin.provision.preflight import check_hosts
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.failover import RunFailoverTest
 from hbcore.api.requests.provision import HostSubnet
+from hbcore.api.sanitize import sanitize_text
 from hbcore.api.schema import ClusterStatus, GroupStatus, Message
 from hbcore.config.load import HBCORE_YAML, parse_draft
 from hbcore.config.parsers import hbcore_yaml
@@ -41,6 +42,7 @@ from hbcore.config.syntax import values
 from hbcore.host.storage.config_versions import VERSIONED_FILES, FileContents
 from hbcore.messages.coded_text import coded, join_sentences
 from hbcore.model.config import Address, ClusterConfig, GroupDef, Severity
+from hbcore.model.keys import TUNNEL_KEY
 from hbcore.redact import mask_config_line
 
 DEFAULT_PROFILE = "vm"  # tolerates the pauses of virtual machines, and is safe on hardware too
@@ -107,10 +109,17 @@ def plan_setup(
     if not plan.has_errors(findings):
         services = plan.plan_services(hosts, files, status)
         findings += plan.list_service_findings(services)
-        summary = services.summary
-        # In name order, so that the first host accepts only one of two concurrent setups.
-        for host in sorted(newcomers, key=lambda host: host.node):
-            steps += plan.plan_files(host, drafts[host.node])
+        if newcomers:
+            summary.append(plan.describe_key_source(None if source in newcomers else source))
+        summary += services.summary
+        # In name order, so that the first host accepts only one of two concurrent setups. Witnesses come last, because
+        # an interrupted setup resumes only from a server.
+        witnesses = parse_draft(files).witnesses
+        for host in sorted(hosts, key=lambda host: (host.node in witnesses, host.node)):
+            if host in newcomers:
+                steps += plan.plan_files(host, drafts[host.node])
+            else:
+                steps += plan.plan_credential(host, files)
         steps += (step for host in hosts for step in plan.plan_unit(host))
         steps += (step for host in hosts for step in plan.plan_release(host, services))
         # The owners first, because a daemon that is alone for too long starts the groups itself.
@@ -140,7 +149,9 @@ def _check_options(options: SetupOptions) -> None:
 
 def _list_settings(data: bytes) -> list[str]:
     lines = data.decode("utf-8", "replace").splitlines()
-    return [f"  {mask_config_line(line)}" for line in lines if line.partition("#")[0].strip()]
+    return [
+        f"  {sanitize_text(mask_config_line(line).expandtabs())}" for line in lines if line.partition("#")[0].strip()
+    ]
 
 
 # -- The configuration -------------------------------------------------------------------------------------------------
@@ -150,14 +161,14 @@ def _choose_configuration(options: SetupOptions, hosts: Sequence[Host]) -> tuple
     """Return the cluster's configuration, and the host whose interface names it has."""
     requested = _resolve_options(options, hosts)
     files = {name: text.encode() for name, text in render_files(requested).items()}
-    for host in sorted(hosts, key=lambda host: not host.survey.daemon_running):
+    servers = sorted(hosts[: len(options.servers)], key=lambda host: not host.survey.daemon_running)
+    for host in servers:
         if "ha.cf" in host.files and _is_as_requested(host.files, files, options):
-            return host, host.files
+            members = (server.files for server in servers if server.is_member(host.files))
+            key = next(contents[TUNNEL_KEY] for contents in (*members, files) if TUNNEL_KEY in contents)
+            return host, {TUNNEL_KEY: key, **host.files}
     if requested.services and (running_on := plan.plan_services(hosts, files, None).running_on):
         files["haresources"] = render_files(replace(requested, prefer=running_on[0]))["haresources"].encode()
-    for host in hosts:  # it may have lost power while its files were being written
-        if "ha.cf" not in host.files and "authkeys" in host.files and _has_only(host, files, except_for="authkeys"):
-            return hosts[0], {**files, "authkeys": host.files["authkeys"]}
     return hosts[0], files
 
 
@@ -240,10 +251,6 @@ def _find_group(config: ClusterConfig, wanted: GroupDef) -> GroupDef | None:
     return next((group for group in config.groups if identify_resources(wanted) <= identify_resources(group)), None)
 
 
-def _has_only(host: Host, files: FileContents, except_for: str = "") -> bool:
-    return all(files.get(name) == data for name, data in host.files.items() if name != except_for)
-
-
 def _check_replaceable(host: Host, files: FileContents, options: SetupOptions) -> None:
     """Raise ControlError if installing `files` would overwrite a configuration against the user's will."""
     config = parse_draft(host.files)
@@ -254,7 +261,7 @@ def _check_replaceable(host: Host, files: FileContents, options: SetupOptions) -
     }
     if host.survey.daemon_running:
         raise ControlError("setup-other-cluster-running", **args)
-    if not options.overwrite and not _has_only(host, files):
+    if not options.overwrite and not host.has_only(files):
         raise ControlError("setup-other-cluster", **args)
 
 

@@ -41,7 +41,7 @@ class InstallFiles(ChangeRequest, frozen=True, kw_only=True):
 
     Attributes:
         files: The new contents by relative path; null removes a file. A secret that the host does not need is dropped.
-        reload_keys: Then make a running hbcored reload authkeys.
+        reload_keys: Then make a running hbcored reload authkeys and its tunnel credential.
         backup_suffix: What to append to a file's name for its backup.
         clear_overrides: First discard the stored overrides, such as standby and pins, and the configuration
             history, because the host changes to another cluster. Its hbcored must be stopped.

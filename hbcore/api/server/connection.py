@@ -111,13 +111,6 @@ class _RequestError(Exception):
         self.error = RpcError(code=rpc_code, message=coded(code, **args), data=code)
 
 
-def _decode_request(request: RpcRequest) -> ApiStruct:
-    try:
-        return decode_params(request.method, bytes(request.params))
-    except MalformedMessageError as error:
-        raise _RequestError(_INVALID_PARAMS, "bad-params", method=request.method, error=error) from None
-
-
 class ClientConnection:
     """The server side of one client's connection.
 
@@ -306,7 +299,7 @@ class ClientConnection:
             request_id = request.id
             if request.method not in METHODS:
                 raise _RequestError(_METHOD_NOT_FOUND, "no-such-method", method=sanitize_text(request.method, MAX_NAME))
-            if not (self.from_witness and is_open_to_witness(request.method, _decode_request(request))):
+            if not (self.from_witness and is_open_to_witness(request.method, bytes(request.params))):
                 require_role(self.role, request.method)
             self._dispatch(request)
         except ControlError as error:
@@ -315,7 +308,10 @@ class ClientConnection:
             self._send_response(request_id, error=request_error.error)
 
     def _dispatch(self, request: RpcRequest) -> None:
-        params = _decode_request(request)
+        try:
+            params = decode_params(request.method, bytes(request.params))
+        except MalformedMessageError as error:
+            raise _RequestError(_INVALID_PARAMS, "bad-params", method=request.method, error=error) from None
         if request.method in ASYNC_METHODS:
             if len(self._in_flight) >= self.MAX_IN_FLIGHT:
                 raise _RequestError(_BUSY, "too-many-requests", max=self.MAX_IN_FLIGHT)

@@ -70,15 +70,13 @@ def _finding_to_json(finding: ConfigFinding) -> dict[str, object]:
 @argument("version", required=False, type=_VERSION, help="help-config-show-version")
 @config_option
 def show(invocation: Invocation, version: int | None) -> int:
-    from hbcore.api.sanitize import sanitize_text
-
     result = run_query(invocation, ShowConfig(version=version))
     texts = {name: data.decode("utf-8", "replace") for name, data in result.files.items()}
     if invocation.json:
         print_json({"version": result.version, "files": texts})
     else:
         lines = [line for name, text in texts.items() for line in (f"==> {name} <==", *text.splitlines(), "")]
-        print_lines(sanitize_text(line.expandtabs()) for line in lines[:-1])
+        print_lines(line.expandtabs() for line in lines[:-1])
     return EXIT_OK
 
 

@@ -12,6 +12,7 @@ from typing import Any
 from hbcore.admin.provision import copy as selection
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.config_files import HostFiles, ReadHostFiles
+from hbcore.api.requests.provision import SurveyHost
 from hbcore.cli.changes import format_findings, format_preview, run_query
 from hbcore.cli.command import Invocation, argument, command, config_option, confirmation_options, option
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask_yes_no, print_json, print_lines, print_notice
@@ -53,8 +54,9 @@ def _copy_to(
     invocation: Invocation, source: HostFiles, names: Sequence[str], host: str, node: str, report: dict[str, Any]
 ) -> None:
     """Preview the copy on one host and apply it, recording the outcome in `report`. Raises ControlError on failure."""
-    request = selection.build_request(source, names, node)
     with invocation.open_channel(host) as channel:
+        node = selection.identify_node(source, node, channel.query(SurveyHost()).node)
+        request = selection.build_request(source, names, node)
         preview = channel.preview(request)
         if preview.refusal is not None:
             raise ControlError.from_message(preview.refusal)

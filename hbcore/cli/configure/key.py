@@ -1,4 +1,4 @@
-"""`hbctl cluster rotate-key`: replace the key that signs heartbeats on all nodes."""
+"""`hbctl cluster rotate-key`: replace the heartbeat key and the tunnel key on all nodes."""
 
 from __future__ import annotations
 

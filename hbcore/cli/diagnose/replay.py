@@ -10,7 +10,6 @@ import msgspec
 
 from hbcore import __version__
 from hbcore.api.requests.simulation import ReplayRecordings, ReplayResult
-from hbcore.api.sanitize import sanitize_text
 from hbcore.cli.changes import run_query
 from hbcore.cli.command import Invocation, argument, command, option
 from hbcore.cli.operate.status import parse_time_option
@@ -34,7 +33,7 @@ def replay(invocation: Invocation, file: str | None, since: str | None) -> int:
         if invocation.json:
             print_json({"identical": result.is_identical, **msgspec.structs.asdict(result)})
         else:
-            print_lines([sanitize_text(line, MAX_LINE_CHARS) for line in _format_result(result)])
+            print_lines([line[:MAX_LINE_CHARS].replace("\n", " ") for line in _format_result(result)])
     return EXIT_OK if all(result.is_identical for result in results) else EXIT_FAILURE
 
 

@@ -39,7 +39,7 @@ MESSAGES: dict[str, str] = {
     "and never displays keys. Scripts in resource.d are not copied.",
     "example-config-copy": "hbctl config copy\nhbctl config copy --host admin@node1 --sudo --yes node3",
     "help-config-copy-nodes": "The nodes to copy to. By default, all other nodes in ha.cf.",
-    "help-config-copy-all": "Copy all files and shared secrets (the default), or only ha.cf and authkeys.",
+    "help-config-copy-all": "Copy all files and shared secrets (the default), or only ha.cf and the keys.",
     "help-node-add": "Add a node to the running cluster. hbtui must be installed on it. The command checks it over "
     "SSH, copies the configuration and the shared secrets, enables and starts hbcored, and lists what is missing for "
     "full protection, such as a fence device. No group is stopped. Repeat the command to resume it.",
@@ -90,6 +90,7 @@ MESSAGES: dict[str, str] = {
     "any of their addresses. Use --old-address IP",
     "node-removed-old-config": "{node} still has its old configuration. Before starting hbcored on it, delete that "
     "configuration or add the node again",
+    "node-removed-has-keys": "The keys on {node} remain valid until you run `hbctl cluster rotate-key`",
     "node-remove-preferred": "{node} is the preferred node of group {group}. Run `hbctl group edit {group} --prefer "
     "NODE` first",
     "node-ucast": "the cluster uses ucast heartbeats, so the address of {node} is required: --ucast DEVICE ADDRESS",
@@ -102,19 +103,22 @@ MESSAGES: dict[str, str] = {
     "node-list-not-loaded": "{nodes} did not load the new node list. On each of them, check `hbctl events`, then run "
     "`hbctl system reload`",
     "node-change-local-only": "the change was committed on this node only",
-    "help-cluster-rotate-key": "Replace the key that signs heartbeats on all nodes. Each node is reached over SSH, and "
-    "no heartbeat is lost. An interrupted rotation is harmless, and can be run again.",
+    "help-cluster-rotate-key": "Install new keys for heartbeats and administration on all nodes. Each node is reached"
+    " over SSH, and no heartbeat is lost. This also enables changes in a cluster that has no tunnel.key yet. An "
+    "interrupted rotation is harmless, and can be run again.",
     "example-cluster-rotate-key": "hbctl cluster rotate-key\nhbctl cluster rotate-key --host admin@node1 --sudo",
-    "key-plan": "Replace the key in authkeys on {nodes}",
-    "key-rotated": "The new key is in place on {nodes}.",
+    "key-plan": "Install a new heartbeat key and new tunnel credentials on {nodes}",
+    "key-rotated": "The new keys are in place on {nodes}.",
     "help-key-nodes": "SSH targets of the other nodes, if they differ from the node names",
     "key-config-invalid": "The configuration in {path} has errors, so the key was not renewed. Run `hbctl check "
     "{path}`.",
     "key-differs": "{first} and {node} sign with keys that the other's authkeys lacks, so nothing was changed. "
     "Restore the key that is in use on both, and run the command again.",
+    "key-roles-differ": "{first} and {node} list different witnesses, so nothing was changed. Run `hbctl config copy`"
+    " on the server that has the correct files, and run the command again.",
     "key-limit-reached": "authkeys already has the maximum of {max} keys. Remove the unused ones.",
-    "key-not-accepted": "{node} did not accept the new authkeys: {reason} Heartbeats are not affected. Fix the "
-    "problem and run the command again.",
+    "key-not-accepted": "{node} did not accept the new keys: {reason} Heartbeats are not affected. Fix the problem "
+    "and run the command again.",
     "key-step-1": "{nodes}: new key added",
     "key-step-2": "{nodes}: signing with the new key",
     "key-step-3": "{nodes}: old keys removed",

@@ -40,6 +40,8 @@ MESSAGES: dict[str, str] = {
     "propagate-no-terminal": "nothing was replaced: confirmation requires a terminal or --yes",
     "propagate-next": "next: if hbcored is running, run `hbctl system reload` on each node to load the new "
     "configuration without interruption",
+    "propagate-unnamed-server": "{host} claims to be {node}. In a cluster with a witness, a server's keys are copied "
+    "only to a host that is addressed by its node name. Use {node}, with a Host entry in ~/.ssh/config if necessary.",
     "receive-name": "{name} is not a configuration file that can be copied",
     "receive-large": "{name} is larger than {max} bytes",
     "receive-failed": "{path}: {error}",

@@ -48,6 +48,10 @@ FILES = {
     "file-writable": "the file is world-writable, so any user can run programs as root: chmod o-w {path}",
     "authkeys-mode": "mode {mode} gives other users access to the keys: chmod 600 {path}",
     "authkeys-owner": "the file is owned by UID {uid}, who could change the keys: chown root {path}",
+    "tunnel-key-missing": "the server {node} has only a witness's credential, so it cannot take part in changes: run "
+    "`hbctl cluster rotate-key`",
+    "tunnel-key-on-witness": "the witness {node} holds the servers' key, which grants root on them: run `hbctl "
+    "cluster rotate-key` on a server",
     "tunnel-credential-invalid": "the file is damaged, so this node cannot exchange changes with the others: run "
     "`hbctl cluster rotate-key`",
     "nodeinfo": "this file is ignored; hbcored takes the node name from `uname -n`: change the hostname, or start "

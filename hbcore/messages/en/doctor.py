@@ -47,6 +47,7 @@ MESSAGES: dict[str, str] = {
     "settings or fail to start",
     "dr-keys-differ": "authkeys differs from the copy on {node}: nodes with different keys reject each other's "
     "heartbeats",
+    "dr-credentials-differ": "this node and {node} have no common tunnel key, so changes are refused",
     "dr-unknown-owner": "files in {path} (group {group}) are owned by unknown uid {uid}",
     "dr-unchecked-daemon": "cannot query hbcored",
     "dr-unlisted-host": "host name {node} is not among the nodes in ha.cf ({nodes})",

@@ -27,9 +27,9 @@ FILE_COMMENTS = {
     "deadtimes. `off`: it stays until it is moved manually. `failback` in hbcore.yaml overrides this per group.",
     "file-ha-node": "Cluster nodes. Each name must match that node's `uname -n`.",
     "file-yaml-witness": "Witness nodes vote, but never run groups.",
-    "file-keys": "The key that signs heartbeats. Anyone who has it can change the cluster configuration, and "
-    "therefore run programs as root on every node. Keep it readable only by root, and copy it only over SSH. To "
-    "rotate it on all nodes, run `hbctl cluster rotate-key`.",
+    "file-keys": "The key that signs heartbeats. Anyone who has it can forge them, and so stop groups or run them "
+    "twice. Keep it readable only by root, and copy it only over SSH. To rotate it on all nodes, run `hbctl cluster "
+    "rotate-key`.",
     "file-res-header": "Each line defines a group: its preferred node, then its resources. The resources always run on "
     "the same node; they start from left to right and stop from right to left.",
     "file-res-script": "A resource is a virtual IP, or a script that supports start, stop and status, in resource.d "
@@ -39,8 +39,8 @@ FILE_COMMENTS = {
 
 COMMAND_OUTPUT = {
     "help-init": "create a configuration: ha.cf, haresources, and authkeys with a new key",
-    "help-config-init": "Write a first configuration on this machine. It creates ha.cf, haresources, and authkeys with "
-    "a new key, and starts nothing. To set up all nodes in one step, use `hbctl cluster setup` instead.",
+    "help-config-init": "Write a first configuration on this machine. It creates ha.cf, haresources, and new keys in "
+    "authkeys and tunnel.key, and starts nothing. To set up all nodes in one step, use `hbctl cluster setup` instead.",
     "example-config-init": "hbctl config init --peer node2 --address 192.168.100.100 --service systemd:apache2",
     "help-init-dir": "The target directory (default: /etc/ha.d). Existing files are never overwritten.",
     "help-init-peer": "The name of another node, as printed by its `uname -n`. Required; may be repeated.",

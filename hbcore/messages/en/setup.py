@@ -97,8 +97,11 @@ MESSAGES: dict[str, str] = {
     "install-private-new": "create {name} (contents not shown)",
     "install-private-differs": "replace {name} (contents not shown)",
     "install-private-mode": "make {name} readable only by its owner",
-    "install-reload-keys": "reload authkeys if hbcored is running",
-    "install-keys-not-loaded": "authkeys was written but not loaded: {reason}",
+    "install-reload-keys": "reload the keys if hbcored is running",
+    "setup-keys-from": "The configuration and its keys are taken from {node}, which already has them.",
+    "setup-keys-new": "The cluster gets newly generated keys.",
+    "install-private-removed": "remove {name}",
+    "install-keys-not-loaded": "the keys were written but not loaded: {reason}",
     "install-done": "wrote {names} in {dir}",
     "install-backups": "previous version saved as {names}",
 }

@@ -2,43 +2,16 @@
 
 from __future__ import annotations
 
-import socket
-import ssl
-import threading
-
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 from hbcore.tunnel.certificates import Identity, issue_bundle, sign_certificate
-from hbcore.tunnel.tls import Authority, TlsContexts
+from hbcore.tunnel.tls import Authority
+from tests.support.tls import handshake
 
 FIRST, SECOND = b"a" * 32, b"b" * 32
-
-
-def _handshake(first: bytes, second: bytes, authority: Authority = Authority.TUNNEL_KEY) -> tuple[str, str]:
-    """Connect node2 to node1 with these bundles. Return what each has proved to the other, or "" for nothing."""
-    server = TlsContexts(authority, first)
-    client = TlsContexts(authority, second)
-    server_sock, client_sock = socket.socketpair()
-    proved = ["", ""]
-
-    def run_side(side: int, sock: socket.socket, context: ssl.SSLContext) -> None:
-        try:
-            with context.wrap_socket(sock, server_side=side == 0) as wrapped:
-                certificate = wrapped.getpeercert()
-                wrapped.sendall(b"!")
-                if wrapped.recv(1):  # in TLS 1.3, the client learns of a rejection only after the handshake
-                    proved[1 - side] = server.identify(certificate, ("node2", "node1")[side]) or ""
-        except OSError:
-            sock.close()
-
-    thread = threading.Thread(target=run_side, args=(0, server_sock, server.server))
-    thread.start()
-    run_side(1, client_sock, client.client)
-    thread.join()
-    return proved[0], proved[1]
 
 
 @pytest.mark.parametrize(
@@ -54,17 +27,17 @@ def _handshake(first: bytes, second: bytes, authority: Authority = Authority.TUN
 def test_handshake_requires_a_listed_key_and_the_same_cluster(
     keys: list[bytes], theirs: list[bytes], salt: bytes, met: bool
 ) -> None:
-    proved = _handshake(issue_bundle("node1", "server", keys), issue_bundle("node2", "witness", theirs, salt))
+    proved = handshake(issue_bundle("node1", "server", keys), issue_bundle("node2", "witness", theirs, salt))
     assert proved == (("server", "witness") if met else ("", ""))
 
 
 def test_holder_of_authkeys_cannot_claim_to_be_a_server() -> None:
     bundles = [issue_bundle(node, "server", [FIRST]) for node in ("node1", "node2")]
-    assert _handshake(bundles[0], bundles[1], Authority.AUTHKEYS) == ("authkeys", "authkeys")
+    assert handshake(bundles[0], bundles[1], Authority.AUTHKEYS) == ("authkeys", "authkeys")
 
 
 def test_witness_cannot_use_another_name() -> None:
-    assert _handshake(issue_bundle("node1", "server", [FIRST]), issue_bundle("node3", "witness", [FIRST]))[1] == ""
+    assert handshake(issue_bundle("node1", "server", [FIRST]), issue_bundle("node3", "witness", [FIRST]))[1] == ""
 
 
 def test_witness_cannot_issue_a_certificate() -> None:
@@ -74,4 +47,4 @@ def test_witness_cannot_issue_a_certificate() -> None:
     name = x509.Name.from_rfc4514_string("CN=node2,OU=server")
     for issuer in x509.load_pem_x509_certificates(bundle):
         forged = sign_certificate(Identity(name, key), Identity(issuer.subject, key))
-        assert _handshake(issue_bundle("node1", "server", [FIRST]), forged + bundle) == ("", "")
+        assert handshake(issue_bundle("node1", "server", [FIRST]), forged + bundle) == ("", "")

@@ -8,11 +8,15 @@ import pytest
 
 from hbcore.admin.channel import LocalChannel
 from hbcore.admin.dispatch import AdminContext
-from hbcore.admin.provision.hosts import Host
+from hbcore.admin.provision import copy
+from hbcore.admin.provision.hosts import Host, adapt_files
 from hbcore.admin.provision.new_node import _detect_unicast_links
 from hbcore.admin.provision.preflight import check_unicast_targets
+from hbcore.admin.provision.setup import SetupOptions, _choose_configuration, _list_settings
 from hbcore.api.errors import ControlError
+from hbcore.api.requests.config_files import HostFiles
 from hbcore.api.requests.provision import HostSubnet, HostSurvey
+from hbcore.cli.output import print_lines, print_notice
 
 
 def make_files(nodes: str, links: str = "bcast eth0\n") -> dict[str, bytes]:
@@ -64,3 +68,50 @@ def test_address_of_a_new_node_is_detected_although_the_witness_is_behind_a_rout
     assert detect("10.0.0.1", "10.0.0.2", "172.16.0.3") == [("eth0", "10.0.0.4")]
     with pytest.raises(ControlError):
         detect("172.16.0.2", "172.16.0.3")
+
+
+def choose_files(*existing: dict[str, bytes]) -> dict[str, bytes]:
+    """Return what setup installs, given the files of two servers and a witness."""
+    hosts = [make_host(number, files) for number, files in enumerate(existing, 1)]
+    _, files = _choose_configuration(SetupOptions(servers=("node1", "node2"), witnesses=("node3",)), hosts)
+    return {name: data for name, data in files.items() if data is not None}
+
+
+def test_setup_adopts_no_leftover_key() -> None:
+    old = choose_files({}, {}, {})
+    for leftover in ({"authkeys": old["authkeys"]}, {name: old[name] for name in old if name != "ha.cf"}):
+        new = choose_files(leftover, leftover, leftover)
+        assert new["authkeys"] != old["authkeys"] and new["tunnel.key"] != old["tunnel.key"]
+        assert make_host(1, leftover).has_only(new)
+
+
+def test_setup_resumes_only_from_a_server() -> None:
+    old = choose_files({}, {}, {})
+    old["ha.cf"] += b"respawn root /bin/true\n"
+    assert choose_files({}, old, {}) == old
+    new = choose_files({}, {}, old)
+    assert all(new[name] != old[name] for name in ("ha.cf", "authkeys", "tunnel.key"))
+
+
+@pytest.mark.parametrize(("number", "expected"), [(2, "tunnel.key"), (3, "tunnel.pem")])
+def test_node_gets_only_the_credential_of_its_role(number: int, expected: str) -> None:
+    files = choose_files({}, {}, {})
+    copied = copy.build_request(HostFiles(node="node1", config_dir="", files=files), ["ha.cf"], f"node{number}").files
+    for sent in (copied, adapt_files(files, make_host(1, files), make_host(number, {}))):
+        assert [name for name, data in sent.items() if data and name.startswith("tunnel")] == [expected]
+
+
+@pytest.mark.parametrize("host", ["node3", "10.0.0.3"])
+def test_witness_cannot_ask_for_the_copy_of_a_server(host: str) -> None:
+    source = HostFiles(node="node1", config_dir="", files=choose_files({}, {}, {}))
+    assert copy.identify_node(source, host, "node3") == "node3"
+    with pytest.raises(ControlError):
+        copy.identify_node(source, host, "node2")
+
+
+def test_line_from_another_host_cannot_erase_itself(capsys: pytest.CaptureFixture[str]) -> None:
+    line = "respawn root /bin/true # \x1b[2K\x1b[8m\x9b1A\r"
+    print_lines([line])
+    print_notice(line)
+    for shown in (*capsys.readouterr(), *_list_settings(line.encode())):
+        assert "respawn" in shown and shown.rstrip("\n").isprintable()

@@ -84,8 +84,9 @@ class Importer:
         problems = json.loads(printed)["problems"]
         assert not [problem for problem in problems if re.search(r"^import-|\{[a-z]+\}", problem["text"])]
         if code == 0:
-            assert stat.S_IMODE((output / "authkeys").stat().st_mode) == 0o600
-            assert written["authkeys"].split()[-1] not in printed
+            for name in ("authkeys", "tunnel.key"):
+                assert stat.S_IMODE((output / name).stat().st_mode) == 0o600
+                assert written[name].split()[-1] not in printed
         return Outcome(code, problems, output)
 
 
