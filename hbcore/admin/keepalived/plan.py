@@ -11,10 +11,12 @@ import re
 import shlex
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import permutations
 
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.admin.keepalived.routes import Route
 from hbcore.admin.keepalived.syntax import ImportReport
 from hbcore.admin.keepalived.virtual_servers import VirtualService
 from hbcore.admin.keepalived.vrrp import OWNER_PRIORITY, FailoverUnit, Instance, Tracker, make_link_check
@@ -28,6 +30,7 @@ NOTIFY_STATES = {
     HookEvent.FAULT: ("notify_fault", "FAULT"),
     HookEvent.STOP: ("notify_stop", "STOP"),
 }
+MAX_SKEW_FACTOR = 4 / 3  # priorities alone vary the detection time between three and four advertisement intervals
 MAX_NAME_CHARS = 28  # leaves room for a number that makes the name unique
 
 
@@ -62,7 +65,7 @@ class PlannedGroup(Struct, frozen=True):
     location: SourceLocation
     prefer: tuple[str, ...]
     addresses: tuple[Address, ...]
-    routes: tuple[str, ...]
+    routes: tuple[Route, ...]
     checks: tuple[PlannedCheck, ...]
     all_fail: AllFail
     failback_delay_s: float | None
@@ -79,7 +82,7 @@ class PlannedLink(Struct, frozen=True):
 
 
 class ClusterPlan(Struct, frozen=True):
-    """The settings of the new cluster. `deadtime_ns` is 0 for the default."""
+    """The settings of the new cluster."""
 
     nodes: tuple[str, ...]
     links: tuple[PlannedLink, ...]
@@ -104,6 +107,7 @@ def build_plan(setups: Sequence[NodeSetup], report: ImportReport) -> ClusterPlan
     titles: dict[object, str] = {}
     check_names: dict[object, str] = {}
     groups = [_plan_group(units, titles, check_names, report) for units in matched]
+    _report_stopped_scripts(groups, report)
     return ClusterPlan(
         nodes,
         _plan_links(matched, report),
@@ -186,6 +190,31 @@ def _find_obstacle(master: Instance, backups: Sequence[Instance], failing: Seque
     return "" if takes_over else "import-weight-too-small"
 
 
+def _report_weight_differences(
+    nodes: Sequence[str], instances: Sequence[Instance], check: CheckDef, report: ImportReport, *, enabled: bool
+) -> None:
+    """Report each pair of nodes between which keepalived treats a failure of `check` differently from hbcored.
+
+    The arguments are ordered by rank. An enabled check moves the group from any node to any other, and at once.
+    """
+    for source, target in permutations(range(len(nodes)), 2):
+        owner = instances[source]
+        backup = instances[target]
+        for tracker in owner.trackers:
+            if tracker.dropped or tracker.check is None or tracker.check.target != check.target:
+                continue
+            if tracker.weight and target < source and backup.preempt:  # a failback, whatever the check's result
+                continue
+            moves = not tracker.weight or not _find_obstacle(owner, [backup], [tracker])
+            args = {"name": tracker.name, "node": nodes[source], "other": nodes[target]}
+            if enabled and not moves:
+                report.warning(tracker.location, "import-failover-added", **args)
+            elif moves and not enabled:
+                report.warning(tracker.location, "import-failover-lost", **args)
+            elif moves and tracker.weight and backup.preempt_delay_s:
+                report.warning(tracker.location, "import-failover-earlier", **args)
+
+
 # -- Groups ------------------------------------------------------------------------------------------------------------
 
 
@@ -199,20 +228,26 @@ def _plan_group(
         for keyword, value in _list_shared_settings(unit).items():
             if value != _list_shared_settings(best)[keyword]:
                 report.error(unit.location, "import-differs", keyword=keyword, node=node, other=ranking[0])
-    addresses = _merge_addresses(ranked)
+    addresses = _merge_addresses(ranked, report)
     if not addresses:
         report.warning(best.location, "import-no-address", name=best.name)
     checks, all_fail = _plan_checks(ranking, ranked, report)
     hooks = tuple(_plan_hooks(best, report))
     if hooks:
         report.warning(hooks[0][1], "import-hooks")
+    # No group fails back to the last node, so its settings do not matter.
+    if len({(one.preempt, one.preempt_delay_s) for unit in ranked[:-1] for one in unit.instances}) > 1:
+        report.warning(best.location, "import-preemption-differs", name=best.name, node=ranking[0])
+    for instance in best.instances:
+        if not instance.tracks_interface and any(address.device == instance.interface for address in best.addresses):
+            report.warning(instance.location, "import-no-equivalent", keyword="dont_track_primary")
     preempts = all(instance.preempt for instance in best.instances)
     return PlannedGroup(
         title=_allocate_name(best.name, len(titles), titles),
         location=best.location,
         prefer=ranking,
         addresses=addresses,
-        routes=tuple(route for instance in best.instances for route in instance.routes),
+        routes=tuple(dict.fromkeys(route for instance in best.instances for route in instance.routes)),
         checks=tuple(
             replace(one, check=replace(one.check, name=_allocate_name(one.check.name, one.check, check_names)))
             for one in checks
@@ -234,13 +269,18 @@ def _list_shared_settings(unit: FailoverUnit) -> dict[str, object]:
     }
 
 
-def _merge_addresses(units: Sequence[FailoverUnit]) -> tuple[Address, ...]:
+def _merge_addresses(units: Sequence[FailoverUnit], report: ImportReport) -> tuple[Address, ...]:
     """Return the addresses. If the nodes name an interface differently, hbcored selects it by the subnet."""
     counts = Counter(ip for ip, _ in {(address.ip, address.device) for unit in units for address in unit.addresses})
-    return tuple(
-        address if counts[address.ip] == 1 else Address(address.ip, address.prefix)
+    merged = tuple(
+        address if counts[address.ip] == 1 else replace(address, device=None, label=None)
         for address in dict.fromkeys(units[0].addresses)
     )
+    for unit in units:
+        for address in unit.addresses:
+            if address.label and address not in merged:
+                report.warning(unit.location, "import-label", label=address.labeled_device)
+    return merged
 
 
 def _list_trackers(unit: FailoverUnit, instance: Instance) -> Iterator[tuple[Tracker, CheckDef]]:
@@ -281,8 +321,14 @@ def _plan_checks(
         if ineffective and not _find_obstacle(master, backups, ineffective):
             names = ", ".join(tracker.name for tracker in ineffective)
             report.error(ineffective[0].location, "import-weights-combined", names=names)
+        for _, check in _list_trackers(best, master):
+            _report_weight_differences(nodes, [master, *backups], check, report, enabled=check in weights)
+        weighted = [tracker for tracker, _ in _list_trackers(best, master) if tracker.weight and not tracker.dropped]
+        if len(weighted) > 1 and any(backup.preempt for backup in backups):
+            names = ", ".join(tracker.name for tracker in weighted)
+            report.warning(weighted[0].location, "import-weights-several", names=names)
     for node, unit in zip(nodes[1:], units[1:], strict=True):
-        _compare_checks(list(checks.values()), nodes[0], node, unit, report)
+        _compare_checks(list(checks.values()), weights, nodes[0], node, unit, report)
     # Scripts decide if there are any: an interface is rarely down on all nodes while they can still communicate.
     deciding = [weight for check, weight in weights.items() if check.kind is not CheckKind.LINK] or [*weights.values()]
     if any(deciding) and not all(deciding):
@@ -290,20 +336,38 @@ def _plan_checks(
     return list(checks.values()), AllFail.STOP if deciding and not any(deciding) else AllFail.KEEP
 
 
+def _report_stopped_scripts(groups: Sequence[PlannedGroup], report: ImportReport) -> None:
+    """Report the scripts that keepalived runs and hbcored will not. They may have side effects, such as a restart."""
+    scripts = [one for group in groups for one in group.checks if one.runs and one.check.kind is CheckKind.RUN]
+    enabled = {one.check for one in scripts if one.enabled}
+    for one in scripts:
+        if one.check not in enabled:
+            report.warning(one.location, "import-check-not-run", name=one.check.name)
+
+
 def _compare_checks(
-    planned: Sequence[PlannedCheck], best_node: str, node: str, unit: FailoverUnit, report: ImportReport
+    planned: Sequence[PlannedCheck],
+    weights: Mapping[CheckDef, int],
+    best_node: str,
+    node: str,
+    unit: FailoverUnit,
+    report: ImportReport,
 ) -> None:
     """Report how the checks of a backup differ from those of the preferred node, which all nodes will run."""
     trackers = [pair for instance in unit.instances for pair in _list_trackers(unit, instance)]
     for one in planned:
-        if one.enabled and all(check.target != one.check.target for _, check in trackers):
+        if one.enabled and all(tracker.dropped or check.target != one.check.target for tracker, check in trackers):
             report.warning(one.location, "import-check-spreads", name=one.check.name, node=node)
     for tracker, check in trackers:
         same = [one.check for one in planned if one.check.target == check.target]
         if not same and not tracker.dropped:
             report.error(tracker.location, "import-differs", keyword=tracker.name, node=node, other=best_node)
+        elif same and all(check.user != other.user for other in same):
+            report.error(tracker.location, "import-script-user-differs", name=tracker.name, node=node, other=best_node)
         elif same and all(replace(check, name=other.name) != other for other in same):
             report.warning(tracker.location, "import-check-timers", name=tracker.name, node=node, other=best_node)
+        elif any(bool(weights[other]) != bool(tracker.weight) for other in same if other in weights):
+            report.warning(tracker.location, "import-check-weight", name=tracker.name, node=node, other=best_node)
 
 
 def _plan_hooks(unit: FailoverUnit, report: ImportReport) -> Iterator[tuple[Hook, SourceLocation]]:
@@ -380,20 +444,22 @@ def _plan_links(matched: Sequence[UnitByNode], report: ImportReport) -> tuple[Pl
 
 
 def _plan_deadtime(matched: Sequence[UnitByNode], groups: Sequence[PlannedGroup], report: ImportReport) -> int:
-    """Return keepalived's detection time if any group has hooks, and otherwise 0.
-
-    A needless failover of an address is harmless, but a hook may promote a database. Its site has chosen how long a
-    node may be silent before that happens.
-    """
-    times_s = [
-        instance.master_down_s
+    """Return the longest time for which a backup waits for the master, rounded up to 100 ms."""
+    backups = [
+        instance
         for units, group in zip(matched, groups, strict=True)
         for node in group.prefer[1:]
         for instance in units[node].instances
-        if group.hooks
     ]
-    if times_s:
-        return max(STANDARD.deadtime_ns, math.ceil(max(times_s) * 10) * 100 * MS)
-    if groups:
-        report.note(groups[0].location, "import-deadtime", seconds=f"{STANDARD.deadtime_ns / SECOND:g}")
-    return 0
+    longest_s = max((instance.master_down_s for instance in backups), default=0)
+    deadtime_ns = max(STANDARD.deadtime_ns, math.ceil(longest_s * 10) * 100 * MS)
+    for instance in backups:
+        if deadtime_ns > instance.master_down_s * SECOND * MAX_SKEW_FACTOR:
+            report.warning(
+                instance.location,
+                "import-deadtime",
+                seconds=f"{deadtime_ns / SECOND:g}",
+                other=f"{instance.master_down_s:.2f}",
+                min=f"{STANDARD.deadtime_ns / SECOND:g}",
+            )
+    return deadtime_ns

@@ -9,6 +9,7 @@ import yaml
 from msgspec import Struct, field
 
 from hbcore.admin.keepalived.plan import ClusterPlan, PlannedGroup, PlannedLink
+from hbcore.admin.keepalived.routes import list_route_resources
 from hbcore.admin.new_config import format_comment, render_authkeys
 from hbcore.config.load import HBCORE_YAML, LDIRECTORD_CF
 from hbcore.config.parsers import haresources, tunnel_key
@@ -17,6 +18,7 @@ from hbcore.config.syntax.lines import shorten
 from hbcore.config.syntax.values import format_config_time
 from hbcore.model.config import SECOND, CheckDef, CheckKind, HookEvent, SourceLocation
 from hbcore.model.keys import TUNNEL_KEY
+from hbcore.model.timing import STANDARD
 
 MAX_LINE_CHARS = 100  # a longer group is written with one resource per line
 
@@ -45,14 +47,14 @@ def render_plan(plan: ClusterPlan) -> dict[str, RenderedFile]:
         group.title: LDIRECTORD_CF if len(directors) == 1 else f"ldirectord-{group.title}.cf" for group in directors
     }
     resources = _render_haresources(plan, director_files)
-    # hbcore.yaml refers to groups by the names that the parser derives. An invalid group is reported by the caller.
-    names = [group.name for group in haresources.parse(resources.text)[0]]
+    # hbcore.yaml uses the names that the parser derives. An invalid group is reported by the caller.
+    parsed = haresources.parse(resources.text)[0]
     return {
         "ha.cf": _render_ha_cf(plan),
         "authkeys": RenderedFile(render_authkeys()),
         TUNNEL_KEY: RenderedFile(tunnel_key.generate_file().split()),
         "haresources": resources,
-        HBCORE_YAML: _render_yaml(plan, names if len(names) == len(plan.groups) else []),
+        HBCORE_YAML: _render_yaml(plan, parsed if len(parsed) == len(plan.groups) else []),
         **{director_files[group.title]: _render_ldirectord(group) for group in directors},
     }
 
@@ -65,10 +67,8 @@ def _render_ha_cf(plan: ClusterPlan) -> RenderedFile:
     file = RenderedFile()
     file.add(*format_comment("file-import-header", nodes=", ".join(plan.nodes)), "")
     file.add(*format_comment("file-ha-log"), "logfile /var/log/ha-log", "")
-    if plan.deadtime_ns:
-        file.add(*format_comment("file-import-deadtime"), f"deadtime {format_config_time(plan.deadtime_ns)}", "")
-    else:
-        file.add(*format_comment("file-import-timers"), "")
+    file.add(*format_comment("file-import-deadtime"), f"deadtime {format_config_time(plan.deadtime_ns)}")
+    file.add(f"keepalive {format_config_time(STANDARD.keepalive_ns)}", "")
     file.add(*format_comment("file-ha-ucast" if plan.links[0].addresses else "file-ha-mcast"))
     file.add(*(line for link in plan.links for line in _format_link(link)), "")
     file.add(*format_comment("file-import-ping"), "")
@@ -101,7 +101,7 @@ def _list_resources(group: PlannedGroup) -> Iterator[str]:
     yield from (address.spec for address in group.addresses)
     if not group.addresses:
         yield f"ocf:heartbeat:Dummy::state=/run/hbcore-{group.title}.state"
-    yield from group.routes
+    yield from list_route_resources(group.routes)
 
 
 def _quote(text: str) -> str:
@@ -109,7 +109,7 @@ def _quote(text: str) -> str:
     return yaml.safe_dump([text], default_flow_style=True, width=sys.maxsize, allow_unicode=True).strip()[1:-1]
 
 
-def _render_yaml(plan: ClusterPlan, group_names: Sequence[str]) -> RenderedFile:
+def _render_yaml(plan: ClusterPlan, parsed_groups: Sequence[haresources.GroupLine]) -> RenderedFile:
     file = RenderedFile()
     file.add(*format_comment("file-import-yaml"), "schema: 1")
     if plan.alert_urls:
@@ -126,8 +126,8 @@ def _render_yaml(plan: ClusterPlan, group_names: Sequence[str]) -> RenderedFile:
         else:
             file.add(*(f"  {comment}" for comment in format_comment("file-import-check-disabled")), f"  # {line}")
     file.add("", "groups:")
-    for name, group in zip(group_names, plan.groups, strict=False):
-        _render_group(file, name, group)
+    for parsed, group in zip(parsed_groups, plan.groups, strict=False):
+        _render_group(file, parsed, group)
     return file
 
 
@@ -143,7 +143,7 @@ def _format_check(check: CheckDef) -> str:
     return "{" + ", ".join(f"{key}: {value}" for key, value in settings.items() if value) + "}"
 
 
-def _render_group(file: RenderedFile, name: str, group: PlannedGroup) -> None:
+def _render_group(file: RenderedFile, parsed: haresources.GroupLine, group: PlannedGroup) -> None:
     delay_s = group.failback_delay_s
     lines = [f"name: {_quote(group.title)}"]
     if len(group.prefer) > 2:
@@ -157,7 +157,12 @@ def _render_group(file: RenderedFile, name: str, group: PlannedGroup) -> None:
     if enabled := [planned.check.name for planned in group.checks if planned.enabled]:
         lines.append(f"checks: [{', '.join(map(_quote, enabled))}]")
         lines += [*format_comment(f"file-import-all-fail-{group.all_fail}"), f"all_fail: {group.all_fail}"]
-    file.add(f"  {_quote(name)}:", *(f"    {line}" for line in lines), origin=group.location)
+    if group.routes:
+        lines += [*format_comment("file-import-routes"), "resources:"]
+        names = [resource.name for resource in parsed.resources if resource.kind == "heartbeat:Route"]
+        for name, route in zip(names, group.routes, strict=True):
+            lines.append(f"  {_quote(name)}: {{params: {{table: {_quote(route.table)}}}}}")
+    file.add(f"  {_quote(parsed.name)}:", *(f"    {line}" for line in lines), origin=group.location)
     if group.hooks:
         file.add("    hooks:")
     for event in HookEvent:

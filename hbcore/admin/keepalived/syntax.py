@@ -11,7 +11,7 @@ import glob
 import os
 import re
 from collections.abc import Iterator, Mapping
-from ipaddress import ip_address
+from ipaddress import ip_interface
 from itertools import islice
 from pathlib import Path
 
@@ -135,9 +135,9 @@ class ImportReport:
         return None
 
     def parse_ip(self, directive: Directive, word: str) -> str:
-        """Return an IP address in canonical form, or report it and return ""."""
+        """Return an IP address in canonical form, or report it and return "". Like keepalived, ignore a prefix."""
         try:
-            return str(ip_address(word.replace("%", " ")))
+            return str(ip_interface(word.replace("%", " ")).ip)
         except ValueError:
             self.error(directive.location, "import-bad-address", value=word)
             return ""
@@ -170,6 +170,12 @@ def parse_file(path: str, node: str, report: ImportReport, copies: Mapping[str, 
     for block in parser.open_blocks[1:]:
         report.warning(block.location, "import-unclosed", keyword=block.keyword)
     return ParsedFile(parser.root, parser.is_conditional, parser.texts)
+
+
+def merge_global_defs(root: Directive) -> Directive:
+    """Return one block with the settings of all `global_defs` blocks."""
+    settings = [child for block in root.take("global_defs") for child in block.children]
+    return Directive("global_defs", (), root.location, settings)
 
 
 def split_words(text: str) -> list[str] | None:

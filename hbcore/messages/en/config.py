@@ -394,8 +394,8 @@ HARESOURCES = {
     "ip-label-long": "label {value} is longer than {limit} characters: shorten it",
     "ip-is-broadcast": "{ip} is the broadcast address of subnet {net}: use a host address",
     "ip-is-network": "{ip} is the network address of subnet {net}: use a host address",
-    "ip-broadcast-mismatch": "{value} is not the broadcast address of {net}: use {suggestion}, or omit it",
-    "ip-broadcast-unusual": "{value} is not the subnet's usual broadcast address: use {suggestion}, or omit it",
+    "ip-broadcast-unusual": "{value} is not the subnet's usual broadcast address, and the group's owner cannot reach a "
+    "host that has it: use {suggestion}, or omit it",
     "vip-duplicate": "{ip} is already used on line {other}, and a virtual IP can appear only once: remove one",
     "disk-duplicate": "{device} is already mounted by the group on line {other}. The two groups could mount it on "
     "different nodes and corrupt it: merge them, or use another device",
@@ -510,8 +510,8 @@ HEALTH_CHECKS = {
     "program-missing": "{subject} runs {path}, which does not exist on this node: install it, or correct the path",
     "program-no-user": "{subject} runs as user {user}, who does not exist on this node: create the user, or correct "
     "the name",
-    "program-writable": "{subject} runs {path} as root, but other users can change that file: run `chown root:root "
-    "{path}` and `chmod go-w {path}`, or set `user`",
+    "program-writable": "{subject} runs as root, but other users can replace its program because they can change "
+    "{path}: move the program, make that path writable only by root, or set `user`",
     "program-stops-keepalived": "{subject} stops keepalived (`{command}`), which causes no failover with hbcored: "
     "remove that command, and let a check exit with a nonzero status instead",
     "check-user-unused": "`user` applies only to `run` checks, not to `{kind}`: remove it",

@@ -4,10 +4,8 @@ FILE_COMMENTS = {
     "file-import-header": "Cluster configuration for {nodes}, translated from keepalived.conf by `hbctl config "
     "import`. Use the same file on every node, and validate it with `hbctl check`. All directives are described in "
     "docs/reference/ha.cf.md.",
-    "file-import-deadtime": "keepalived's detection time, from advert_int. It is kept because every failover runs "
-    "hooks.",
-    "file-import-timers": "No timers are set, so the standard profile applies. For virtual machines that are "
-    "sometimes paused, add `profile: vm` to hbcore.yaml.",
+    "file-import-deadtime": "keepalived's detection time, from advert_int. The short heartbeat interval lets the "
+    "takeover follow promptly. Remove both lines to use the faster standard profile.",
     "file-import-ping": "Add `ping ADDRESS` with a host outside the cluster that is always reachable, usually the "
     "gateway. It lets a node distinguish its own network failure from a failure of the other node.",
     "file-import-no-address": "The instance has no virtual IP. This placeholder gives its checks and hooks a group.",
@@ -18,6 +16,8 @@ FILE_COMMENTS = {
     "it to the group's `checks`.",
     "file-import-all-fail-keep": "If the checks fail on all nodes, the group keeps running, as with a weighted check.",
     "file-import-all-fail-stop": "If the checks fail on all nodes, the group stops, as with keepalived's FAULT state.",
+    "file-import-routes": "The Route agent passes the words after the table's name to ip-route(8). The protocol "
+    "distinguishes these routes from the node's own.",
     "file-import-ldirectord": "The virtual services of group {group}, translated from virtual_server blocks. See "
     "docs/guide/load-balancer.md.",
 }
@@ -95,15 +95,25 @@ PROBLEMS = {
     "See `alerts` in hbcore.yaml",
     "import-label": "the label {label} is not kept: update any firewall rule or script that uses it",
     "import-route": "the route to {destination} is added by ocf:heartbeat:Route, which fails if the node already has "
-    "such a route: remove it from haresources in that case",
-    "import-route-option": "`{value}` cannot be translated: a route needs an IPv4 destination and `dev` or `via`, and "
-    "may have `src` and `table`",
+    "one with the same destination and metric: give it another `metric` in that case",
+    "import-route-option": "`{value}` cannot be translated: a route needs a destination and `dev` or `via`, and may "
+    "have `table`, `metric`, `scope`, `protocol` and, for IPv4, `src`",
     "import-cleared-by-master": "keepalived ignores {keyword} with `state MASTER`, so it is omitted",
     "import-state": "keepalived takes the unknown state {value} for BACKUP, and so does the translation",
     "import-sync-member": "{name} is ignored, as in keepalived: it is undefined, or already in a sync group",
     "import-script-group": "the script will run with the groups of user {user}, not with group {group}",
-    "import-script-security": "scripts will run as root. keepalived runs those without a user as keepalived_script, "
-    "or not at all if the node lacks that user: set `user` in hbcore.yaml, and test them",
+    "import-script-security": "unlike keepalived, hbcored runs a script as root even if another user can replace it: "
+    "run `hbctl check` on every node, which warns about such checks and hooks",
+    "import-script-unsafe": "keepalived refuses to run a script as root because other users can change {path}, but "
+    "hbcored would run it: make that path writable only by root, or give the script another user",
+    "import-script-root": "the script will run as root. If {node} has the user keepalived_script, keepalived runs it "
+    "as that user instead: set script_user, or read the file from the node with {node}=HOST:/PATH",
+    "import-script-user-assumed": "the script will run as keepalived_script. If {node} has no such user, keepalived "
+    "ignores the script, but with hbcored it fails: create the user, or remove the script",
+    "import-script-user-missing": "keepalived does not run this script, because {node} has no user keepalived_script: "
+    "create that user, set script_user, or remove the script",
+    "import-script-user-differs": "check {name} runs as different users on {node} and {other}, but all nodes share one "
+    "configuration: set the same `user` in each file",
     "import-notify-user": "keepalived takes `{user}` for a user name, and this machine has no such user. If it is an "
     "argument, put the whole command in quotes",
     "import-notify-priority": "the script's last argument, the priority, will be {priority} on every node",
@@ -112,7 +122,7 @@ PROBLEMS = {
     "password into a file that the script reads",
     "import-hooks": "hooks give no mutual exclusion: the new owner runs `active` even if the old one has not finished "
     "`standby`, or cannot be reached. If they promote a database, make it a resource and configure fencing. hbcored "
-    "keeps keepalived's detection time, and ends a hook after 30 s unless it has a `timeout`",
+    "ends a hook after 30 s unless it has a `timeout`",
     "import-dropped-undefined": "keepalived ignores check {name} because it is not defined, so it is omitted",
     "import-dropped-defined-later": "keepalived ignores check {name} because it is defined after its use. Enabling it "
     "changes the behavior",
@@ -126,6 +136,21 @@ PROBLEMS = {
     "It is written as a comment; enabling it changes the behavior",
     "import-weights-combined": "the checks {names} cause a failover only if several fail together, which hbcored "
     "cannot express: give one of them a larger weight, or combine them in one script",
+    "import-weights-several": "keepalived adds up the weights of {names}, but for hbcored a node is either healthy or "
+    "not. If different checks fail on different nodes, the two may choose different owners; while no node is healthy, "
+    "hbcored leaves the group where it is",
+    "import-failover-added": "if check {name} fails on {node}, hbcored can move the group to {other}. keepalived does "
+    "not, because of that node's priority or nopreempt",
+    "import-failover-lost": "if check {name} fails on {node}, keepalived can move the address to {other}, but hbcored "
+    "will not, because the check is not enabled",
+    "import-failover-earlier": "if check {name} fails on {node}, hbcored moves the group to {other} at once, whereas "
+    "keepalived waits for preempt_delay",
+    "import-check-not-run": "keepalived runs check {name}, but hbcored will not. If the script also does something, "
+    "such as restarting a service, enable the check or run the script from a timer",
+    "import-check-weight": "check {name} has a weight on only one of {node} and {other}. If it fails on all nodes, the "
+    "setting of {other} decides whether the address stays up",
+    "import-preemption-differs": "nopreempt or preempt_delay differs among the nodes or instances of {name}, but a "
+    "group has one failback setting: the most restrictive one on {node} is used",
     "import-mixed-weights": "{name} has checks with and without a weight. If one without a weight fails on all nodes, "
     "keepalived releases the address, but hbcored keeps it; `all_fail: stop` would release it for any check",
     "import-check-spreads": "check {name} will also run on {node}, where keepalived does not use it",
@@ -157,7 +182,8 @@ PROBLEMS = {
     "import-fewer-peers": "unicast heartbeats need the addresses of all {count} nodes, but only these are known: "
     "{addresses}. Add unicast_src_ip, or give every node's file",
     "import-multicast": "VRRP over multicast does not list its nodes; the cluster will consist of {nodes}",
-    "import-deadtime": "advert_int is not kept: hbcored detects a failed node after {seconds} s; see ha.cf",
+    "import-deadtime": "a failed node will be detected after {seconds} s instead of {other} s: the cluster has one "
+    "deadtime, which is that of the slowest instance and at least {min} s. See ha.cf",
     "import-no-real-server": "keepalived ignores a virtual_server without a real_server, so it is omitted",
     "import-no-protocol": "without `protocol`, keepalived 2.2 uses UDP, and so does the translation: add `protocol "
     "TCP` if that was meant",

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from hbcore.admin.keepalived.importer import read_node
+from hbcore.admin.keepalived.importer import KeepalivedFile, Twin, import_keepalived, read_node
 from hbcore.admin.keepalived.syntax import ImportReport
 from hbcore.cli import hbctl
 from hbcore.config.load import load_config
@@ -117,7 +117,7 @@ def virtual_server(*checkers: str, settings: str = "protocol TCP") -> str:
 @pytest.mark.parametrize("name", [name for name in NAMES if name != "19-plain"])
 def test_effective_settings_match_keepalived(name: str) -> None:
     facts = json.loads((CASES / f"{name}.json").read_text())
-    setup = read_node("lb1", str(CASES / f"{name}.conf"), ImportReport())
+    setup = read_node("lb1", KeepalivedFile(str(CASES / f"{name}.conf")), ImportReport())
     instances = [one for unit in setup.units for one in unit.instances]
     assert [[one.name for one in unit.instances] for unit in setup.units if len(unit.instances) > 1] == [
         group["members"] for group in facts["sync_groups"]
@@ -241,6 +241,37 @@ def test_check_is_enabled_only_if_it_changes_the_winner(
     assert outcome.group.all_fail is (AllFail.KEEP if weight else AllFail.STOP)
 
 
+def tracking(priority: int, *weights: int, option: str = "") -> str:
+    """Return a node's file with a script of each weight."""
+    names = [f"check{number}" for number in range(len(weights))]
+    scripts = (script(name, weight, f"/bin/true {name}") for name, weight in zip(names, weights, strict=True))
+    tracker = instance("track_script {", *names, "}", option, priority=priority)
+    return "global_defs { script_user root }\n" + "".join(scripts) + tracker
+
+
+@pytest.mark.parametrize(
+    ("texts", "expected"),
+    [
+        ([tracking(100, -20), tracking(90, -20)], ""),
+        ([tracking(100, 0, 0, option="nopreempt"), tracking(90, 0, 0)], ""),
+        ([tracking(100, -20, -50), tracking(90, -20, -50)], "weights-several"),
+        ([tracking(100, 2), tracking(90, 2)], "weight-too-small check-not-run"),
+        ([tracking(100, -20, option="nopreempt"), tracking(90, -20)], "failover-added"),
+        ([tracking(100, -20), tracking(90, -20), tracking(50, -20)], "majority failover-added"),
+        ([tracking(100, -2), tracking(90, 0)], "weight-too-small check-not-run failover-lost"),
+        ([tracking(100, -20), tracking(90, -20, option="preempt_delay 60")], "failover-earlier"),
+        ([tracking(100, 0), tracking(90, -20)], "check-weight"),
+        ([tracking(100), tracking(90, option="nopreempt"), tracking(80)], "majority preemption-differs"),
+        ([tracking(100, option="dont_track_primary"), tracking(90)], "no-equivalent"),
+        ([tracking(101), instance(address="10.0.0.100/24 label eth0:1")], "label"),
+    ],
+)
+def test_each_difference_from_keepalived_is_a_warning(run: Importer, texts: list[str], expected: str) -> None:
+    outcome = run(*texts)
+    warnings = {problem["code"] for problem in outcome.problems if problem["severity"] == "warning"}
+    assert outcome.code == 0 and warnings == {f"import-{code}" for code in expected.split()}
+
+
 def test_highest_effective_priority_wins_whatever_the_state(run: Importer) -> None:
     outcome = run(
         instance("state MASTER", priority=110),
@@ -267,6 +298,17 @@ def test_sync_group_drops_weighted_checks_and_gets_group_arguments(run: Importer
     assert outcome.group.hooks[0].command == "/bin/true GROUP both MASTER 0"
 
 
+@pytest.mark.parametrize(
+    ("intervals_s", "deadtime_ms", "is_slower"),
+    [([1], 3700, False), ([5], 18100, False), ([0.2], 800, False), ([1, 5], 18100, True), ([0.01], 500, True)],
+)
+def test_detection_time_is_kept(run: Importer, intervals_s: list[float], deadtime_ms: int, is_slower: bool) -> None:
+    texts = (instance(f"advert_int {s}", name=f"i{n}", address=f"10.0.0.10{n}") for n, s in enumerate(intervals_s))
+    outcome = run("".join(texts))
+    assert outcome.config.timing.deadtime_ns == deadtime_ms * MS
+    assert ("import-deadtime" in outcome.codes) is is_slower
+
+
 def test_hooks_keep_the_detection_time_and_their_users(run: Importer) -> None:
     hooks = ("""notify_master "/bin/echo 'a: b' #1" nobody""", "notify_master /bin/false", "notify /bin/true")
     outcome = run(instance(*hooks, "advert_int 2", "preempt_delay 30", priority=129))
@@ -289,6 +331,79 @@ def test_script_that_stops_keepalived_is_an_error_and_an_absent_one_a_warning(ru
     assert outcome.code == 0 and "import-script-absent" in outcome.codes
 
 
+# -- Privileges of scripts ---------------------------------------------------------------------------------------------
+
+SCRIPT_USES = {
+    "check": script(command="COMMAND") + instance("track_script { ok }"),
+    "hook": instance('notify_master "COMMAND"'),
+    "misc-check": instance() + virtual_server('MISC_CHECK {\nmisc_path "COMMAND"\n}'),
+}
+SECURITY = "global_defs { enable_script_security }\n"
+
+
+@pytest.mark.parametrize("use", SCRIPT_USES)
+@pytest.mark.parametrize(
+    ("settings", "node_has_user", "is_unprivileged", "codes"),
+    [
+        ("", True, True, set()),
+        ("", False, False, set()),
+        ("", None, False, {"import-script-root"}),
+        (SECURITY, True, True, set()),
+        (SECURITY, False, False, {"import-script-user-missing"}),
+        (SECURITY, None, True, {"import-script-user-assumed"}),
+    ],
+)
+def test_default_user_is_that_of_the_node(
+    tmp_path: Path, use: str, settings: str, node_has_user: bool | None, is_unprivileged: bool, codes: set[str]
+) -> None:
+    """`node_has_user` is None if there is only a copy of the node's file."""
+    path = tmp_path / "keepalived.conf"
+    path.write_text(settings + SCRIPT_USES[use].replace("COMMAND", "/bin/true"))
+    copies = None if node_has_user is None else {str(path): path.read_text()}
+    result = import_keepalived({"lb1": KeepalivedFile(str(path), copies, bool(node_has_user))}, Twin("lb2"))
+    assert {problem.code for problem in result.problems if problem.code.startswith("import-script")} == codes
+    assert ("keepalived_script" in "".join(result.texts.values())) is is_unprivileged
+    assert (result.plan is None) is ("import-script-user-missing" in codes)
+
+
+@pytest.mark.parametrize("use", SCRIPT_USES)
+def test_script_that_keepalived_disables_as_unsafe_is_refused(run: Importer, tmp_path: Path, use: str) -> None:
+    path = tmp_path / "shared/check"
+    path.parent.mkdir()
+    path.touch(0o755)
+    text = SECURITY + "global_defs { script_user root }\n" + SCRIPT_USES[use].replace("COMMAND", str(path))
+    path.parent.chmod(0o777)
+    assert [code for code, _ in run(text).errors] == ["import-script-unsafe"]
+    path.parent.chmod(0o755)
+    outcome = run(text)
+    assert outcome.code == 0 and "import-script-security" in outcome.codes
+
+
+def test_check_that_runs_as_root_only_on_the_preferred_node_is_refused(run: Importer) -> None:
+    preferred = script() + instance("track_script { ok }", priority=101)
+    backup = "global_defs { script_user nobody }\n" + script() + instance("track_script { ok }")
+    assert run(preferred, backup).errors == [("import-script-user-differs", 7)]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can change its user")
+@pytest.mark.parametrize(("settings", "option"), [("script_user nobody", ""), ("script_user root", "user nobody")])
+def test_misc_check_runs_as_its_user(run: Importer, settings: str, option: str) -> None:
+    checker = f"MISC_CHECK {{\nmisc_path /usr/bin/id\n{option}\n}}"
+    outcome = run(f"global_defs {{ {settings} }}\n" + instance() + virtual_server(checker))
+    (service,) = lvs_load.load(outcome.directory, "ldirectord.cf")[0].services
+    assert subprocess.check_output(shlex.split(service.checkcommand)) == subprocess.check_output(["id", "nobody"])
+
+
+def test_arguments_are_not_interpreted_by_a_shell(run: Importer) -> None:
+    words = ["a b", "a;id", "a$(id)", "a`id`", "a: b, c}", "*", "a&b<c>"]
+    command = shlex.join(["/usr/bin/printf", "%s,", *words])
+    checker = f'MISC_CHECK {{\nmisc_path "{command}"\n}}'
+    outcome = run(script(command=command) + instance("track_script { ok }") + virtual_server(checker))
+    (service,) = lvs_load.load(outcome.directory, "ldirectord.cf")[0].services
+    for imported in (outcome.group.checks[0].target, service.checkcommand):
+        assert subprocess.check_output(shlex.split(imported), text=True) == ",".join(words) + ","
+
+
 # -- Syntax and refusals -----------------------------------------------------------------------------------------------
 
 
@@ -304,6 +419,8 @@ def test_script_that_stops_keepalived_is_an_error_and_an_absent_one_a_warning(ru
         (instance("virtual_ipaddress_excluded { 10.0.0.100/25 }"), "vip-duplicate", 1),
         (instance("track_file { state }"), "import-tracker", 2),
         (instance("virtual_routes { blackhole 10.1.0.0/16 }"), "import-route-option", 2),
+        (instance("virtual_routes { default via 10.0.0.9 metric low }"), "import-route-option", 2),
+        (instance("virtual_routes { default via fd00::9 src fd00::5 }"), "import-route-option", 2),
         (instance("track_scripts { ok }"), "import-misplaced-block", 2),
         (instance().rstrip("}\n") + " }\n" + instance(), "import-misplaced-block", 6),
         (instance("unicast_peer { 10.0.0.2 }"), "import-fewer-peers", 1),
@@ -319,6 +436,26 @@ def test_script_that_stops_keepalived_is_an_error_and_an_absent_one_a_warning(ru
 def test_error_names_its_line(run: Importer, text: str, code: str, line: int) -> None:
     outcome = run(text)
     assert outcome.code == 1 and (code, line) in outcome.errors
+
+
+def test_prefix_length_of_a_host_address_is_ignored(run: Importer) -> None:
+    unicast = instance("unicast_src_ip 10.0.0.1/24", "unicast_peer { 10.0.0.2/24 }")
+    outcome = run(unicast + virtual_server("").replace(" 80", "/24 80"))
+    assert [link.target for link in outcome.config.links] == ["10.0.0.1", "10.0.0.2"]
+    (service,) = lvs_load.load(outcome.directory, "ldirectord.cf")[0].services
+    assert service.real_servers[0].endpoint.host == "10.0.0.1"
+
+
+@pytest.mark.parametrize("option", ["preempt", "nopreempt"])
+def test_group_with_services_keeps_keepaliveds_preemption(run: Importer, option: str) -> None:
+    outcome = run(instance(option, "virtual_routes { default via 10.0.0.9 metric 50 }") + virtual_server(""))
+    assert outcome.config.has_auto_failback(outcome.group) is (option == "preempt")
+
+
+@pytest.mark.parametrize("broadcast", ["10.0.0.100", "10.0.0.254", "10.0.255.255", "0.0.0.0"])
+def test_unusual_broadcast_address_is_kept_with_a_warning(run: Importer, broadcast: str) -> None:
+    outcome = run(instance(address=f"10.0.0.100/24 brd {broadcast}"))
+    assert outcome.group.addresses[0].broadcast == broadcast and "ip-broadcast-unusual" in outcome.codes
 
 
 def test_every_untranslated_directive_is_reported_without_its_password(run: Importer) -> None:
