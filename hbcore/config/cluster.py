@@ -25,6 +25,7 @@ from hbcore.config.parsers.ha_cf import HaCf
 from hbcore.config.parsers.haresources import GroupLine, format_resource
 from hbcore.config.parsers.hbcore_yaml import GroupOptions, HbcoreYaml
 from hbcore.config.parsers.params import apply_params
+from hbcore.config.source_address import check_source_addresses
 from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.config.syntax.values import format_config_time
 from hbcore.model import serial_timing
@@ -125,6 +126,7 @@ def build_draft(
         _check_group_nodes(parsed.groups, nodes, witnesses, resources_report)
         _check_drbd_nodes(parsed.groups, [node for node in nodes if node not in witnesses], resources_report)
     _check_addresses(parsed, resources_report)
+    check_source_addresses(parsed.groups, resources_report)
     _check_block_devices(parsed.groups, resources_report)
     _check_name_collisions(parsed.groups, resources_report)
     if not parsed.groups and not parsed.haresources_failed:
@@ -149,7 +151,6 @@ def build_draft(
     has_errors = ha_report.has_errors or yaml_report.has_errors or parsed.ha_cf_failed or parsed.haresources_failed
     if not has_errors:  # otherwise the timers or the group count may be wrong
         _check_serial_speed(parsed.ha_cf.links, len(groups), timers, ha_report)
-    problems = (*ha_report.finish(), *resources_report.finish(), *yaml_report.finish())
     config = ClusterConfig(
         cluster=parsed.ha_cf.cluster,
         nodes=nodes,
@@ -170,7 +171,13 @@ def build_draft(
         logfacility=parsed.ha_cf.logfacility,
         applied_defaults=defaults,
         respawn=parsed.ha_cf.respawn,
+        trusts_arp=not parsed.yaml.untrusted_arp_line,
     )
+    # Storage fencing leaves the machine running, so it does not prove that its addresses are free.
+    unfenced = [name for name in nodes if not config.has_power_fencing(name)]
+    if nodes_valid and config.fences_all_groups and unfenced:
+        yaml_report.error(parsed.yaml.untrusted_arp_line, "arp-untrusted-unfenced", nodes=", ".join(unfenced))
+    problems = (*ha_report.finish(), *resources_report.finish(), *yaml_report.finish())
     return config, problems
 
 

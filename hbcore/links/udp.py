@@ -25,6 +25,7 @@ from hbcore.links.sockets import (
     LinkClock,
     LinkError,
     PacketMetadata,
+    build_source_option,
     describe_os_error,
     enable_packet_metadata,
     get_broadcast_address,
@@ -61,6 +62,7 @@ _SEND_ERROR_CODES = {
 }
 
 JobSubmitter = Callable[[str, Callable[[], None]], None]
+SourceFinder = Callable[[str, str], str]  # returns the source address for a target and an interface, or ""
 LocalAddresses = tuple[set[str], dict[str, str]]  # this host's addresses, and the broadcast address by interface
 
 
@@ -87,6 +89,7 @@ class UdpLinks:
         clock: LinkClock,
         peers: int = 1,
         submit_job: JobSubmitter = run_inline,
+        find_source: SourceFinder | None = None,
     ) -> None:
         """Prepare the sockets without opening them.
 
@@ -97,6 +100,8 @@ class UdpLinks:
             peers: The number of other nodes that send to this one, for sizing the receive buffers.
             submit_job: Called with a name and a function that may block. It should run the function in the
                 background, so that heartbeats are not delayed.
+            find_source: Selects the source of IPv4 unicast heartbeats. The kernel's choice may become a virtual IP at
+                any time, which the guard or a peer's firewall could block.
         """
         by_socket: dict[tuple[object, ...], list[LinkConfig]] = {}
         for link in links:
@@ -105,10 +110,12 @@ class UdpLinks:
         self._broadcast_devices = {
             link.device for members in by_socket.values() for link in members if link.media is Media.BCAST
         }
+        self.stray_count = 0  # datagrams that the last `drain` discarded
         self.is_drained = True
         self._clock = clock
         self._next_check_ns = self._next_poll_ns = 0
         self._submit_job = submit_job
+        self._find_source = find_source
         self._polled_addresses: LocalAddresses | None = None  # the latest poll result, until it is applied
         self._poll = select.epoll()
         mcast_ports = {members[0].port for members in by_socket.values() if members[0].is_multicast}
@@ -165,6 +172,9 @@ class UdpLinks:
 
     def _poll_addresses(self) -> None:
         """Query this host's addresses for `_apply_addresses`. The kernel can block this call for seconds."""
+        if self._find_source is not None:
+            for sock in self._sockets:
+                sock.select_sources(self._find_source)
         with contextlib.suppress(OSError):
             self._polled_addresses = (
                 list_local_addresses(),
@@ -177,28 +187,30 @@ class UdpLinks:
             for sock in self._sockets:
                 sock.update_local_addresses(addresses, broadcasts)
 
-    def set_flood_filter(self, allowlist: Collection[str] | None) -> None:
+    def set_flood_filter(self, allowlist: Collection[flood_filter.UdpSource] | None) -> None:
         """Filter all sockets with `flood_filter`, exempting `allowlist`. None removes the filter."""
         for sock in self._sockets:
             sock.set_flood_filter(allowlist)
 
     def drain(self, limit: int = 10_000) -> list[Datagram]:
-        """Return the queued datagrams, in order of arrival for each socket, and update `is_drained`.
+        """Return the queued datagrams, in order of arrival for each socket. Update `is_drained` and `stray_count`.
 
         At most `limit` datagrams are read, including stray ones.
         """
         floor_ns = self._clock.now_ns()
         datagrams: list[Datagram] = []
         pending = list(self._sockets)
-        while pending and limit > 0:
+        read_count = 0
+        while pending and read_count < limit:
             for sock in tuple(pending):
-                batch = min(BATCH_DATAGRAMS, limit)
+                batch = min(BATCH_DATAGRAMS, limit - read_count)
                 count = sock.read(batch, self._clock, datagrams)
-                limit -= count
+                read_count += count
                 if count < batch:  # the socket was empty at some time after floor_ns
                     sock.floor_ns = floor_ns
                     pending.remove(sock)
         self.is_drained = not pending
+        self.stray_count = read_count - len(datagrams)
         return datagrams
 
 
@@ -238,13 +250,14 @@ class _UdpSocket:
         self._stats = {link.name: stats[link.name] for link in links}
         self._poll = poll
         self._sock: socket.socket | None = None
-        self._allowlist: Collection[str] | None = None
+        self._allowlist: Collection[flood_filter.UdpSource] | None = None
         self._ifindex = 0
         self._dropped = 0
         self._family: IpFamily = Ipv6Family() if _is_ipv6(links[0]) else Ipv4Family()
         self._by_source = {link.target: link.name for link in links if link.is_unicast}
         self._broadcast_link = next((link.name for link in links if link.media is Media.BCAST), None)
         self._broadcast_ip = ""
+        self._sources: dict[str, str] = {}  # by target
 
     # -- Opening -------------------------------------------------------------------------------------------------------
 
@@ -313,6 +326,11 @@ class _UdpSocket:
         if self._broadcast_link is not None:
             self._broadcast_ip = broadcasts[self._links[0].device]
 
+    def select_sources(self, find_source: SourceFinder) -> None:
+        """Update the source address of each IPv4 unicast link. This may block, and may run in another thread."""
+        links = (link for link in self._links if link.media is Media.UCAST and not self._stats[link.name].is_local)
+        self._sources = {link.target: find_source(link.target, link.device) for link in links}
+
     def reopen_if_needed(self) -> bool:
         """Reopen the socket if it is closed, or if its interface was removed or recreated.
 
@@ -334,7 +352,7 @@ class _UdpSocket:
             self._sock = None
         self._set_error(LinkError("link-closed"))
 
-    def set_flood_filter(self, allowlist: Collection[str] | None) -> None:
+    def set_flood_filter(self, allowlist: Collection[flood_filter.UdpSource] | None) -> None:
         self._allowlist = allowlist
         if self._sock is not None:
             flood_filter.set_filter(self._sock, allowlist)
@@ -355,7 +373,7 @@ class _UdpSocket:
                 stats.error_code, stats.details = "link-no-broadcast", {"device": link.device}
                 continue
             try:
-                self._sock.sendto(data, self._family.to_sockaddr(target, link.port, self._ifindex))
+                self._send_to(self._sock, data, target, link.port)
             except OSError as error:
                 stats.send_errors += 1
                 code = _SEND_ERROR_CODES.get(error.errno or 0, "link-send-failed")
@@ -365,13 +383,21 @@ class _UdpSocket:
                 stats.sent += 1
                 stats.error_code, stats.details = "", {}
 
+    def _send_to(self, sock: socket.socket, data: bytes, target: str, port: int) -> None:
+        destination = self._family.to_sockaddr(target, port, self._ifindex)
+        if source := self._sources.get(target):
+            with contextlib.suppress(OSError):  # the host may have lost that address since it was selected
+                sock.sendmsg([data], [build_source_option(source)], 0, destination)
+                return
+        sock.sendto(data, destination)
+
     def read(self, limit: int, clock: LinkClock, datagrams: list[Datagram]) -> int:
         """Read up to `limit` datagrams, and append all but the stray ones to `datagrams`. Return the number read."""
         if self._sock is None:
             return 0
         for count in range(limit):
             try:
-                data, ancillary, _, (source, *_) = self._sock.recvmsg(MAX_BYTES + 1, ANCILLARY_BYTES)
+                data, ancillary, _, (source, port, *_) = self._sock.recvmsg(MAX_BYTES + 1, ANCILLARY_BYTES)
             except BlockingIOError:
                 return count
             except OSError:  # a pending socket error, which this call has cleared
@@ -387,7 +413,7 @@ class _UdpSocket:
                 stats.stray += 1
             else:
                 stats.received += 1
-                datagrams.append(Datagram(link, data, metadata.compute_arrival_ns(clock, self.floor_ns), source))
+                datagrams.append(Datagram(link, data, metadata.compute_arrival_ns(clock, self.floor_ns), source, port))
         return limit
 
     def _find_link(self, source: str, metadata: PacketMetadata) -> str | None:

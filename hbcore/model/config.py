@@ -53,11 +53,14 @@ class Problem(Struct, frozen=True):
     args: tuple[tuple[str, str], ...] = ()
 
 
+DEFAULT_FENCE_DELAY_NS = 10 * SECOND  # longer than a power switch or a management controller needs
+
+
 class Timing(Struct, frozen=True):
     """The configured timers. The defaults are the "standard" profile.
 
     The first five fields correspond to the ha.cf directives. The next three come from the timing profile and are inputs
-    to `hbcore.model.timing.compute_lease_timing`. The last two are set in hbcore.yaml (safety.md 12).
+    to `hbcore.model.timing.compute_lease_timing`. The rest are set in hbcore.yaml (safety.md 11 and 12).
     """
 
     keepalive_ns: int = 100 * MS
@@ -70,6 +73,7 @@ class Timing(Struct, frozen=True):
     max_lease_ns: int = 0  # upper limit of the lease; 0 means 60% of the deadtime
     grace_ns: int = 5 * SECOND  # grace period for exclusive groups; the deadtime applies instead if it is longer
     stop_allowance_ns: int = 10 * SECOND  # two nodes without fencing: time for an isolated owner to stop a group
+    fence_delay_ns: int = DEFAULT_FENCE_DELAY_NS  # two nodes: the head start of one of them in a fence race
 
 
 class AppliedDefault(Struct, frozen=True):
@@ -335,6 +339,16 @@ class Resource(Struct, frozen=True):
         return self.agent != "address" and not self.is_notifier
 
     @property
+    def is_source_address(self) -> bool:
+        """True for either spelling of IPsrcaddr, which is built in."""
+        return (self.agent, self.kind) in (("script", "IPsrcaddr"), ("ocf", "heartbeat:IPsrcaddr"))
+
+    @property
+    def is_route(self) -> bool:
+        """True if the resource only adds routes, which the kernel may delete together with an address."""
+        return self.is_source_address or (self.agent, self.kind) == ("ocf", "heartbeat:Route")
+
+    @property
     def is_monitored(self) -> bool:
         """True if its status is polled. The kernel reports the removal of an address, and a notifier runs nothing."""
         return self.is_service and self.policy.has_status and self.policy.monitor_ns > 0
@@ -391,7 +405,7 @@ class Resource(Struct, frozen=True):
     @property
     def may_be_script(self) -> bool:
         """True if its agent is looked up in resource.d or init.d. A host may resolve a plain name to another agent."""
-        return self.agent in ("script", "lsb") and not self.drbd_resource
+        return self.agent in ("script", "lsb") and not self.drbd_resource and not self.is_source_address
 
 
 RELATIONS = ("together", "apart", "after")  # the constraint fields of GroupDef
@@ -688,6 +702,7 @@ class ClusterConfig(Struct, frozen=True):
     alerts: tuple[AlertTarget, ...] = ()  # node-local
     accepted_risks: tuple[AcceptedRisk, ...] = ()  # for display only; the daemon does not pass them to the engine
     version: ConfigVersion = ConfigVersion()  # not part of any digest
+    trusts_arp: bool = True  # False if the network may answer ARP and NDP for a machine that is off
 
     @property
     def storage_fenced_nodes(self) -> set[str]:
@@ -715,6 +730,11 @@ class ClusterConfig(Struct, frozen=True):
     def fenceable_nodes(self) -> tuple[str, ...]:
         """The nodes that have a fence device."""
         return tuple(dict.fromkeys(device.node for device in self.fencing))
+
+    @property
+    def fences_all_groups(self) -> bool:
+        """True if non-exclusive groups also need fencing, because a pair cannot probe whether they have stopped."""
+        return not self.trusts_arp and not self.uses_majority
 
     def list_reserving_nodes(self, new: ClusterConfig) -> set[str]:
         """Return the nodes that would be the first to reserve a disk, which locks out others until they register."""
@@ -799,6 +819,8 @@ class ClusterConfig(Struct, frozen=True):
                 "lease-max-ns": timing.max_lease_ns,
                 "grace-ns": timing.grace_ns,
                 "stop-allowance-ns": timing.stop_allowance_ns,
+                **_omit_empty({"fence-delay-offset-ns": timing.fence_delay_ns - DEFAULT_FENCE_DELAY_NS}),
+                **_omit_empty({"arp-untrusted": not self.trusts_arp}),
             }
         )
 

@@ -14,7 +14,6 @@ from hbcore.admin.explain.model import UNFENCED_KINDS, VIP_KINDS, ClusterDescrip
 from hbcore.admin.explain.monitoring import MessageSpec
 from hbcore.config.syntax.values import format_time
 from hbcore.engine.groups.lifecycle import STOP_RETRIES
-from hbcore.engine.policy.fencing import FENCE_DELAY_NS
 from hbcore.model.config import MANUAL_TAKEOVER, SECOND, StaleData
 from hbcore.model.timing import DAEMON_GRACE_NS, address_lifetime_s
 
@@ -161,17 +160,19 @@ def _explain_all_links_down(cluster: ClusterDescription) -> FaultExplanation:
         "behavior-fenced", "fenced", grace=cluster.grace
     )
     behavior += cluster.describe_groups("behavior-drbd-unfenced", "unfenced-drbd")
-    behavior += cluster.describe_groups("behavior-fence-delay", "fenced", extra_delay=format_time(FENCE_DELAY_NS))
+    fence_delay = format_time(cluster.config.timing.fence_delay_ns)
+    behavior += cluster.describe_groups("behavior-fence-delay", "fenced", extra_delay=fence_delay)
     times = {
         "lease": format_time(cluster.lease.lease_ns),
         "deadtime": cluster.deadtime,
         "takeover": cluster.takeover_delay,
     }
-    behavior.append(
-        ("behavior-partition-ping", times | {"ping": cluster.ping_nodes, "grace": cluster.grace})
-        if cluster.config.pings
-        else ("behavior-partition-gateway", {})
-    )
+    if not cluster.config.fences_all_groups:
+        behavior.append(
+            ("behavior-partition-ping", times | {"ping": cluster.ping_nodes, "grace": cluster.grace})
+            if cluster.config.pings
+            else ("behavior-partition-gateway", {})
+        )
     partition_gaps = (
         _describe_unfenced_gap(cluster, "H2", ping_nodes=cluster.ping_nodes)
         if cluster.config.pings
@@ -264,7 +265,9 @@ def explain_start_failure(cluster: ClusterDescription) -> FaultExplanation:
 
 def explain_stop_failure(cluster: ClusterDescription) -> FaultExplanation:
     timeouts = monitoring.describe_timeouts("behavior-stop-hangs", cluster.config.groups, lambda policy: policy.stop_ns)
-    fenced = cluster.describe_groups("behavior-stop-fenced", "fenced", grace=cluster.grace)
+    exclusive = [group for group in cluster.config.groups if group.exclusive]
+    names = ", ".join(group.display_name for group in exclusive if cluster.classify_group(group) == "fenced")
+    fenced: list[MessageSpec] = [("behavior-stop-fenced", {"groups": names, "grace": cluster.grace})] if names else []
     return FaultExplanation(
         "when-stop", (("behavior-stop", {"tries": 1 + STOP_RETRIES}), *fenced, *timeouts), (("heartbeat3-stop", {}),)
     )

@@ -59,6 +59,8 @@ from hbcore.api.schema import (
 )
 from hbcore.api.server.auth import CallerCredentials
 from hbcore.api.server.fair_queue import FairQueue
+from hbcore.api.server.log_quota import MAX_COMMANDS_PER_MINUTE, LogQuota
+from hbcore.api.tasks import run_until_first_done
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.model.heartbeat import MAX_NAME, MAX_REASON
@@ -135,6 +137,7 @@ class ClientConnection:
         backend: ClusterBackend,
         status_cache: StatusCache,
         fair_queue: FairQueue,
+        log_quota: LogQuota,
         reader: asyncio.StreamReader,
         writer: asyncio.StreamWriter,
         caller: CallerCredentials,
@@ -154,6 +157,7 @@ class ClientConnection:
         self._backend = backend
         self._status_cache = status_cache
         self._fair_queue = fair_queue
+        self._log_quota = log_quota
         self._reader = reader
         self._writer = writer
         self._tool = ""
@@ -230,18 +234,15 @@ class ClientConnection:
 
     async def serve(self) -> None:
         """Handle requests until the client disconnects, is dropped or sends an overlong line."""
-        write_task = asyncio.create_task(self._write_loop())
+        self.send(msgspec.json.encode(self._build_hello()) + b"\n")
         try:
-            self.send(msgspec.json.encode(self._build_hello()) + b"\n")
-            await self._read_requests()
-            if not self._writer.is_closing():
-                await self._flush_and_close()
+            # The reader may be waiting for the writer, so it must not outlive it.
+            if error := await run_until_first_done(self._write_loop(), self._read_requests()):
+                raise error
         finally:
-            write_task.cancel()
+            self._queue.clear()
             for task in self._in_flight:
                 task.cancel()
-            with contextlib.suppress(asyncio.CancelledError, OSError):
-                await write_task
 
     async def _read_requests(self) -> None:
         while (line := await self._read_line()).endswith(b"\n"):
@@ -255,6 +256,8 @@ class ClientConnection:
             self._send_response(
                 None, error=_RequestError(_PARSE_ERROR, "line-too-long", max=MAX_REQUEST_BYTES[self.role]).error
             )
+        if not self._writer.is_closing():
+            await self._flush_and_close()
 
     async def _read_line(self) -> bytes:
         """Read the next request line, or return b"" at end of file.
@@ -405,6 +408,9 @@ class ClientConnection:
         """
         if action.verb in ADMIN_VERBS and self.role != "admin":
             raise ControlError("role-too-low", method=action.verb, role=self.role, required_role="admin")
+        # An admin can fill the disk anyway, and a configuration change may need a command for every group.
+        if method == "act" and self.role != "admin" and not self._log_quota.admit_command(self.caller, action.verb):
+            raise ControlError("too-many-commands", max=MAX_COMMANDS_PER_MINUTE)
         backend = self._backend
         async with self._fair_queue:
             task: asyncio.Task[ActionPlan | ActionResponse] = asyncio.create_task(
@@ -416,7 +422,8 @@ class ClientConnection:
         return await task
 
     def _log_internal_error(self, method: str) -> _RequestError:
-        _log.exception(format_message("control-internal", method=method))
+        if self._log_quota.admit_diagnostic("control-internal", method):
+            _log.exception(format_message("control-internal", method=method))
         return _RequestError(_INTERNAL_ERROR, "control-internal", method=method)
 
     # -- Identity and client input -------------------------------------------------------------------------------------

@@ -39,6 +39,7 @@ MESSAGES: dict[str, str] = {
     "role-too-low": "Permission denied: this request ({method}) requires the role {required_role}, and your role is "
     "{role}. Members of haclient are operators; root is an admin (--sudo).",
     "too-many-clients": "The daemon has reached its limit of {max} clients. Close one and try again.",
+    "too-many-commands": "The limit of {max} commands per minute is reached. Try again in a minute.",
     "too-many-requests": "The limit of {max} concurrent requests is reached. Wait for one to finish.",
     "line-too-long": "A message exceeded {max} bytes.",
     "bad-request": "Invalid request: {error}.",
@@ -79,6 +80,8 @@ MESSAGES: dict[str, str] = {
     "tunnel-process-exited": "The management tunnel process exited ({reason}); restarting it every few seconds.",
     # SSH
     "no-ssh": "Cannot connect to {host}: neither paramiko nor ssh is installed.",
+    "ssh-required": "The built-in SSH client cannot apply {setting} for {host}. Install ssh, and unset HBCORE_SSH.",
+    "host-key-too-short": "The RSA host key of {name} has fewer than {bits} bits (RequiredRSASize). Replace the key.",
     "ssh-failed": "SSH to {host} failed: {output}.",
     "unknown-host": "Cannot resolve the host name {host}.",
     "unreachable": "Cannot connect to {host} port {port}: {error}.",

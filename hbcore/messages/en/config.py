@@ -271,6 +271,8 @@ TIMING = {
     "unfenced-delay": "{group} has no fencing, so failover from an unreachable node waits {delay}. This is safe only "
     "if the group stops within {allowance} (`stop_allowance` under `timing` in hbcore.yaml)",
     "grace-range": "grace {grace} is out of range: use a value from {min} (deadtime) to {max}",
+    "fence-delay-range": "fence_delay {delay} is out of range: use a value from {min} to {max} that is longer than "
+    "the fence devices need",
     "deadping-short": "deadping {deadping} must be more than twice keepalive: use {min} or more",
     "warntime-long": (
         "warntime {warntime} is not shorter than deadtime, so it would never warn: use warntime {suggestion}"
@@ -367,6 +369,11 @@ HARESOURCES = {
     "ocf-bad": "{value} is not a valid OCF agent name (ocf:PROVIDER:TYPE): use {suggestion}",
     "ocf-address": "{value} is not allowed, because it would bypass hbcored's duplicate address protection: specify "
     "the virtual IP directly, such as 192.168.1.100/24/eth0",
+    "source-address-parameter": "the built-in IPsrcaddr does not support `{name}`: use only ipaddress, cidr_netmask "
+    "and destination, or add a route with ocf:heartbeat:Route and its parameter `source`",
+    "source-address-invalid": "IPsrcaddr needs one IPv4 address: write IPsrcaddr::192.168.1.100 or, for one network, "
+    "ocf:heartbeat:IPsrcaddr::ipaddress=192.168.1.100::destination=10.0.0.0/8",
+    "source-address-order": "IPsrcaddr would start before its address: move it after {ip}",
     "ocf-wrapper": "{value} uses heartbeat's OCF wrapper, which is not supported: move the parameters from "
     "conf/OCF/{agent}/{instance} to this line, as ocf:heartbeat:{agent}::NAME=VALUE",
     "ocf-param": "OCF parameter {value} has no name: use NAME=VALUE, such as directory=/srv",
@@ -460,6 +467,8 @@ YAML = {
     "fencing-missing": "{agent} is not installed, so {node} cannot be fenced: apt install fence-agents",
     "majority-of-two": "this setting requires both {nodes} to be up for any group to run. `hbctl node` adds it "
     "temporarily while changing the node list; remove it if no change is in progress",
+    "arp-untrusted-unfenced": "`arp_replies: untrusted` needs a majority or power fencing: add a witness, or a power "
+    "fence device for {nodes}",
     "prefer-witness": "{node} is a witness and cannot run groups: remove it from this list",
     "prefer-first-node": "the position of {node} in this list is ignored, because the preferred node in haresources "
     "always comes first: list it first, or omit it",

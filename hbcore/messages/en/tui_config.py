@@ -30,12 +30,16 @@ MESSAGES: dict[str, str] = {
     "tui-setting-grace": "A shorter loss of contact causes no fencing, and stops no exclusive group.",
     "tui-setting-stop-allowance": "With two nodes and no fencing, how long an isolated node may take to stop an "
     "exclusive group.",
+    "tui-setting-fence-delay": "With two nodes, how long one of them waits so that they do not fence each other. It "
+    "must be longer than a fence device needs.",
     "tui-setting-auto-failback": "Whether groups return to their preferred node automatically when it recovers. A "
     "group's own failback setting takes precedence.",
     "tui-setting-ping": "The addresses of hosts, such as the gateway, that show whether a node can still reach the "
     "network. Separate several with spaces.",
     "tui-setting-guard": "Whether nftables blocks a virtual IP when its node's lease expires. With required, a node "
     "on which that is impossible does not run the group.",
+    "tui-setting-arp-replies": "Choose untrusted if the network answers ARP for machines that are off, as in a cloud. "
+    "Two nodes then need fencing for every group.",
     "tui-setting-watchdog": "A watchdog device, normally /dev/watchdog, that resets the machine if hbcored hangs.",
     "tui-setting-logfile": "The path of the log file.",
     "tui-setting-debugfile": "The path of the debug log.",

@@ -107,7 +107,7 @@ def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 def test_witness_standby_node_and_unrelated_port_are_left_out(c: Cluster) -> None:
     assert c.run("node1", "sh", "-c", 'setsid "$@" > /dev/null 2>&1', "-", sys.executable, "-c", LISTENER).code == 0
     assert c.hbctl("node4", "standby", "node2").code == 0
-    report = run_test(c, VIP, on="node4")
+    report = run_test(c, VIP, on="node2")
     assert c.hbctl("node1", "online", "node2").code == 0
     assert [(move["node"], move["endpoints"]) for move in report["moves"]] == [("node3", [WEB]), ("node1", [WEB])]
     assert list_untested(report) == ["group-test-skipped-node", "group-test-unrelated"]

@@ -115,6 +115,7 @@ def test_command_line_maps_to_its_action(served: ServerThread, words: list[str],
         Action(verb="maintenance-on", node=NODE2),
         Action(verb="maintenance-off", group="vip"),
         Action(verb="fence", node=NODE2, confirm_off=True),
+        Action(verb="fence", node=NODE2, confirm_off=True, ignore_arp=True),
         Action(verb="force-quorum", node=NODE1),
         Action(verb="drbd-promote", group="vip", node=NODE1),
     ],
@@ -376,6 +377,13 @@ def test_commands_work_with_closed_standard_streams(served: ServerThread, comman
 # -- stdio bridge ------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.parametrize("extra", ["--role admin", "--direct --role admin"])
+def test_arguments_that_a_sudo_wildcard_admits_cannot_raise_the_role(served: ServerThread, extra: str) -> None:
+    result = served.hbctl("stdio", "--role", "viewer", *extra.split(), stdin='{"id":1,"method":"query"}\n')
+    hello, response = map(json.loads, result.stdout.splitlines())
+    assert hello["role"] == "viewer" and response["error"]["data"] == "role-too-low"
+
+
 def test_client_cannot_raise_the_bridges_role_or_forge_the_ssh_origin(served: ServerThread) -> None:
     requests = [
         {"id": 1, "method": "hello", "params": {"role": "admin", "tool": "hbtui", "ssh": "forged"}},
@@ -448,6 +456,8 @@ def _run_in_terminal(served: ServerThread, args: list[str], answer: str, prompt:
         (["group", "stop", "vip"], "vip", "Type vip", True),
         (["fence", "node2", "--confirm-off"], "node2", "Type node2", False),
         (["fence", "node2", "--confirm-off"], NODE2, "Type node2", True),
+        (["fence", "confirm", "node2", "--ignore-arp"], "y", "Type node2", False),
+        (["fence", "confirm", "node2", "--ignore-arp"], NODE2, "Type node2", True),
     ],
 )
 def test_terminal_shows_the_plan_and_asks_for_confirmation(

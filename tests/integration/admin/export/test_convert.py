@@ -138,6 +138,15 @@ def test_policy_that_pacemaker_lacks_is_reported(policy: str, severity: Severity
     assert f"haresources:1 {code}" in list_problems(result, severity)
 
 
+def test_fence_delay_is_rounded_up_and_untrusted_arp_needs_no_equivalent(tmp_path: Path) -> None:
+    yaml = """arp_replies: untrusted
+timing: {fence_delay: 2500ms}
+fencing: {node1: {agent: fence_ipmilan, ip: 10.9.0.1}, node2: {agent: fence_ipmilan, ip: 10.9.0.2}}"""
+    result = export(write_cluster(tmp_path, "node1 10.0.0.100/24 httpd", yaml))
+    assert [pair.get("value") for pair in read_cib(result).iterfind(".//nvpair[@name='pcmk_delay_base']")] == ["3s"]
+    assert "hbcore.yaml:2 export-omitted" in list_problems(result, Severity.NOTE)
+
+
 def test_fence_devices_keep_their_order_and_the_busier_node_wins_a_race(tmp_path: Path) -> None:
     yaml = """fencing:
       node1: {agent: fence_scsi, devices: /dev/sdb, key: a1}
@@ -190,6 +199,15 @@ def test_handover_is_refused_if_a_probe_could_miss_a_resource(tmp_path: Path) ->
     ]
     assert list_problems(export(config_dir, Handover()), Severity.ERROR) == expected
     assert list_problems(export(config_dir), Severity.WARNING) == expected
+
+
+@pytest.mark.parametrize("resource", ["IPsrcaddr::10.0.0.100", "ocf:heartbeat:IPsrcaddr::ipaddress=10.0.0.100"])
+def test_source_address_becomes_the_stock_agent_but_is_not_handed_over(tmp_path: Path, resource: str) -> None:
+    config_dir = write_cluster(tmp_path, f"{VIP} {resource}", FENCING)
+    install_agent(config_dir, "IPsrcaddr", "")
+    path = ".//primitive[@provider='heartbeat'][@type='IPsrcaddr']/instance_attributes"
+    assert read_pairs(read_cib(export(config_dir)), path) == {"ipaddress": "10.0.0.100"}
+    assert list_problems(export(config_dir, Handover()), Severity.ERROR) == ["haresources:1 export-source-address"]
 
 
 # -- ocf:hbcore:script -------------------------------------------------------------------------------------------------
