@@ -103,9 +103,8 @@ MESSAGES: dict[str, str] = {
     "node-list-not-loaded": "{nodes} did not load the new node list. On each of them, check `hbctl events`, then run "
     "`hbctl system reload`",
     "node-change-local-only": "the change was committed on this node only",
-    "help-cluster-rotate-key": "Install new keys for heartbeats and administration on all nodes. Each node is reached"
-    " over SSH, and no heartbeat is lost. This also enables changes in a cluster that has no tunnel.key yet. An "
-    "interrupted rotation is harmless, and can be run again.",
+    "help-cluster-rotate-key": "Install new heartbeat and tunnel keys on all nodes. Each node is reached over SSH, "
+    "and no heartbeat is lost. An interrupted rotation is harmless, and can be run again.",
     "example-cluster-rotate-key": "hbctl cluster rotate-key\nhbctl cluster rotate-key --host admin@node1 --sudo",
     "key-plan": "Install a new heartbeat key and new tunnel credentials on {nodes}",
     "key-rotated": "The new keys are in place on {nodes}.",
