@@ -135,6 +135,7 @@ def run_preflight(
             problems += (
                 *_check_network(local_config, proc),
                 *mounts.find_problems(local_config),
+                *secrets.check_credential(draft, config_dir, local_node),
                 *fence_agents.find_problems(local_config),
                 *secrets.find_unusable_files(draft, config_dir, local_node),
             )

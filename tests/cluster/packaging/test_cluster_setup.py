@@ -187,6 +187,10 @@ def test_witness_votes_and_keeps_its_own_services(admin: Workstation) -> None:
     assert admin.network.fetch_page() == "node1" and node1.status()["quorum"]["votes"] == 3
     assert witness.run("systemctl is-enabled apache2; systemctl is-active apache2").split() == ["enabled", "active"]
     assert not admin.run_json(*SETUP, "--witness", "node3")["changed"]
+    assert [name for name in read_config(witness) if name.startswith("tunnel")] == ["tunnel.pem"]
+    witness.run("rm /etc/ha.d/tunnel.pem")
+    assert admin.run_json("node", "add", "node3", "--witness", "--host", "node1", "--yes")["changed"]
+    admin.run("group", "edit", VIP, "--name", "shop", "--host", "node1", "--yes")
 
 
 @pytest.mark.slow

@@ -249,6 +249,7 @@ async def test_many_waiters_on_one_command_do_not_multiply_polling(tmp_path: Pat
             engine.state.config,
             keys,
             tmp_path,
+            tmp_path,
             on_event=event_log.add_peer_event,
             log=lambda *_: None,
         ),
