@@ -71,10 +71,12 @@ def _handle_request(store: VersionStore, config_dir: Path, params: Any) -> Any:
         case ConfigVersionParams(id=""):
             current = store.read_files()
             return ConfigVersionInfo(id="", digest=config_versions.compute_shared_digest(current), files=current)
-        case ConfigVersionParams(id=id):
+        case ConfigVersionParams(id=id, for_witness=for_witness):
             stored = next((candidate for candidate in _list_versions(store) if candidate.id == id), None)
             if stored is None:
                 raise ControlError("no-version", number=id, path=config_dir)
+            if for_witness:
+                return version_sync.export_to_witness(stored)
             return version_sync.version_to_api(stored, with_files=True)
         case ValidateConfigParams(files=files):
             running_digest = os.environ.get("HBCORE_RUNNING", "")

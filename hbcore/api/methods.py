@@ -143,7 +143,8 @@ def is_open_to_witness(method: str, params: bytes) -> bool:
     """True for the calls beyond the viewer role with which a witness catches up. They never return a server's ha.cf."""
     if method == "version":
         with contextlib.suppress(MalformedMessageError):
-            return bool(decode(params, ConfigVersionParams).id)
+            decoded = decode(params, ConfigVersionParams)
+            return bool(decoded.id) and decoded.for_witness
     return method == "versions"
 
 

@@ -1371,10 +1371,12 @@ class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
 class ConfigVersionParams(ApiStruct, frozen=True, kw_only=True):
     """Parameters of "version", which returns the configuration version `id` with its files.
 
-    The ID "" returns the current files, including ha.cf.
+    The ID "" returns the current files, including ha.cf. A witness must set `for_witness`, which omits the files of a
+    version that has no witness or contains a secret.
     """
 
     id: str
+    for_witness: bool = False
 
 
 class SecretsParams(ApiStruct, frozen=True, kw_only=True):

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from hbcore.admin.change import ha_cf_change, shared_secrets
 from hbcore.admin.change.staging import problem_to_api, validate_files
 from hbcore.admin.check.preflight import get_local_node_name
+from hbcore.admin.check.secrets import find_witness_leaks
 from hbcore.api.client.public import ConnectionTarget, ControlError, connect
 from hbcore.api.errors import make_message
 from hbcore.api.schema import ConfigFinding, ConfigVersionInfo, HaCfChange, InstallConfigResult, Message, NodeChange
@@ -54,6 +55,14 @@ def version_to_api(version: StoredVersion, *, with_files: bool = False) -> Confi
         ha_cf=None if version.ha_cf is None else msgspec.convert(version.ha_cf if with_files else {}, HaCfChange),
         incomplete=bool(version.replay_after),
     )
+
+
+def export_to_witness(version: StoredVersion) -> ConfigVersionInfo:
+    """Return a version as a witness may see it. One from before the cluster had a witness may contain passwords."""
+    exported = version_to_api(version, with_files=True)
+    if parse_draft(version.files).witnesses and not find_witness_leaks(version.files):
+        return exported
+    return replace(exported, files={})
 
 
 def version_from_api(version: ConfigVersionInfo, ha_cf: bytes | None = None) -> StoredVersion:
@@ -214,7 +223,7 @@ async def _download(runtime_dir: Path, node: str, head: StoredVersion, base: Sto
     """Return a peer's versions after `base`, oldest first. The last one includes the secrets that this node needs.
 
     Raises:
-        ControlError: The peer is unreachable, or its version does not descend from `head`.
+        ControlError: The peer is unreachable or withholds its version, or that does not descend from `head`.
     """
     async with connect(ConnectionTarget(socket=node_socket_path(runtime_dir, node)), tool="hbcored") as client:
         listed = await client.list_config_versions()
@@ -222,6 +231,8 @@ async def _download(runtime_dir: Path, node: str, head: StoredVersion, base: Sto
         if not listed or listed[0].number < lowest_useful:
             return []
         newest = await client.get_config_version(listed[0].id)
+        if not newest.files:
+            raise ControlError("version-withheld", node=node, number=newest.number)
         lineage = version_from_api(newest).lineage
         if not is_ancestor(head.ref, lineage):
             raise ControlError(DIVERGED_CODE, node=node)

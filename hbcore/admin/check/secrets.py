@@ -82,7 +82,10 @@ def find_witness_leaks(files: FileContents) -> tuple[Problem, ...]:
     if not config.witnesses:
         return ()
     witness = config.witnesses[0]
-    reports = {name: ProblemReport(name) for name in ("haresources", HBCORE_YAML, LDIRECTORD_CF)}
+    reports = {name: ProblemReport(name) for name in VERSIONED_FILES}
+    for program in config.respawn:
+        if find_secrets(program.argv):
+            reports["ha.cf"].error(program.location.line, "witness-sees-command", node=witness)
     for file, line, name in dict.fromkeys(_locate_plain_secrets(files)):
         reports[file].error(line, "witness-sees-password", node=witness, resource=name)
     for target in config.alerts:

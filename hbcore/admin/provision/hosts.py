@@ -11,6 +11,7 @@ from typing import TypeVar
 
 from msgspec import Struct
 
+from hbcore.admin.change import shared_secrets
 from hbcore.admin.channel import AdminChannel
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.api.client.target import ConnectionTarget
@@ -24,6 +25,7 @@ from hbcore.config.parsers import authkeys
 from hbcore.config.syntax import values
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.messages.coded_text import coded
+from hbcore.model.config import is_shared_secret
 from hbcore.model.keys import KEY_FILES, TUNNEL_FILES
 from hbcore.tunnel import credentials
 
@@ -161,12 +163,17 @@ def describe_subnets(hosts: Sequence[Host]) -> str:
 
 
 def adapt_files(files: FileContents, source: Host, host: Host) -> dict[str, bytes | None]:
-    """Return `source`'s configuration with `host`'s credential and its names for the heartbeat interfaces.
+    """Return `source`'s configuration with `host`'s credential, secrets and names for the heartbeat interfaces.
 
     ha.cf comes last. Files are installed in order, so a host that has ha.cf has all of them.
+
+    Raises:
+        ControlError: The configuration would disclose a secret to a witness.
     """
+    shared_secrets.require_no_leak(files)
     common = {subnet.device: host.find_subnet(subnet.network) for subnet in list_common_networks([source, host])}
     names = {device: subnet.device for device, subnet in common.items() if subnet is not None and source is not host}
     ha_cf = rename_interfaces(files["ha.cf"] or b"", parse_draft(files).links, names)
-    common_files = {name: data for name, data in files.items() if name not in ("ha.cf", *TUNNEL_FILES)}
+    unneeded = set(filter(is_shared_secret, files)) - set(shared_secrets.list_needed(files, host.node))
+    common_files = {name: data for name, data in files.items() if name not in ("ha.cf", *TUNNEL_FILES, *unneeded)}
     return {**common_files, **credentials.derive_files(files, host.node), "ha.cf": ha_cf}

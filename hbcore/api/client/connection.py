@@ -246,8 +246,9 @@ class ApiClient:
         return await self._call("versions", EmptyPayload(), list[ConfigVersionInfo], CONFIG_TIMEOUT_S)
 
     async def get_config_version(self, version_id: str) -> ConfigVersionInfo:
-        """Return one configuration version, including its file contents."""
-        return await self._call("version", ConfigVersionParams(id=version_id), ConfigVersionInfo, CONFIG_TIMEOUT_S)
+        """Return one configuration version, including its file contents unless they are withheld from a witness."""
+        params = ConfigVersionParams(id=version_id, for_witness=self.hello.role != "admin")
+        return await self._call("version", params, ConfigVersionInfo, CONFIG_TIMEOUT_S)
 
     async def validate_config(
         self, files: FileContents, nodes: NodeChange | None = None, ha_cf: HaCfChange | None = None

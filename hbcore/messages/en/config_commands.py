@@ -154,6 +154,8 @@ MESSAGES: dict[str, str] = {
     "change-outdated": "Nothing was written: {node} lacks configuration version {newest}. Start a server that has it. "
     "To continue without it, run `hbctl config apply --force`.",
     "change-on-witness": "{node} is a witness, and cannot administer the cluster. Run this command on a server.",
+    "version-withheld": "{node} does not send version {number} to a witness, because it contains a secret or names "
+    "no witness. Run `hbctl check` there.",
     "review-outcome-unknown": "{node} may have committed the change before contact was lost. Check `hbctl config "
     "history` when it is back. {reason}",
     "review-one-server": "only {node} will have this change until another server returns; do not start another one "

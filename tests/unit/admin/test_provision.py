@@ -101,6 +101,17 @@ def test_node_gets_only_the_credential_of_its_role(number: int, expected: str) -
         assert [name for name, data in sent.items() if data and name.startswith("tunnel")] == [expected]
 
 
+def test_new_witness_is_sent_no_secret() -> None:
+    files = choose_files({}, {}, {}) | {"secrets/url": b"https://example.com/token"}
+    files["hbcore.yaml"] += b"alerts: {to: [secrets/url]}\n"
+    source = make_host(1, files)
+    assert "secrets/url" in adapt_files(files, source, make_host(2, {}))
+    assert "secrets/url" not in adapt_files(files, source, make_host(3, {}))
+    with pytest.raises(ControlError) as refusal:
+        adapt_files(files | {"haresources": b"node1 db::password=x\n"}, source, make_host(3, {}))
+    assert refusal.value.code == "witness-sees-password"
+
+
 @pytest.mark.parametrize("host", ["node3", "10.0.0.3"])
 def test_witness_cannot_ask_for_the_copy_of_a_server(host: str) -> None:
     source = HostFiles(node="node1", config_dir="", files=choose_files({}, {}, {}))

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from hbcore.admin.change.version_sync import export_to_witness
 from hbcore.admin.check.secrets import find_witness_leaks
+from hbcore.api.methods import is_open_to_witness
+from hbcore.host.storage.config_versions import StoredVersion
 
 FILES = {"ha.cf": "node a b c\nbcast eth0\n", "haresources": "a db\n", "hbcore.yaml": "schema: 1\nwitness: [c]\n"}
 PARAMS = "groups: {db: {resources: {db: {params: {%s}}}}}"
@@ -18,6 +21,7 @@ def build_files(name: str, addition: str) -> dict[str, bytes]:
 @pytest.mark.parametrize(
     ("file", "addition", "line", "code"),
     [
+        ("ha.cf", "respawn root /bin/agent --token=CANARY", 3, "witness-sees-command"),
         ("haresources", "a app::password=CANARY", 2, "witness-sees-password"),
         ("haresources", "a Filesystem:://nas/x::/x::cifs::user=a,password=CANARY", 2, "witness-sees-password"),
         ("hbcore.yaml", PARAMS % "password: CANARY", 3, "witness-sees-password"),
@@ -48,3 +52,18 @@ def test_written_out_secret_is_an_error_only_with_a_witness(file: str, addition:
 )
 def test_reference_to_a_secret_is_accepted(file: str, addition: str) -> None:
     assert find_witness_leaks(build_files(file, addition)) == ()
+
+
+@pytest.mark.parametrize(
+    ("changes", "is_sent"),
+    [({}, True), ({"haresources": b"a db::password=x\n"}, False), ({"hbcore.yaml": b"schema: 1\n"}, False)],
+)
+def test_witness_fetches_only_versions_that_were_checked_for_it(changes: dict[str, bytes], is_sent: bool) -> None:
+    version = StoredVersion(number=1, id="1", at=1.0, files={**build_files("ha.cf", ""), **changes})
+    assert bool(export_to_witness(version).files) is is_sent
+
+
+def test_witness_cannot_ask_for_the_version_of_a_server() -> None:
+    assert is_open_to_witness("version", b'{"id": "1", "for_witness": true}')
+    assert not is_open_to_witness("version", b'{"id": "1"}')
+    assert not is_open_to_witness("version", b'{"id": "", "for_witness": true}')
