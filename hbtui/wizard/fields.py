@@ -75,7 +75,7 @@ def build_policy_fields(
         )  # fmt: skip
     if has_option("failback"):
         modes = (("auto", _("automatic")), ("manual", _("manual")), ("after", _("after a delay")))
-        default = _("default") if draft.config else _("default (manual if exclusive)")
+        default = _("default") if draft.config else _("default (manual for services)")
         fields += [
             FormField("failback", "Failback", kind="choice", choices=(("", default), *modes),
                       help="Whether the group returns to its preferred node by itself, which restarts it."),

@@ -13,7 +13,7 @@ from typing import Literal
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from hbcore.config import cluster, exclusivity
+from hbcore.config import cluster
 from hbcore.config.edit import haresources_edit, yaml_edit
 from hbcore.config.edit.resource_spec import StoredResource
 from hbcore.config.parsers import accepted_risks, ha_cf, haresources, hbcore_yaml
@@ -87,16 +87,15 @@ def add(files: GroupFiles, words: Sequence[str], comment: str = "") -> GroupFile
 
 
 def apply_default_failback(files: GroupFiles, group: int, exclusive: ExclusiveOption = None) -> GroupFiles:
-    """Give a new group manual failback if it is exclusive, because each failback would restart its services.
+    """Give a new group manual failback if it has a service or is exclusive, because a failback would restart it.
 
     `group` is its position in haresources, and `exclusive` its explicit setting, if any. Files with errors are
     returned unchanged.
     """
     if any(problem.severity is Severity.ERROR for problem in haresources.parse(files.haresources)[1]):
         return files
-    if not isinstance(exclusive, bool):
-        exclusive = exclusivity.classify_group(_merge_params(files).groups[group].resources)[0]
-    return edit(files, group, GroupEdit(failback="manual")) if exclusive else files
+    has_service = any(resource.is_service for resource in _merge_params(files).groups[group].resources)
+    return edit(files, group, GroupEdit(failback="manual")) if has_service or exclusive is True else files
 
 
 def delete(files: GroupFiles, group: int, *, keep_comments: bool = False) -> GroupFiles:

@@ -279,14 +279,15 @@ def test_invalid_resource_is_rejected_without_a_traceback(place: Path, word: str
 @pytest.mark.parametrize(
     ("words", "automatic"),
     [
-        (["httpd"], True),
-        (["httpd", "--exclusive"], False),
-        (["ledger"], False),
+        ([], True),
+        (["--exclusive"], False),
+        (["httpd"], False),
+        (["httpd", "--failback", "auto"], True),
         (["ledger", "--auto-exclusive"], False),
-        (["ledger", "--no-exclusive"], True),
+        (["ledger", "--no-exclusive"], False),
     ],
 )
-def test_new_exclusive_group_gets_manual_failback(place: Path, words: list[str], automatic: bool) -> None:
+def test_new_group_with_a_service_gets_manual_failback(place: Path, words: list[str], automatic: bool) -> None:
     for name in ("httpd", "ledger"):
         (place / "resource.d" / name).write_text(SCRIPT)
         (place / "resource.d" / name).chmod(0o755)

@@ -131,7 +131,7 @@ def test_without_an_address_no_group_is_written(tmp_path: Path) -> None:
 def test_json_reports_detected_settings_but_not_the_key(place: Path) -> None:
     result = hbctl("init", str(place), *BASIC_ARGS, "--json")
     report = json.loads(result.stdout)
-    assert report["files"] == [str(place / name) for name in ("ha.cf", "authkeys", "haresources")]
+    assert report["files"] == [str(place / name) for name in ("ha.cf", "authkeys", "haresources", "hbcore.yaml")]
     assert (report["node"], report["peers"], report["interfaces"]) == ("node1", ["node2"], ["eth0"])
     assert (report["ping"], report["address"], report["services"]) == (
         "192.168.100.254",
