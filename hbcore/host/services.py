@@ -82,6 +82,15 @@ def has_systemd(root: Path = ROOT) -> bool:
     return (root / "run/systemd/system").is_dir()  # sd_booted(3)
 
 
+def is_virtual_machine() -> bool:
+    """True if systemd-detect-virt(1) finds a hypervisor. False if it finds none, or cannot be run."""
+    command = ["systemd-detect-virt", "--vm", "--quiet"]
+    try:
+        return subprocess.run(command, capture_output=True, timeout=QUERY_TIMEOUT_S, check=False).returncode == 0
+    except (OSError, subprocess.TimeoutExpired):
+        return False
+
+
 def query_units(names: Iterable[str]) -> dict[str, SystemdUnit]:
     """Return the units that exist, by the name requested. Templates are skipped, because they have no state."""
     requested = [name for name in dict.fromkeys(names) if name and "@." not in name]

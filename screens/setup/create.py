@@ -66,8 +66,8 @@ def build_node_fields() -> list[FormField]:
         FormField("ping", "Ping node", "the default gateway", advanced=True, validate=validate_ip_address,
                   help="An address that tells a node whether it is still connected to the network."),
         FormField("profile", "Timing profile", kind="choice", advanced=True,
-                  choices=[("", _("automatic")), "vm", "standard", "fast"],
-                  help="The default, vm, tolerates the pauses of virtual machines."),
+                  choices=[("", _("automatic")), "standard", "vm", "fast"],
+                  help="The default is standard. Choose vm for virtual machines that are sometimes paused."),
         FormField("overwrite", "Overwrite", "replace another configuration (--overwrite)", kind="toggle",
                   advanced=True, help="The old files are kept as backups. hbcored must be stopped."),
     ]  # fmt: skip

@@ -231,7 +231,7 @@ def check_install(
         assert state == ["disabled", "inactive"], state
         assert len(system.run("getent group haclient haviewer").split()) == 2
     installed = time.monotonic()
-    print(node1.run(f"hbctl cluster setup node1 node2 --address {VIP} --service apache2 --yes"))
+    print(node1.run(f"hbctl cluster setup node1 node2 --address {VIP} --service apache2 --profile vm --yes"))
     assert network.fetch_page()
     report(f"time from `hbctl cluster setup` to the first page: {time.monotonic() - installed:.0f} s")
     node1.shut_down()
@@ -242,6 +242,8 @@ def check_install(
     for system in pair:
         system.boot()
     wait_until(network.fetch_page, "a page after the reboot of both nodes")
+    wait_until(lambda: all(is_peer_connected(system) for system in pair), "two-way contact between the nodes")
+    node1.run("hbctl group edit apache2 --failback auto --yes")
     wait_until(lambda: node1.status()["groups"][0]["node"] == "node1", "the group to run on its preferred node")
     report("the page is served again after a reboot of both nodes")
 

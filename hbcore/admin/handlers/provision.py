@@ -40,6 +40,7 @@ from hbcore.api.schema import ClusterStatus
 from hbcore.host.net import procfs_net
 from hbcore.host.services import (
     has_systemd,
+    is_virtual_machine,
 )
 from hbcore.messages.coded_text import coded
 
@@ -58,6 +59,7 @@ def survey_host(request: SurveyHost, context: AdminContext) -> HostSurvey:
         is_root=is_root,
         is_pacemaker=context.is_pacemaker,
         has_systemd=has_systemd(),
+        is_virtual_machine=is_virtual_machine(),
         daemon_running=is_root and bool(service.find_pid()),
         gateway=route[0] if route else "",
         subnets=list(_list_subnets()),

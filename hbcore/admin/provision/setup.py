@@ -43,8 +43,6 @@ from hbcore.messages.coded_text import coded, join_sentences
 from hbcore.model.config import Address, ClusterConfig, GroupDef, Severity
 from hbcore.redact import mask_config_line
 
-DEFAULT_PROFILE = "vm"  # tolerates the pauses of virtual machines, and is safe on hardware too
-
 
 class SetupOptions(Struct, frozen=True, kw_only=True):
     """The requested cluster. A setting that is empty is chosen automatically, and matches any existing value.
@@ -107,7 +105,9 @@ def plan_setup(
     if not plan.has_errors(findings):
         services = plan.plan_services(hosts, files, status)
         findings += plan.list_service_findings(services)
-        summary = services.summary
+        summary = list(services.summary)
+        if len(newcomers) == len(hosts):  # otherwise the cluster already has its timing
+            summary += advise_on_profile(options, hosts)
         # In name order, so that the first host accepts only one of two concurrent setups.
         for host in sorted(newcomers, key=lambda host: host.node):
             steps += plan.plan_files(host, drafts[host.node])
@@ -136,6 +136,14 @@ def _check_options(options: SetupOptions) -> None:
     if options.ping:
         parse_option("--ping", options.ping, values.parse_host_ipv4)
     check_services(options.services)
+
+
+def advise_on_profile(options: SetupOptions, hosts: Sequence[Host]) -> list[Message]:
+    """Explain when to choose the `vm` profile, if a server is a virtual machine and no profile was requested."""
+    virtual = [host.node for host in hosts[: len(options.servers)] if host.survey.is_virtual_machine]
+    if options.profile or not virtual:
+        return []
+    return [make_message("setup-virtual-machines", nodes=", ".join(virtual))]
 
 
 def _list_settings(data: bytes) -> list[str]:
@@ -179,7 +187,7 @@ def _resolve_options(options: SetupOptions, hosts: Sequence[Host]) -> InitOption
         address=vip.spec if vip else None,
         services=services,
         name=options.name or _derive_group_name(services),
-        profile=options.profile or DEFAULT_PROFILE,
+        profile=options.profile,
     )
 
 

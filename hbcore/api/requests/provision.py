@@ -38,6 +38,7 @@ class HostSurvey(ApiStruct, frozen=True, kw_only=True):
         is_root: Requests run as root.
         is_pacemaker: Pacemaker manages it.
         has_systemd: systemd is its init system.
+        is_virtual_machine: It is known to run under a hypervisor.
         daemon_running: hbcored is running.
         gateway: Its IPv4 default gateway, or "".
         subnets: Its subnets, the most specific first.
@@ -49,6 +50,7 @@ class HostSurvey(ApiStruct, frozen=True, kw_only=True):
     is_root: bool
     is_pacemaker: bool
     has_systemd: bool
+    is_virtual_machine: bool
     daemon_running: bool
     gateway: str
     subnets: list[HostSubnet]

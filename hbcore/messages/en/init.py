@@ -9,11 +9,11 @@ FILE_COMMENTS = {
     "file-ha-log": "Log file.",
     "file-ha-timers": "No timers are set, so the standard profile applies: a heartbeat every {keepalive}, and a node "
     "is declared dead after {deadtime} without one (heartbeat's default was 30 s). Virtual machines that are "
-    "sometimes paused, and nodes at different sites, need longer timers: create hbcore.yaml with the lines `schema: "
-    "1` and `profile: vm` (or `wan`).",
+    "sometimes paused, and nodes at different sites, need longer timers: run `hbctl config set profile vm` (or "
+    "`wan`).",
     "file-ha-profile": "The timers come from `profile` in hbcore.yaml.",
     "file-yaml-profile": "Timing profile: a heartbeat every {keepalive}, and a node is declared dead after {deadtime} "
-    "without one. `vm` tolerates the pauses of virtual machines; `standard` fails over faster on dedicated hardware.",
+    "without one. `vm` tolerates the pauses of virtual machines; `standard` fails over faster.",
     "file-ha-mcast": "Heartbeat link: interface, multicast group, port, TTL, loop. Add a second link on another "
     "interface, so that a broken cable is not mistaken for a node failure.",
     "file-ha-ucast": "Heartbeat links: interface and address. All nodes are listed, so that the file is the same "
@@ -53,7 +53,8 @@ COMMAND_OUTPUT = {
     "help-init-address": "The virtual IP.",
     "help-init-service": "A service to run with the virtual IP, such as systemd:nginx. May be repeated.",
     "help-init-name": "The name of the group.",
-    "help-init-profile": "The timing profile (default: standard). Use vm for virtual machines.",
+    "help-init-profile": "The timing profile (default: standard). Use vm for virtual machines that are sometimes "
+    "paused.",
     "help-init-ping": "The ping node: a host outside the cluster that is always reachable (default: the gateway).",
     "init-no-peer": "Specify the other node with --peer NAME, where NAME is its `uname -n`.",
     "init-peer-self": "{peer} is this node. Use --peer with the name of the other node.",

@@ -18,8 +18,11 @@ MESSAGES: dict[str, str] = {
     "help-setup-witness": "An additional node that only votes, giving two nodes a tiebreaker for quorum.",
     "help-setup-interface": "The first node's interface for heartbeats (default: that of the virtual IP or of the "
     "gateway). Repeat it for redundant links.",
-    "help-setup-profile": "The timing profile. The default, vm, detects a failure in 3 s and tolerates the pauses of "
-    "virtual machines; standard takes 0.5 s.",
+    "help-setup-profile": "The timing profile. The default, standard, detects a failure in 0.5 s. vm takes 3 s, and "
+    "suits virtual machines that are sometimes paused.",
+    "setup-virtual-machines": "Virtual machines: {nodes}. With the standard timing profile, a pause of more than 0.5 s "
+    "can move a virtual IP and reset its connections. If snapshots, backups or live migration cause such pauses, "
+    "choose `--profile vm`, which takes 3 s to detect a failure.",
     "help-setup-test-failover": "Finally, run `hbctl group test` on the group.",
     "help-setup-overwrite": "Replace the configuration of another cluster, keeping backups. Its hbcored must be "
     "stopped.",

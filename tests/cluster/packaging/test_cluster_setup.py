@@ -27,7 +27,8 @@ from tests.support.cluster.workstation import (
 __all__ = ["admin"]  # fixtures
 
 pytestmark = NEEDS_SERVERS
-SETUP = ("cluster", "setup", "node1", "node2", "--address", VIP, "--service", "apache2")
+# With `vm`, a busy test machine does not move the group.
+SETUP = ("cluster", "setup", "node1", "node2", "--address", VIP, "--service", "apache2", "--profile", "vm")
 OTHER_SETUP = ("cluster", "setup", "node1", "node2", "--address", f"{NET}.101")
 
 
@@ -70,7 +71,7 @@ def test_cluster_that_a_sudo_user_sets_up_survives_a_reboot_of_both_nodes(admin:
     report = admin.run_json(*setup, "--sudo", "--test-failover")
     assert [message["code"] for message in report["messages"]].count("group-test-served") == 2
     assert servers[0].status()["location_overrides"] == []
-    for server in servers:
+    for server in reversed(servers):  # the owner last, because the group would not fail back
         server.shut_down()
     assert admin.network.fetch_page() == ""
     for server in servers:

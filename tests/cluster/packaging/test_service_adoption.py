@@ -16,6 +16,7 @@ from tests.support.cluster.workstation import NEEDS_SERVERS, Workstation, admin
 __all__ = ["admin"]  # fixtures
 
 pytestmark = [*NEEDS_SERVERS, pytest.mark.slow]
+SETUP = ("cluster", "setup", "--profile", "vm")  # so that a busy test machine moves no group
 GENERATOR = "/lib/systemd/system-generators/postgresql-generator"
 INSTALL_POSTGRESQL = """set -e
 rm -rf /etc/postgresql/*
@@ -88,7 +89,7 @@ def test_postgresql_is_managed_through_its_instance(admin: Workstation) -> None:
     assert f"systemd:{unit}" in offered and "systemd:postgresql" not in offered
     refused = admin.run_json("cluster", "setup", "node1", "node2", "--service", "postgresql", "--yes", code=1)
     assert unit in list_findings(refused)["unit-wrapper"]
-    admin.run("cluster", "setup", "node1", "node2", "--yes")
+    admin.run(*SETUP, "node1", "node2", "--yes")
     node1.run("mkdir -p /etc/ha.d/resource.d && ln -s /etc/init.d/postgresql /etc/ha.d/resource.d/")
     for spec in ("systemd:postgresql", "postgresql.service", "lsb:postgresql", "postgresql"):
         for findings in run_hbctl(node1, f"group add {NET}.102 {spec}", code=1)["findings"].values():
@@ -114,7 +115,7 @@ def test_units_sockets_and_scripts_are_left_running_only_on_the_owner(admin: Wor
     node1, node2 = servers = [admin.add_server(), admin.add_server()]
     pid = read_pid(node1, "apache2")
     node2.run("systemctl stop apache2")  # so the group prefers node1, although it is named last
-    admin.run("cluster", "setup", "node2", "node1", "--address", f"{NET}.100", "--service", "lsb:apache2", "--yes")
+    admin.run(*SETUP, "node2", "node1", "--address", f"{NET}.100", "--service", "lsb:apache2", "--yes")
     assert [read_pid(server, "apache2") for server in servers] == [pid, 0]
     storage_units = {"resource-agents-deps.target", "remote-fs.target", "iscsid.service"}
     assert storage_units <= set(node1.run("systemctl show -P After hbcored").split())
@@ -145,7 +146,7 @@ def test_units_sockets_and_scripts_are_left_running_only_on_the_owner(admin: Wor
 
 def test_hand_edits_secrets_moves_and_foreign_mounts_are_accounted_for(admin: Workstation) -> None:
     node1, node2 = servers = [admin.add_server(), admin.add_server()]
-    admin.run("cluster", "setup", "node1", "node2", "--address", f"{NET}.100", "--name", "jobs", "--yes")
+    admin.run(*SETUP, "node1", "node2", "--address", f"{NET}.100", "--name", "jobs", "--yes")
     for server in servers:
         server.run(INSTALL_SERVICES)
         server.run("mkdir /srv/local && mount -t tmpfs local /srv/local")

@@ -11,6 +11,7 @@ from hbcore.admin.dispatch import AdminContext
 from hbcore.admin.provision.hosts import Host
 from hbcore.admin.provision.new_node import _detect_unicast_links
 from hbcore.admin.provision.preflight import check_unicast_targets
+from hbcore.admin.provision.setup import SetupOptions, advise_on_profile
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.provision import HostSubnet, HostSurvey
 
@@ -26,6 +27,7 @@ def make_host(number: int, files: dict[str, bytes]) -> Host:
         is_root=True,
         is_pacemaker=False,
         has_systemd=True,
+        is_virtual_machine=number == 3,
         daemon_running=number == 1,
         gateway="",
         subnets=[HostSubnet(network="10.0.0.0/24", device="eth0", ip=f"10.0.0.{number}")],
@@ -64,3 +66,16 @@ def test_address_of_a_new_node_is_detected_although_the_witness_is_behind_a_rout
     assert detect("10.0.0.1", "10.0.0.2", "172.16.0.3") == [("eth0", "10.0.0.4")]
     with pytest.raises(ControlError):
         detect("172.16.0.2", "172.16.0.3")
+
+
+@pytest.mark.parametrize(
+    ("options", "codes"),
+    [
+        (SetupOptions(servers=("node1", "node2", "node3")), ["setup-virtual-machines"]),
+        (SetupOptions(servers=("node1", "node2", "node3"), profile="standard"), []),
+        (SetupOptions(servers=("node1", "node2"), witnesses=("node3",)), []),
+    ],
+)
+def test_vm_profile_is_explained_for_virtual_servers(options: SetupOptions, codes: list[str]) -> None:
+    hosts = [make_host(number, {}) for number in (1, 2, 3)]
+    assert [message.code for message in advise_on_profile(options, hosts)] == codes

@@ -232,7 +232,7 @@ def run_stock_cluster(
             clients[service] = stack.enter_context(SqlWriter(connect, service.open_session))
         cluster = StockCluster(admin, rack, stack.enter_context(observe(nodes)), disks, clients)
         stack.push(partial(_print_status_on_error, nodes))
-        cluster.hbctl(f"cluster setup node1 node2 --address {VIP} --yes")
+        cluster.hbctl(f"cluster setup node1 node2 --address {VIP} --profile vm --yes")
         for node in nodes:
             cluster.hbctl(f"fence add {node.name} fence_lab port={node.name} --yes")
         cluster.wait_healthy()
