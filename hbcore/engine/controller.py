@@ -5,7 +5,7 @@
     Start:         IDLE or FOUND -> CLAIMING (unless ownership is handed over) -> STARTING -> RUNNING
     Recovery:      RUNNING -> RECOVERING -> STARTING, after a failure or an edit, or for an operator's restart
                    STARTING -> RECOVERING -> STARTING, if a resource runs before its predecessors
-    Lease expiry:  any active phase -> SUSPENDED -> STARTING, or STOPPING after a deadtime
+    Lease expiry:  any active phase -> SUSPENDED -> STARTING, or STOPPING if ownership is not confirmed in time
     Stop:          any active phase -> STOPPING -> IDLE, or BLOCKED if a resource does not stop
     Maintenance:   IDLE, FOUND or RUNNING -> MAINTENANCE -> FOUND or PROBING
 
@@ -199,14 +199,33 @@ def _is_displaced_by_fault(state: EngineState, group: Group) -> bool:
 def _resume_or_stop(state: EngineState, group: Group, now_ns: int) -> None:
     """Resume a group whose addresses were removed when its lease expired, provided that nobody has taken over.
 
-    If it cannot resume within one deadtime of the expiry, stop and release it.
+    If it cannot resume within one deadtime of the expiry, stop and release it, unless `_may_stay_suspended`.
     """
     if can_start_resources(state, group, now_ns) and not group.lifecycle.busy:
         group.log.add("lease-reacquired", "warning", "start")
         group.isolated_since_ns = 0
         group.lifecycle.begin_start(now_ns)
-    elif now_ns - group.lifecycle.expired_ns >= state.lease.deadtime_ns:
+    elif now_ns - group.lifecycle.expired_ns >= state.lease.deadtime_ns and not _may_stay_suspended(
+        state, group, now_ns
+    ):
         group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, select_policy(state).LEASE_LOSS)
+
+
+def _may_stay_suspended(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a guarded group's services keep running, because contact may return within the grace period.
+
+    The wait ends once a peer has been heard for a deadtime without confirming the ownership: that peer may be waiting
+    for the release. See docs/decisions/0032.
+    """
+    lease = state.lease
+    if not group.gated or state.pulse.guard_error or not state.is_enabled(group.name):
+        return False
+    if now_ns - group.lifecycle.expired_ns >= lease.grace_ns:
+        return False
+    if can_start_resources(state, group, now_ns):  # only an operation in progress delays the resumption
+        return True
+    awaited = [peer for peer in state.peers.values() if not peer.left and peer.silent_ns(now_ns) < lease.grace_ns]
+    return bool(awaited) and all(peer.heard_for_ns(now_ns) < lease.deadtime_ns for peer in awaited)
 
 
 def _must_wait_for_maintenance(state: EngineState, group: Group, now_ns: int) -> bool:

@@ -629,6 +629,8 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
     args = _message_args(state, group, inputs, now_ns)
     if group.phase is GroupPhase.BLOCKED:
         return [make_message("group-blocked", **args)]
+    if group.phase is GroupPhase.SUSPENDED:
+        return [make_message("why-suspended")]
     if group.phase is GroupPhase.STOPPING:
         stop_errors = (
             [make_message("why-stop-fails", **args)] if any(m.stop_failures for m in group.lifecycle.resources) else []

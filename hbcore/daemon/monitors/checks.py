@@ -25,7 +25,6 @@ from hbcore.agents import orphans
 from hbcore.agents.output import summarize_output
 from hbcore.api.schema import CheckState, CheckStatus
 from hbcore.checker.protocol import MAX_LINE_BYTES, MAX_OUTPUT_CHARS, CheckerSetup, CheckReport, CheckRequest
-from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.state import EngineState
 from hbcore.host.process.run import KILL_TIMEOUT_S, kill_process
 from hbcore.messages.coded_text import coded
@@ -125,9 +124,8 @@ class CheckSupervisor:
         for group in self._state.groups.values():
             for check in group.definition.checks:
                 yield CheckUse(group.name, check)
-            for entry in () if group.io_suspended else group.lifecycle.resources:
-                if entry.resource.check is not None and entry.state is ResourcePhase.STARTED:
-                    yield CheckUse(group.name, entry.resource.check, entry.resource.name, entry.since_ns)
+            for entry, check in group.iter_checked_resources():
+                yield CheckUse(group.name, check, entry.resource.name, entry.since_ns)
 
     def list_statuses(self) -> list[CheckStatus]:
         """Return the status of each check that runs on this node."""

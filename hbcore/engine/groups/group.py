@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import zlib
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from msgspec import Struct
@@ -17,7 +18,7 @@ from hbcore.engine.groups.lifecycle import GroupLifecycle, GroupPhase
 from hbcore.engine.groups.log_buffer import GroupLog, abbreviate_names
 from hbcore.engine.groups.ownership import Ownership, TakeoverClaim
 from hbcore.engine.groups.replicas import Replica
-from hbcore.engine.groups.resource_state import NOT_RUNNING_OUTCOMES, Operation, ResourceState
+from hbcore.engine.groups.resource_state import NOT_RUNNING_OUTCOMES, Operation, ResourcePhase, ResourceState
 from hbcore.engine.groups.vote import ElectionState
 from hbcore.model.config import SECOND, CheckDef, GroupDef, Hook, Resource, SourceLocation
 from hbcore.model.effects import GroupRecord, StoredGroup
@@ -268,6 +269,20 @@ class Group:
     def io_suspended(self) -> bool:
         """True if DRBD has suspended I/O on one of the group's volumes, so that its services hang."""
         return any(replica.reported.suspended for replica in self.replicas)
+
+    def iter_checked_resources(self) -> Iterator[tuple[ResourceState, CheckDef]]:
+        """Yield the started resources whose health checks should run, each with its check.
+
+        A service is not at fault while its I/O is suspended, or until the addresses of an expired lease are restored.
+        """
+        if self.io_suspended or self.phase is GroupPhase.SUSPENDED:
+            return
+        for entry in self.lifecycle.resources:
+            if entry.state is ResourcePhase.STARTED:
+                if entry.resource.check is not None:
+                    yield entry, entry.resource.check
+            elif entry.resource.address and self.phase is GroupPhase.STARTING:
+                return
 
     @property
     def holds_lease(self) -> bool:

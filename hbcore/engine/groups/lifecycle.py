@@ -70,7 +70,7 @@ class GroupPhase(StrEnum):
     STARTING = "starting"
     RUNNING = "running"
     RECOVERING = "recovering"  # restarting a resource and all after it, after a failure, an edit or a request
-    SUSPENDED = "suspended"  # the lease expired: addresses are removed until ownership is confirmed or deadtime ends
+    SUSPENDED = "suspended"  # the lease expired: the addresses are removed, but the services are not stopped yet
     STOPPING = "stopping"
     BLOCKED = "blocked"  # a resource could not be stopped
     MAINTENANCE = "maintenance"  # frozen: the resources are probed for display, but never started or stopped
@@ -342,6 +342,14 @@ class GroupLifecycle:
     def is_serving(self) -> bool:
         """True if the group is running, and the status of each monitored resource has confirmed its start."""
         return self.phase is GroupPhase.RUNNING and not self._is_incomplete
+
+    @property
+    def is_starting(self) -> bool:
+        """True from the beginning of the group's start, or of a resource's, until a status has confirmed it."""
+        if self.phase not in (GroupPhase.STARTING, GroupPhase.RUNNING):
+            return False
+        is_pending = any(entry.state is ResourcePhase.STARTING or entry.is_settling for entry in self.resources)
+        return is_pending or not self.has_started
 
     @property
     def _is_incomplete(self) -> bool:

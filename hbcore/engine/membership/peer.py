@@ -131,6 +131,7 @@ class PeerView(Struct):
     pulse_started_ns: int  # when this node's pulse started listening
     links: dict[str, PeerLink]  # by link name
     heard_ns: int = 0  # arrival of the latest verified heartbeat
+    heard_since_ns: int = 0  # arrival of the latest heartbeat that followed a deadtime of silence
     two_way_ns: int = 0  # arrival of the latest heartbeat that showed that the peer hears this node
     two_way_since_ns: int = 0  # start of the latest uninterrupted two-way period
     report_as_of_ns: int = 0  # the peer sent its latest report at or after this time
@@ -193,6 +194,8 @@ class PeerView(Struct):
         self._lost_at_ns = 0
         restarted = header.incarnation != self.incarnation and self.incarnation != 0
         self.incarnation = header.incarnation
+        if event.at_ns - self.heard_ns >= self.timing.deadtime_ns:
+            self.heard_since_ns = event.at_ns
         self.heard_ns = max(self.heard_ns, event.at_ns)
         is_first = self.last_header is None
         self.last_header = header
@@ -258,6 +261,12 @@ class PeerView(Struct):
     def silent_ns(self, now_ns: int) -> int:
         """Return the time since the last heartbeat, or since pulse started if there has been none."""
         return now_ns - (self.heard_ns or self.pulse_started_ns)
+
+    def heard_for_ns(self, now_ns: int) -> int:
+        """Return how long the peer has been heard without a deadtime of silence; 0 during such a silence."""
+        if self.silent_ns(now_ns) >= self.timing.deadtime_ns:
+            return 0
+        return now_ns - self.heard_since_ns
 
     def echo_age_ns(self, node: int) -> int:
         """Return how long the peer had not heard node number `node` when it sent its latest heartbeat.

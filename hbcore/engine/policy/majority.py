@@ -351,6 +351,7 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
         or state.nodes_not_stopped(group, now_ns)
         or (now_ns < election.hold_off_until_ns and not eligibility.is_only_healthy_node(state, group, now_ns))
         or is_reservation_unknown(state, group, now_ns)
+        or _may_owner_reappear(state, group, now_ns)
         or group.phase not in (GroupPhase.IDLE, GroupPhase.FOUND)
     ):
         return
@@ -360,6 +361,16 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
     group.decision = "claims"
     if group.phase is GroupPhase.IDLE:
         group.lifecycle.enter_phase(GroupPhase.CLAIMING, now_ns)
+
+
+def _may_owner_reappear(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a guarded group's owner is lost, but this node has had quorum for less than a deadtime.
+
+    After an outage of the whole network, the nodes hear each other again in any order. The first majority would
+    otherwise take the group from an owner whose services still run.
+    """
+    has_new_quorum = now_ns - state.membership.observing_since_ns < state.lease.deadtime_ns
+    return group.gated and has_new_quorum and bool(find_lost_owner(state, group, now_ns))
 
 
 def _claim_delay_ns(state: EngineState, group: Group, now_ns: int) -> int:

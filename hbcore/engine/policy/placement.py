@@ -18,6 +18,7 @@ from hbcore.model.heartbeat import CheckHealth
 # The group has a failure on the target that has not expired. A retry there would interrupt a working service.
 FAILBACK_FAILED_EARLIER = "failback-failed-earlier"
 FAILBACK_DELAYED = "failback-delayed"  # the target has not been eligible for `GroupDef.failback_delay_ns` yet
+FAILBACK_AFTER_START = "failback-after-start"  # a move now would add a second start to the same outage
 FAILBACK_WAITS = ("failback-waits", FAILBACK_DELAYED)  # these end with time alone
 # Reasons for moves that are neither requested nor urgent. These moves are rate-limited.
 AUTOMATIC_MOVES = ("failback", Blocker.APART)
@@ -89,8 +90,9 @@ def evaluate_failback(state: EngineState, group: Group, target: str, now_ns: int
         state, group, target, now_ns
     ):
         return code
-    delayed = _stable_for_ns(state, group, target, now_ns) < group.definition.failback_delay_ns
-    return FAILBACK_DELAYED if delayed else "failback"
+    if _stable_for_ns(state, group, target, now_ns) < group.definition.failback_delay_ns:
+        return FAILBACK_DELAYED
+    return FAILBACK_AFTER_START if group.lifecycle.is_starting else "failback"
 
 
 def _find_move_delay(state: EngineState, group: Group, node: str, now_ns: int) -> str:

@@ -231,6 +231,7 @@ MESSAGES: dict[str, str] = {
     "why-peer-isolated": "{peer} cannot reach ping target {ping_target}",
     "why-failback": "preferred node {preferred_node} is back",
     "why-failback-off": "failback is manual (auto_failback in ha.cf, or failback in hbcore.yaml)",
+    "why-failback-after-start": "fails back to {preferred_node} once it has finished starting",
     "why-failback-waits": "fails back once {preferred_node} has been stable for at least two deadtimes",
     "why-failback-damped": "automatic failback is suspended because the group is flapping: it left {preferred_node} "
     "again after three failbacks in ten minutes. When {preferred_node} is stable, run `hbctl group cleanup {group}`",
@@ -241,6 +242,8 @@ MESSAGES: dict[str, str] = {
     "why-yielded": "running on {peer}",
     "why-probe-failed": "a probe failed on {node}",
     "why-stray-copy": "started on {node} outside the cluster",
+    "why-suspended": "not serving: the lease expired, so the virtual IPs are removed. The group resumes if the other "
+    "nodes confirm in time that none has taken over; otherwise its services are stopped",
     "why-lapsed": "lease expired (network down or too slow)",
     "why-isolated": "no host on its network is reachable",
     "why-peer-answers": "{peer} still answers for its virtual IP",

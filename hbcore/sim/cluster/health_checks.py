@@ -44,10 +44,9 @@ class SimHealthChecks:
         """Start and stop checks to match the engine's state."""
         keys = [_CheckKey(group.name, check) for group in engine.definitions for check in group.checks]
         keys += [
-            _CheckKey(group.name, entry.resource.check, entry.resource.name, entry.since_ns)
+            _CheckKey(group.name, check, entry.resource.name, entry.since_ns)
             for group in engine.state.groups.values()
-            for entry in group.lifecycle.running
-            if entry.resource.check is not None
+            for entry, check in group.iter_checked_resources()
         ]
         previous, self._runs = self._runs, {key: self._runs.get(key) or _CheckRun() for key in keys}
         for key, run in self._runs.items():

@@ -57,7 +57,7 @@ def test_expiry_of_an_earlier_lease_is_ignored() -> None:
 
 
 @pytest.mark.rule("O6")
-def test_suspended_group_is_released_after_a_deadtime_without_peer_contact() -> None:
+def test_unguarded_group_is_released_after_a_deadtime_without_peer_contact() -> None:
     node = suspended_owner()
     node.ping_answers = False
     node.run(480)
