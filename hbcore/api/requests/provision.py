@@ -50,7 +50,7 @@ class HostSurvey(ApiStruct, frozen=True, kw_only=True):
     is_root: bool
     is_pacemaker: bool
     has_systemd: bool
-    is_virtual_machine: bool
+    is_virtual_machine: bool = False
     daemon_running: bool
     gateway: str
     subnets: list[HostSubnet]
