@@ -45,8 +45,6 @@ from hbcore.model.config import Address, ClusterConfig, GroupDef, Severity
 from hbcore.model.keys import TUNNEL_KEY
 from hbcore.redact import mask_config_line
 
-DEFAULT_PROFILE = "vm"  # tolerates the pauses of virtual machines, and is safe on hardware too
-
 
 class SetupOptions(Struct, frozen=True, kw_only=True):
     """The requested cluster. A setting that is empty is chosen automatically, and matches any existing value.
@@ -112,6 +110,8 @@ def plan_setup(
         if newcomers:
             summary.append(plan.describe_key_source(None if source in newcomers else source))
         summary += services.summary
+        if len(newcomers) == len(hosts):  # otherwise the cluster already has its timing
+            summary += advise_on_profile(options, hosts)
         # In name order, so that the first host accepts only one of two concurrent setups. Witnesses come last, because
         # an interrupted setup resumes only from a server.
         witnesses = parse_draft(files).witnesses
@@ -145,6 +145,14 @@ def _check_options(options: SetupOptions) -> None:
     if options.ping:
         parse_option("--ping", options.ping, values.parse_host_ipv4)
     check_services(options.services)
+
+
+def advise_on_profile(options: SetupOptions, hosts: Sequence[Host]) -> list[Message]:
+    """Explain when to choose the `vm` profile, if a server is a virtual machine and no profile was requested."""
+    virtual = [host.node for host in hosts[: len(options.servers)] if host.survey.is_virtual_machine]
+    if options.profile or not virtual:
+        return []
+    return [make_message("setup-virtual-machines", nodes=", ".join(virtual))]
 
 
 def _list_settings(data: bytes) -> list[str]:
@@ -190,7 +198,7 @@ def _resolve_options(options: SetupOptions, hosts: Sequence[Host]) -> InitOption
         address=vip.spec if vip else None,
         services=services,
         name=options.name or _derive_group_name(services),
-        profile=options.profile or DEFAULT_PROFILE,
+        profile=options.profile,
     )
 
 

@@ -12,7 +12,7 @@ from hbcore.admin.provision import copy
 from hbcore.admin.provision.hosts import Host, adapt_files
 from hbcore.admin.provision.new_node import _detect_unicast_links
 from hbcore.admin.provision.preflight import check_unicast_targets
-from hbcore.admin.provision.setup import SetupOptions, _choose_configuration, _list_settings
+from hbcore.admin.provision.setup import SetupOptions, _choose_configuration, _list_settings, advise_on_profile
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.config_files import HostFiles
 from hbcore.api.requests.provision import HostSubnet, HostSurvey
@@ -30,6 +30,7 @@ def make_host(number: int, files: dict[str, bytes]) -> Host:
         is_root=True,
         is_pacemaker=False,
         has_systemd=True,
+        is_virtual_machine=number == 3,
         daemon_running=number == 1,
         gateway="",
         subnets=[HostSubnet(network="10.0.0.0/24", device="eth0", ip=f"10.0.0.{number}")],
@@ -126,3 +127,16 @@ def test_line_from_another_host_cannot_erase_itself(capsys: pytest.CaptureFixtur
     print_notice(line)
     for shown in (*capsys.readouterr(), *_list_settings(line.encode())):
         assert "respawn" in shown and shown.rstrip("\n").isprintable()
+
+
+@pytest.mark.parametrize(
+    ("options", "codes"),
+    [
+        (SetupOptions(servers=("node1", "node2", "node3")), ["setup-virtual-machines"]),
+        (SetupOptions(servers=("node1", "node2", "node3"), profile="standard"), []),
+        (SetupOptions(servers=("node1", "node2"), witnesses=("node3",)), []),
+    ],
+)
+def test_vm_profile_is_explained_for_virtual_servers(options: SetupOptions, codes: list[str]) -> None:
+    hosts = [make_host(number, {}) for number in (1, 2, 3)]
+    assert [message.code for message in advise_on_profile(options, hosts)] == codes
