@@ -17,22 +17,22 @@ from hbcore.model.events import ProbeFinished, ProbeReply
 
 def filter_replies(state: EngineState, group: Group, event: ProbeFinished, now_ns: int) -> ProbeFinished:
     """Return a probe round of the group without the replies that are attributed to the network itself."""
-    absent = [peer for peer in state.peers.values() if _is_impersonated(state, peer, group, now_ns)]
+    absent = [peer for peer in state.peers.values() if _is_impersonated(state, peer, now_ns)]
     if state.config.trusts_arp and not absent:
         return event
     replies = tuple(reply for reply in event.replies if _is_evidence(state, group, reply, absent))
     return replace(event, replies=replies)
 
 
-def _is_impersonated(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
-    """True if a reply with the peer's MAC address cannot mean that the peer runs the group."""
+def _is_impersonated(state: EngineState, peer: PeerView, now_ns: int) -> bool:
+    """True if a reply with the peer's MAC address cannot mean that the peer runs a group."""
     if peer.state(now_ns) in REACHABLE_STATES:
         return False
     if state.config.trusts_arp:
         incarnation = state.overrides.value(IGNORE_ARP_OVERRIDE, peer.name)
         return incarnation.isdecimal() and int(incarnation) >= peer.incarnation and state.is_known_off(peer)
-    # A peer that has left and restarted unnoticed takes nothing from an owner that is not confirmed off.
-    return state.is_known_off(peer) or (peer.left and group.is_owner)
+    # A peer that has left is not fenced. If it has restarted unnoticed, it starts nothing without fencing or votes.
+    return state.is_known_off(peer) or peer.left
 
 
 def _is_evidence(state: EngineState, group: Group, reply: ProbeReply, absent: list[PeerView]) -> bool:

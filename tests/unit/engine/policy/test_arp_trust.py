@@ -99,6 +99,21 @@ def test_planned_move_needs_no_fencing(config: ClusterConfig, shuts_down: bool) 
     assert (serving(sim), sim.checker.counts["fenced"], sim.checker.counts["peer-answers"]) == (["node2"], 0, 0)
 
 
+@both_kinds
+def test_group_is_taken_over_if_a_clean_shutdown_is_noticed_late(config: ClusterConfig) -> None:
+    sim = start(config)
+    sim.node(2).hang_daemon()
+    sim.node(1).request_shutdown()
+    sim.run(1.5)
+    sim.node(2).resume_daemon()
+    sim.run(3)
+    assert (serving(sim), sim.checker.counts["fencing"]) == (["node2"], 0)
+    sim.partition(1)
+    sim.node(1).start_hbcored()
+    sim.run(6)
+    assert (serving(sim), sim.checker.counts["fencing"]) == (["node2"], 0)
+
+
 def test_new_owner_fences_a_peer_that_is_lost_before_the_address_is_reassigned() -> None:
     sim = start(DATABASE_PAIR)
     assert sim.node(1).run_command("standby", "node1") == ""
