@@ -39,6 +39,15 @@ def _describe_unfenced_gap(cluster: ClusterDescription, code: str, ping_nodes: s
     return [] if cluster.format_groups("fenced") else [describe_gap(code, ping_target=ping_nodes)]
 
 
+def _describe_fencing(cluster: ClusterDescription) -> list[MessageSpec]:
+    """Describe when a silent node is fenced. Its peer cannot tell the cause, so any fault can incur the delay."""
+    fence_delay = format_time(cluster.config.timing.fence_delay_ns)
+    return [
+        *cluster.describe_groups("behavior-fenced", "fenced", grace=cluster.grace),
+        *cluster.describe_groups("behavior-fence-delay", "fenced", extra_delay=fence_delay),
+    ]
+
+
 def _explain_power_loss(cluster: ClusterDescription) -> FaultExplanation:
     times = {"takeover": cluster.takeover_delay, "deadtime": cluster.deadtime}
     behavior = cluster.describe_groups("behavior-power-non-exclusive", *VIP_KINDS, **times) + cluster.describe_groups(
@@ -48,7 +57,7 @@ def _explain_power_loss(cluster: ClusterDescription) -> FaultExplanation:
     behavior += cluster.describe_groups(
         "behavior-power-no-vip", "unfenced-bare", takeover=cluster.unfenced_takeover_delay
     )
-    behavior += cluster.describe_groups("behavior-fenced", "fenced", grace=cluster.grace)
+    behavior += _describe_fencing(cluster)
     behavior += cluster.describe_groups("behavior-drbd-unfenced", "unfenced-drbd")
     behavior += describe_delayed_takeovers(cluster)
     if cluster.config.pings:
@@ -109,7 +118,7 @@ def _explain_freeze(cluster: ClusterDescription) -> FaultExplanation:
     behavior += cluster.describe_groups("behavior-frozen-no-vip", "bare") + cluster.describe_groups(
         "behavior-frozen-exclusive", *UNFENCED_KINDS
     )
-    behavior += cluster.describe_groups("behavior-fenced", "fenced", grace=cluster.grace)
+    behavior += _describe_fencing(cluster)
     behavior += cluster.describe_groups("behavior-drbd-unfenced", "unfenced-drbd")
     unfenced, unguarded = cluster.format_groups(*UNFENCED_KINDS), cluster.format_groups("open")
     gaps = [describe_gap("H4", unfenced)] if unfenced else []
@@ -156,12 +165,9 @@ def _explain_all_links_down(cluster: ClusterDescription) -> FaultExplanation:
     behavior = cluster.describe_groups("behavior-partition-non-exclusive", *VIP_KINDS) + cluster.describe_groups(
         "behavior-partition-exclusive", "unfenced"
     )
-    behavior += cluster.describe_groups("behavior-partition-no-vip", "bare", "unfenced-bare") + cluster.describe_groups(
-        "behavior-fenced", "fenced", grace=cluster.grace
-    )
+    behavior += cluster.describe_groups("behavior-partition-no-vip", "bare", "unfenced-bare")
+    behavior += _describe_fencing(cluster)
     behavior += cluster.describe_groups("behavior-drbd-unfenced", "unfenced-drbd")
-    fence_delay = format_time(cluster.config.timing.fence_delay_ns)
-    behavior += cluster.describe_groups("behavior-fence-delay", "fenced", extra_delay=fence_delay)
     times = {
         "lease": format_time(cluster.lease.lease_ns),
         "deadtime": cluster.deadtime,
@@ -239,9 +245,11 @@ def _explain_boot(cluster: ClusterDescription) -> FaultExplanation:
     initdead = cluster.config.timing.initdead_ns
     alone_args = {"initdead": format_time(initdead), "deadtime": cluster.deadtime}
     hb_args = {"initdead": cluster.format_hb_value("initdead", initdead)}
-    return FaultExplanation(
-        "when-boot", (("behavior-boot-both", {}), ("behavior-boot-alone", alone_args)), (("heartbeat3-boot", hb_args),)
-    )
+    behavior: list[MessageSpec] = [("behavior-boot-both", {})]
+    if any(cluster.classify_group(group) != "fenced" for group in cluster.config.groups):
+        behavior.append(("behavior-boot-alone", alone_args))
+    behavior += cluster.describe_groups("behavior-boot-fenced", "fenced", initdead=format_time(initdead))
+    return FaultExplanation("when-boot", tuple(behavior), (("heartbeat3-boot", hb_args),))
 
 
 def explain_shutdown(cluster: ClusterDescription) -> FaultExplanation:

@@ -60,8 +60,8 @@ TWO_NODE = {
     "behavior-fenced": "{groups}: the node is fenced after {grace} without heartbeats, and the group starts elsewhere "
     "as soon as a fence device confirms it. Without confirmation, an alarm is raised and the group waits for `hbctl "
     "fence confirm NODE`",
-    "behavior-fence-delay": "{groups}: to avoid a fence race, the node running fewer of these groups waits "
-    "{extra_delay} longer before fencing its peer",
+    "behavior-fence-delay": "{groups}: if both nodes run such groups, the one with fewer (on a tie, the one whose name "
+    "sorts last) waits {extra_delay} longer before fencing, to avoid a fence race",
     "behavior-process": "a crashed process is restarted immediately and adopts the running resources. If a process "
     "hangs, non-exclusive groups fail over after {timeout}; exclusive groups keep running unmanaged",
     "behavior-paused": "while paused: same as when all hbcored processes freeze. After it resumes: see protection gap "
@@ -90,6 +90,8 @@ TWO_NODE = {
     "behavior-boot-both": "as soon as the nodes exchange heartbeats, each group starts on its preferred node",
     "behavior-boot-alone": "a node that boots alone waits for {initdead}, starts the groups for which it is the "
     "preferred node, and starts the rest {deadtime} later. It probes the network before each start",
+    "behavior-boot-fenced": "{groups}: a node that boots alone waits for {initdead}, and then until a fence device "
+    "reports that its peer is off. If the peer is on, check it and run `hbctl node fence NODE`",
     "behavior-shutdown": "its groups are stopped gracefully and started immediately on another node. Downtime is the "
     "run time of the scripts. Standby lasts until `hbctl online`",
     "behavior-service": Plural(

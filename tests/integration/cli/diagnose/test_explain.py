@@ -332,3 +332,12 @@ def test_majority_cluster_with_a_watchdog_or_fencing_is_explained(tmp_path: Path
         tmp_path / "three", 3, haresources=EXCLUSIVE_RESOURCES, hbcore_yaml=FENCING
     )
     assert report["groups"][0]["kind"] == "fenced" and "the node is fenced" in faults["when-power"]
+
+
+def test_fenced_pair_is_told_of_the_fence_delay_and_the_wait_at_boot(tmp_path: Path) -> None:
+    fencing = "fencing: {node1: {agent: fence_cloud}, node2: {agent: fence_cloud}}\n"
+    yaml = "schema: 1\narp_replies: untrusted\ntiming: {fence_delay: 47}\n" + fencing
+    report, faults = explain(tmp_path, hbcore_yaml=yaml)
+    assert all("47 s" in faults[code] for code in ("when-power", "when-frozen", "when-all-links"))
+    (boot,) = (fault for fault in report["faults"] if fault["code"] == "when-boot")
+    assert [message["code"] for message in boot["hbcore"]] == ["behavior-boot-both", "behavior-boot-fenced"]
