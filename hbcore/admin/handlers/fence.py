@@ -120,7 +120,7 @@ def _describe_protection(config: ClusterConfig) -> Iterator[ConfigFinding]:
     registered = config.storage_fenced_nodes
     if registered and (locked_out := [node for node in config.resource_nodes if node not in registered]):
         yield make_finding("warning", "fence-storage-no-key", nodes=", ".join(locked_out))
-    if config.fencing and not any(group.exclusive for group in config.groups):
+    if config.fencing and not config.fences_all_groups and not any(group.exclusive for group in config.groups):
         yield make_finding("note", "fence-no-exclusive-group")
 
 

@@ -87,6 +87,13 @@ def test_devices_are_added_one_node_at_a_time(place: Path) -> None:
     assert (place / "hbcore.yaml").read_text() == YAML
 
 
+def test_pair_with_untrusted_arp_is_not_told_that_its_devices_are_unused(place: Path) -> None:
+    change(place, "fence add node1 fence_pdu ip=a")
+    assert "fence-no-exclusive-group" in change(place, "fence add node2 fence_pdu ip=b")
+    assert hbctl(place, "config set arp_replies untrusted")[0] == 0
+    assert "fence-no-exclusive-group" not in change(place, "fence add node2 fence_pdu ip=c --replace")
+
+
 def test_fallback_and_redundant_supplies_keep_their_order(place: Path) -> None:
     for words in ("ip=a", "ip=b --fallback", "ip=c --together"):
         change(place, f"fence add node2 fence_pdu {words}")
