@@ -305,13 +305,16 @@ def _is_probe_by_lost_peer(state: EngineState, event: AddressObserved) -> bool:
 
 
 def _on_address_observed(state: EngineState, event: AddressObserved, now_ns: int) -> None:
+    # The replies to this node's probes also arrive as announcements.
+    if event.kind == "announce" and not arp_trust.is_evidence(state, event.mac, now_ns):
+        return
     deadtime_ns = state.lease.deadtime_ns
     for group in state.groups.values():
         if event.ip not in group.address_probe.ips or event.mac in state.own_macs:
             continue
         from_cluster = event.mac in state.cluster_macs
         if event.kind == "announce" and group.holds_lease:
-            if event.mac not in state.peer_macs:
+            if state.config.trusts_arp and event.mac not in state.peer_macs:
                 group.record_conflict(now_ns, event.mac)
         elif group.is_owner and _is_probe_by_lost_peer(state, event):
             group.address_probe.record_peer_probe(event.at_ns)

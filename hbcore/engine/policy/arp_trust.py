@@ -12,15 +12,13 @@ from msgspec.structs import replace
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.state import IGNORE_ARP_OVERRIDE, REACHABLE_STATES, EngineState
-from hbcore.model.events import ProbeFinished, ProbeReply
+from hbcore.model.events import ProbeFinished
 
 
 def filter_replies(state: EngineState, group: Group, event: ProbeFinished, now_ns: int) -> ProbeFinished:
     """Return a probe round of the group without the replies that are attributed to the network itself."""
-    absent = [peer for peer in state.peers.values() if _is_impersonated(state, peer, now_ns)]
-    if state.config.trusts_arp and not absent:
-        return event
-    replies = tuple(reply for reply in event.replies if _is_evidence(state, group, reply, absent))
+    ping_ips = group.address_probe.ping_ips
+    replies = tuple(reply for reply in event.replies if reply.ip in ping_ips or is_evidence(state, reply.mac, now_ns))
     return replace(event, replies=replies)
 
 
@@ -35,13 +33,15 @@ def _is_impersonated(state: EngineState, peer: PeerView, now_ns: int) -> bool:
     return state.is_known_off(peer) or peer.left
 
 
-def _is_evidence(state: EngineState, group: Group, reply: ProbeReply, absent: list[PeerView]) -> bool:
-    if reply.ip in group.address_probe.ping_ips:
+def is_evidence(state: EngineState, mac: bytes, now_ns: int) -> bool:
+    """True if a packet that maps an IP address to `mac` shows that a machine uses that address."""
+    absent = [peer for peer in state.peers.values() if _is_impersonated(state, peer, now_ns)]
+    if state.config.trusts_arp and not absent:
         return True
-    if reply.mac in state.peer_macs:
-        return not any(reply.mac in peer.macs for peer in absent)
+    if mac in state.peer_macs:
+        return not any(mac in peer.macs for peer in absent)
     if not state.cluster_macs:  # it may be from any server whose MAC addresses are unknown
         servers = [peer for name, peer in state.peers.items() if name not in state.config.witnesses]
         return any(not peer.macs and peer not in absent for peer in servers)
     # Some networks answer for every address with their router's MAC address, which is no conflict.
-    return state.config.trusts_arp or reply.mac in state.cluster_macs
+    return state.config.trusts_arp or mac in state.cluster_macs

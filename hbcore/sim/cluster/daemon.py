@@ -463,7 +463,10 @@ class SimDaemon:
         if world.network.gateway_answers_arp(machine.index) and not world.draw_frame_loss():
             macs_by_ip |= {ip: GATEWAY_MAC for ip in probe.targets if ip in machine.config.pings}
         if world.network.is_on_lan(machine.index):
-            macs_by_ip |= {ip: mac for ip, mac in world.network.arp_table.items() if ip in probe.targets}
+            for ip in sorted(world.network.arp_table.keys() & probe.targets):
+                macs_by_ip[ip] = world.network.arp_table[ip]
+                reply = AddressObserved(probe.device, ip, macs_by_ip[ip], "announce", machine.now)
+                self._schedule(MS, partial(self.send_events, reply))
         for other in machine.peers:
             if not other.powered or other.paused or not world.network.can_exchange_arp(machine.index, other.index):
                 continue
