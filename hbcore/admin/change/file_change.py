@@ -89,6 +89,8 @@ def plan_file_change(
 def _check_new_addresses(draft: Changeset, context: AdminContext) -> list[ConfigFinding]:
     if context.is_confirmed or draft.has_errors or not (addresses := draft.new_addresses):
         return []
+    if not parse_draft(draft.after).trusts_arp:
+        return []
     from hbcore.admin.check.addresses import find_used_addresses  # slow to load
 
     return find_used_addresses(addresses, "haresources")

@@ -66,7 +66,8 @@ MESSAGES: dict[str, str] = {
     "fix-setup-firewall": "allow UDP and TCP port {port} between the nodes, also in any cloud security group. With "
     "firewalld: firewall-cmd --permanent --add-port={port}/udp --add-port={port}/tcp; firewall-cmd --reload. With ufw: "
     "ufw allow {port}",
-    "fix-setup-address": "choose an unused address with --address, or remove {ip} from that host",
+    "fix-setup-address": "choose an unused address with --address, or remove {ip} from that host. If the network "
+    "itself answers, as in a cloud, omit --address and --service, and add the group after setting `arp_replies`",
     "fix-setup-ucast": "list the current address of every node in the ucast lines of ha.cf",
     "fix-setup-former-peer": "on that host, run: systemctl disable --now hbcored",
     "fix-setup-install": "install it on {node}, or correct its name",

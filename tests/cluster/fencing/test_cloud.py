@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.cluster import containers
 from tests.support.cluster.database import HA_CF, INSTALL_AGENT
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import (
@@ -26,17 +27,28 @@ from tests.support.cluster.queries import (
     web_pids,
     write_file,
 )
+from tests.support.cluster.workstation import NEEDS_SERVERS, Workstation, admin
 from tests.support.paths import ROOT
+
+__all__ = ["admin"]  # fixtures
 
 pytestmark = pytest.mark.slow
 
 GUIDE = (ROOT / "docs/guide/cloud.md").read_text()
-SCRIPT, HARESOURCES, YAML, CONFIRM = re.findall(r"```\w+\n(.*?)```", GUIDE, re.DOTALL)
+SCRIPT, COMMANDS, HARESOURCES, YAML, CONFIRM = re.findall(r"```\w+\n(.*?)```", GUIDE, re.DOTALL)
 NODES = ("node1", "node2")
 CLOUD = """#!/bin/sh
 case $1 in
 assign) sleep 1; echo "$3" >> /var/log/assigned ;;
 holder) tail -n 1 /var/log/assigned ;;
+esac
+"""
+FENCE_CLOUD = """#!/bin/sh
+case "$* $(cat)" in
+*metadata*)
+    echo '<resource-agent name="fence_cloud"><parameters><parameter name="plug"/></parameters></resource-agent>' ;;
+*action=off*) touch /run/fenced ;;
+*action=status*) [ ! -e /run/fenced ] || exit 2 ;;
 esac
 """
 NETWORK = """import os, socket, sys
@@ -78,10 +90,13 @@ def has_taken_over(c: Cluster) -> bool:
     return is_assigned and has_address(c, "node2") and bool(web_pids(c, "node2"))
 
 
-def test_address_is_reassigned_after_a_power_loss() -> None:
-    with running_pair(YAML.replace("port: node1", "port: node1, action: off")) as c:
+@pytest.mark.parametrize(
+    "yaml", [YAML, YAML.replace("exclusive: false", "exclusive: true") + "profile: vm\n"], ids=["guide", "long-claim"]
+)
+def test_address_is_reassigned_after_a_power_loss(yaml: str) -> None:
+    with running_pair(yaml.replace("port: node1", "port: node1, action: off")) as c:
         c.power_off("node1")
-        until(lambda: has_taken_over(c))
+        until(lambda: has_taken_over(c), 30)
         codes = event_codes(c, "node2")
         assert codes.index("fenced") < codes.index("claiming")
 
@@ -109,3 +124,28 @@ def test_default_veto_holds_until_the_operator_overrides_it() -> None:
         assert not has_address(c, "node2")
         assert c.hbctl("node2", *override, "--yes").code == 0
         assert has_taken_over(c)
+
+
+class TestFreshServers:
+    pytestmark = NEEDS_SERVERS
+
+    def test_commands_work_although_the_router_answers_for_the_address(self, admin: Workstation) -> None:
+        node1, node2, router = (admin.add_server() for _ in range(3))
+        router.run(f"ip address add {containers.VIP}/32 dev lo")
+        for server in (node1, node2):
+            server.run("mkdir -p /etc/ha.d/resource.d")
+            write_file(server.path("/etc/ha.d/resource.d/cloud-address"), SCRIPT, 0o755)
+            write_file(server.path("/usr/bin/cloud"), CLOUD, 0o755)
+            write_file(server.path("/usr/sbin/fence_cloud"), FENCE_CLOUD, 0o755)
+        setup, *changes = (line.split()[1:] for line in COMMANDS.replace(VIP, containers.VIP).splitlines())
+        admin.run(*setup, "--yes")
+        for change in changes:
+            command = ("--host", "node1", *change)
+            assert "setup-address-in-use" not in admin.run(*command, "--dry-run", "--json")
+            admin.run(*command, "--yes")
+        assert node1.run("systemctl is-active apache2") == "active\n"
+        until(lambda: node1.execute("hbctl health").returncode == 0)
+        node1.power_off()
+        until(lambda: node2.execute("systemctl is-active apache2").returncode == 0, 45)
+        assert node2.run("cloud holder") == "node2\n"
+        assert node2.path("/run/fenced").exists()
