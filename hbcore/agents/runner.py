@@ -18,7 +18,7 @@ from weakref import WeakValueDictionary
 
 from msgspec.structs import replace
 
-from hbcore.agents import ocf, orphans, output
+from hbcore.agents import ocf, orphans, output, route
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent, list_drop_ins
 from hbcore.agents.orphans import HungOperation
@@ -392,7 +392,8 @@ def prepare_run(
     """Return the call of a script or OCF agent whose secrets are resolved. `scratch_dir` is its HA_RSCTMP."""
     if agent.kind is not AgentClass.OCF:
         return ScriptRun(agent.path, agent.kind, agent.args, operation, env)
-    ocf_env = ocf.build_environment(agent.name, resource.name, agent.args, timeout_ns, scratch_dir, paths.ocf_root)
+    args = route.add_protocol(agent.args) if agent.name == route.AGENT else agent.args
+    ocf_env = ocf.build_environment(agent.name, resource.name, args, timeout_ns, scratch_dir, paths.ocf_root)
     return ScriptRun(agent.path, agent.kind, (), operation, {**env, **ocf_env})
 
 

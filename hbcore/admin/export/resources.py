@@ -12,7 +12,7 @@ from pathlib import Path
 from xml.etree.ElementTree import Element, SubElement
 
 from hbcore.admin.export.conversion import Conversion, add_attributes, format_duration
-from hbcore.agents import lookup, ocf
+from hbcore.agents import lookup, ocf, route
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent
 from hbcore.model.config import DEFAULT_RESOURCE_POLICY, Address, GroupDef, OnFail, Resource, SourceLocation
@@ -125,7 +125,8 @@ def _describe_agent(
     conversion: Conversion, resource: Resource, agent: ResolvedAgent, secrets: dict[str, str], location: SourceLocation
 ) -> PrimitiveSpec | None:
     """Return Pacemaker's agent with the real values of its parameters, or report that there is none."""
-    pairs = [arg.partition("=") for arg in agent.args]
+    arguments = route.add_protocol(agent.args) if agent.name == route.AGENT else agent.args
+    pairs = [arg.partition("=") for arg in arguments]
     if agent.kind is AgentClass.OCF:
         provider, _, kind = agent.name.partition(":")
         return PrimitiveSpec(("ocf", provider, kind), {name: value for name, _, value in pairs} | secrets)

@@ -9,9 +9,8 @@ from ipaddress import ip_interface
 from msgspec import Struct
 
 from hbcore.admin.keepalived.syntax import Directive, ImportReport
+from hbcore.model.route_protocol import RouteProtocol
 
-# RTPROT_KEEPALIVED. Without a protocol, the agent would take a similar route of the host for its own, and delete it.
-DEFAULT_PROTOCOL = "18"
 _OPTIONS = {
     "to": "destination", "dev": "device", "oif": "device", "via": "gateway", "gw": "gateway", "src": "source",
     "table": "table", "metric": "metric", "priority": "metric", "preference": "metric", "scope": "scope",
@@ -98,7 +97,7 @@ def _build_route(options: dict[str, str]) -> Route:
             words.append(f"{name}={_format_address(options[name].partition('/')[0], is_ipv6=is_ipv6)}")
     if "device" in options:
         words.append(f"device={options['device']}")
-    table = [options.get("table", "main"), "protocol", options.get("protocol", DEFAULT_PROTOCOL)]
+    table = [options.get("table", "main"), "protocol", options.get("protocol", str(RouteProtocol.KEEPALIVED))]
     if "scope" in options and not is_ipv6:  # IPv6 routes have no scope
         table += ("scope", options["scope"])
     if int(options.get("metric", 0)):  # 0 selects the family's default

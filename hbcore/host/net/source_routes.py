@@ -19,6 +19,7 @@ from hbcore.host.netlink.dump import NetlinkDumper
 from hbcore.host.netlink.routes import Route
 from hbcore.model.config import Resource
 from hbcore.model.events import OperationOutcome
+from hbcore.model.route_protocol import RouteProtocol
 
 _DEFAULT = IPv4Network("0.0.0.0/0")
 # A second default route would not always win: the kernel alternates between them while the gateway's ARP entry is stale
@@ -92,7 +93,7 @@ def _plan_routes(table: Sequence[Route], ip: str, interfaces: set[int], destinat
         subnets = {r.destination for r in host_routes if r.ifindex in interfaces and _is_subnet_route(r, ip)}
         networks = [*subnets, *_DEFAULT_HALVES]
     planned = [
-        route._replace(destination=network, source=ip, protocol=routes.SOURCE_ROUTE_PROTOCOL)
+        route._replace(destination=network, source=ip, protocol=RouteProtocol.SOURCE_ADDRESS)
         for network in networks
         if (route := _select_route(host_routes, network))
     ]

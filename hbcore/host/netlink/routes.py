@@ -13,10 +13,10 @@ from ipaddress import IPv4Network
 from typing import NamedTuple
 
 from hbcore.host.netlink import codec, rtnetlink
+from hbcore.model.route_protocol import RouteProtocol
 
 NEW_ROUTE, _DEL_ROUTE, GET_ROUTE = 24, 25, 26
 MAIN_TABLE = 254
-SOURCE_ROUTE_PROTOCOL = 94  # marks the routes of IPsrcaddr; unassigned in linux/rtnetlink.h
 # rtmsg: family, destination length, source length, TOS, table, protocol, scope, type, flags
 _HEADER = struct.Struct("=BBBBBBBBI")
 _U32 = struct.Struct("=I")
@@ -50,7 +50,7 @@ class Route(NamedTuple):
     @property
     def is_source_route(self) -> bool:
         """True if IPsrcaddr has added the route."""
-        return self.protocol == SOURCE_ROUTE_PROTOCOL
+        return self.protocol == RouteProtocol.SOURCE_ADDRESS
 
 
 def parse_route(body: bytes) -> Route:
@@ -81,7 +81,7 @@ def build_delete_request(route: Route) -> rtnetlink.RtnlRequest:
 
 def _pack_source_route(route: Route) -> bytes:
     # The scope is global even without a gateway, which `find_own_source` relies on.
-    kind = (MAIN_TABLE, SOURCE_ROUTE_PROTOCOL, _SCOPE_UNIVERSE, _TYPE_UNICAST)
+    kind = (MAIN_TABLE, RouteProtocol.SOURCE_ADDRESS, _SCOPE_UNIVERSE, _TYPE_UNICAST)
     flags = _FLAG_ONLINK if route.is_onlink else 0
     body = _HEADER.pack(socket.AF_INET, route.destination.prefixlen, 0, 0, *kind, flags)
     body += codec.pack_attribute(_DST, route.destination.network_address.packed)

@@ -109,3 +109,23 @@ def test_nat_gateway_forwards_after_an_address_loss_and_a_failover(tmp_path: Pat
 
         c.power_off("node1")
         wait_forwarding()
+
+
+@pytest.mark.slow
+@pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat")
+def test_route_spares_the_hosts_route_through_the_same_gateway(tmp_path: Path) -> None:
+    group = f"node1 {VIP}/24/eth0 ocf:heartbeat:Route::destination=0.0.0.0/0::gateway=192.168.100.254 httpd\n"
+    with Cluster(command=(), config=write_config(tmp_path, group), nodes=NODES) as c:
+        c.start()
+        for node in NODES:
+            sh(c, node, "ip route del default; ip route add default via 192.168.100.254 proto dhcp metric 100")
+        own_route = sh(c, "node1", "ip route show default").replace("linkdown ", "")
+        for node in NODES:
+            start_hbcored(c, node)
+        c.wait_served(by="node1")
+        assert sh(c, "node2", "ip route show default") == own_route
+        assert len(sh(c, "node1", "ip route show default").splitlines()) == 2
+
+        c.kill("node1", "pulse", "TERM")
+        c.wait_served(by="node2")
+        assert sh(c, "node1", "ip route show default") == own_route

@@ -210,6 +210,12 @@ def test_source_address_becomes_the_stock_agent_but_is_not_handed_over(tmp_path:
     assert list_problems(export(config_dir, Handover()), Severity.ERROR) == ["haresources:1 export-source-address"]
 
 
+def test_route_keeps_its_protocol(tmp_path: Path) -> None:
+    config_dir = write_cluster(tmp_path, f"{VIP} ocf:heartbeat:Route::destination=0.0.0.0/0::device=eth0", FENCING)
+    parameters = read_pairs(read_cib(export(config_dir)), ".//primitive[@type='Route']/instance_attributes")
+    assert parameters["table"] == "main protocol 95"
+
+
 # -- ocf:hbcore:script -------------------------------------------------------------------------------------------------
 
 
