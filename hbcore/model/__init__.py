@@ -11,6 +11,7 @@ which the daemon executes. Nodes exchange their state in `heartbeat` messages, s
     keys            Authentication keys
     timing          Timing profiles and lease arithmetic
     serial_timing   Capacity of serial links
+    route_protocol  Protocol numbers of the routes that resources add
     tcp_flows       Client TCP connections, replicated for use after a takeover
 
 Names that end in `_ns`, `_us`, `_ms` or `_s` give the unit. Timestamps are monotonic unless they are described as Unix

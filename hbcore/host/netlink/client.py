@@ -264,10 +264,10 @@ class NetlinkClient:
 
 async def _receive_batch(sock: socket.socket) -> list[bytes]:
     """Wait for a datagram and return it with any others that are queued. Raise OSError if the socket fails."""
-    datagrams = [await asyncio.get_running_loop().sock_recv(sock, dump.MAX_DATAGRAM_BYTES)]
+    datagrams = [await asyncio.get_running_loop().sock_recv(sock, rtnetlink.MAX_DATAGRAM_BYTES)]
     with suppress(BlockingIOError):
         while len(datagrams) < _MAX_BATCH_DATAGRAMS:
-            datagrams.append(sock.recv(dump.MAX_DATAGRAM_BYTES))
+            datagrams.append(sock.recv(rtnetlink.MAX_DATAGRAM_BYTES))
     return datagrams
 
 

@@ -9,14 +9,12 @@ References: rtnetlink(7), linux/if_link.h, linux/if_addr.h, linux/neighbour.h.
 from __future__ import annotations
 
 import asyncio
-import itertools
-import os
 import socket
 import struct
 
 from msgspec import Struct
 
-from hbcore.host.netlink import codec, routes
+from hbcore.host.netlink import codec, routes, rtnetlink
 from hbcore.host.process import threads
 from hbcore.host.vip_placement import HostAddress, HostInterface
 
@@ -35,7 +33,6 @@ _UP, _LOOPBACK, _LOWER_UP = 0x1, 0x8, 0x10000
 _SECONDARY, _DADFAILED, _TENTATIVE, _PERMANENT = 0x01, 0x08, 0x40, 0x80
 _MAX_ATTEMPTS = 5
 _REPLY_TIMEOUT_S = 2.0  # the reply is immediate unless the kernel has lost it
-MAX_DATAGRAM_BYTES = 1 << 17  # the kernel sends at most 32 KiB per datagram
 
 
 class NeighborEntry(Struct, frozen=True):
@@ -57,7 +54,6 @@ class NetlinkDumper:
     def __init__(self) -> None:
         self._sock: socket.socket | None = None  # used only by the worker thread
         self._executor = threads.start_pool(1, "netlink")
-        self._sequences = itertools.count(1)
 
     def close(self) -> None:
         self._executor.submit(self._close_socket)
@@ -106,30 +102,12 @@ class NetlinkDumper:
             self._sock = None
 
     def _dump_once(self, kind: int, body: bytes, reply_kind: int) -> tuple[list[memoryview], bool]:
-        """Return the payloads of one dump, and whether the table stayed unchanged during it."""
         if self._sock is None:
             self._sock = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, socket.NETLINK_ROUTE)
             self._sock.settimeout(_REPLY_TIMEOUT_S)
             self._sock.bind((0, 0))
             self._sock.connect((0, 0))  # only the kernel can send to a connected socket
-        request_sequence = next(self._sequences)
-        self._sock.sendall(codec.pack_message(kind, codec.NLM_F_REQUEST | codec.NLM_F_DUMP, request_sequence, body))
-        consistent = True
-        rows: list[memoryview] = []
-        while True:
-            for message_kind, flags, sequence, _, payload in codec.iter_messages(
-                memoryview(self._sock.recv(MAX_DATAGRAM_BYTES))
-            ):
-                if sequence != request_sequence:
-                    continue
-                consistent = consistent and not flags & codec.NLM_F_DUMP_INTR
-                if message_kind in (codec.NLMSG_ERROR, codec.NLMSG_DONE):
-                    # A dump that fails after it has begun ends normally, with the errno in NLMSG_DONE.
-                    if code := codec.unpack_errno(payload):
-                        raise OSError(code, os.strerror(code))
-                    return rows, consistent
-                if message_kind == reply_kind:
-                    rows.append(payload)
+        return rtnetlink.dump_table(self._sock, kind, body, reply_kind)
 
 
 def _parse_attributes(body: memoryview, offset: int) -> dict[int, memoryview]:

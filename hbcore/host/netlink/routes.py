@@ -22,7 +22,6 @@ _HEADER = struct.Struct("=BBBBBBBBI")
 _U32 = struct.Struct("=I")
 _DST, _OIF, _GATEWAY, _PRIORITY, _PREFSRC, _METRICS, _FLOW, _VIA, _ENCAP_TYPE, _ENCAP = 1, 4, 5, 6, 7, 8, 11, 18, 21, 22
 _PATH_ATTRIBUTES = (_OIF, _GATEWAY, _PRIORITY, _METRICS, _FLOW, _VIA, _ENCAP_TYPE, _ENCAP)
-_SCOPE_UNIVERSE = 0
 _TYPE_UNICAST = 1
 _FLAG_ONLINK, _FLAG_FIB_MATCH = 0x4, 0x2000
 DUMP_REQUEST = _HEADER.pack(socket.AF_INET, 0, 0, 0, 0, 0, 0, 0, 0)
@@ -80,8 +79,8 @@ def build_delete_request(route: Route) -> rtnetlink.RtnlRequest:
 
 
 def _pack_source_route(route: Route) -> bytes:
-    # The scope is global even without a gateway, which `find_own_source` relies on.
-    kind = (MAIN_TABLE, RouteProtocol.SOURCE_ADDRESS, _SCOPE_UNIVERSE, _TYPE_UNICAST)
+    # The scope is global even without a gateway, so the kernel resolves gateways by the host's own routes.
+    kind = (MAIN_TABLE, RouteProtocol.SOURCE_ADDRESS, rtnetlink.SCOPE_UNIVERSE, _TYPE_UNICAST)
     flags = _FLAG_ONLINK if route.is_onlink else 0
     body = _HEADER.pack(socket.AF_INET, route.destination.prefixlen, 0, 0, *kind, flags)
     body += codec.pack_attribute(_DST, route.destination.network_address.packed)
@@ -89,8 +88,9 @@ def _pack_source_route(route: Route) -> bytes:
 
 
 def find_own_source(target: str, device: str = "") -> str:
-    """Return the address from which this host would send to `target` without IPsrcaddr, optionally through `device`.
+    """Return the address from which this host would send to `target`, optionally through `device`.
 
+    A source that IPsrcaddr or a Route resource has set is disregarded.
     Returns "" if `target` is not an IPv4 address, if it is unreachable, or if the query fails.
     """
     try:
@@ -100,15 +100,11 @@ def find_own_source(target: str, device: str = "") -> str:
         headers = (_HEADER.pack(socket.AF_INET, 32, 0, 0, 0, 0, 0, 0, flags) for flags in (0, _FLAG_FIB_MATCH))
         with rtnetlink.open_socket() as sock:
             replies = rtnetlink.send_requests(sock, [(GET_ROUTE, 0, header + query) for header in headers])
-        if any(code for code, _ in replies):
-            return ""
-        resolved, matched = (parse_route(body) for _, body in replies)
-        if not matched.is_source_route:
+            if any(code for code, _ in replies):
+                return ""
+            resolved, matched = (parse_route(body) for _, body in replies)
+            if matched.source and matched.protocol in tuple(RouteProtocol):
+                return rtnetlink.select_source(sock, resolved.ifindex, resolved.gateway or target)
             return resolved.source
-        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_DONTROUTE, 1)  # consider only routes with link scope
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, socket.if_indextoname(matched.ifindex).encode())
-            sock.connect((matched.gateway or target, 1))  # sends nothing
-            return str(sock.getsockname()[0])
     except OSError:
         return ""

@@ -10,10 +10,12 @@ from __future__ import annotations
 import contextlib
 import errno
 import itertools
+import os
 import socket
 import struct
 import sys
 from collections.abc import Sequence
+from ipaddress import IPv4Address, IPv4Interface
 from typing import NamedTuple
 
 from hbcore.host import sysctl
@@ -24,6 +26,8 @@ _ADDRESS, _LOCAL, _LABEL, _BROADCAST, _CACHEINFO, _FLAGS = 1, 2, 3, 4, 6, 8
 _IFADDR = struct.Struct("=BBBBI")  # ifaddrmsg: family, prefix length, flags, scope, interface
 _LIFETIMES = struct.Struct("=IIII")  # ifa_cacheinfo: preferred, valid, created, updated
 _DEPRECATED, _PERMANENT, _MCAUTOJOIN = 0x20, 0x80, 0x400
+MAX_DATAGRAM_BYTES = 1 << 17  # the kernel sends at most 32 KiB per datagram
+SCOPE_UNIVERSE = 0
 _SEQUENCES = itertools.count(1)
 # The kernel doubles the size. Without the privilege for SO_RCVBUFFORCE, the buffer holds 160 replies.
 _RCVBUFFORCE, _RECEIVE_BUFFER_BYTES = (33, 1 << 20)
@@ -180,6 +184,47 @@ def apply_changes(sock: socket.socket, requests: Sequence[RtnlRequest]) -> list[
         OSError: The socket failed and must be discarded. It is unknown which requests were executed.
     """
     return [code for code, _ in send_requests(sock, requests)]
+
+
+def dump_table(sock: socket.socket, kind: int, body: bytes, reply_kind: int) -> tuple[list[memoryview], bool]:
+    """Return the payloads of one dump, and whether the table stayed unchanged during it.
+
+    Raises:
+        OSError: The dump failed, and the socket must be discarded.
+    """
+    request_sequence = next(_SEQUENCES) & 0xFFFFFFFF
+    sock.sendall(codec.pack_message(kind, codec.NLM_F_REQUEST | codec.NLM_F_DUMP, request_sequence, body))
+    consistent = True
+    rows: list[memoryview] = []
+    while True:
+        for message_kind, flags, sequence, _, payload in codec.iter_messages(memoryview(sock.recv(MAX_DATAGRAM_BYTES))):
+            if sequence != request_sequence:
+                continue
+            consistent = consistent and not flags & codec.NLM_F_DUMP_INTR
+            if message_kind in (codec.NLMSG_ERROR, codec.NLMSG_DONE):
+                # A dump that fails after it has begun ends normally, with the errno in NLMSG_DONE.
+                if code := codec.unpack_errno(payload):
+                    raise OSError(code, os.strerror(code))
+                return rows, consistent
+            if message_kind == reply_kind:
+                rows.append(payload)
+
+
+def select_source(sock: socket.socket, ifindex: int, next_hop: str) -> str:
+    """Return an interface's first global IPv4 address in the subnet of `next_hop`, or else its first one, or "".
+
+    This is the kernel's choice for a route without a source (inet_select_addr). Errors are those of `dump_table`.
+    """
+    rows, _ = dump_table(sock, _GETADDR, _IFADDR.pack(socket.AF_INET, 0, 0, 0, 0), _NEWADDR)
+    first = ""
+    for row in rows:
+        _, prefix, _, scope, index = _IFADDR.unpack_from(row)
+        if index == ifindex and scope == SCOPE_UNIVERSE:
+            address = IPv4Interface((_find_attribute(bytes(row), _LOCAL), prefix))
+            if IPv4Address(next_hop) in address.network:
+                return str(address.ip)
+            first = first or str(address.ip)
+    return first
 
 
 def pack_ip(ip: str) -> tuple[int, bytes]:

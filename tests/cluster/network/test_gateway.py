@@ -129,3 +129,16 @@ def test_route_spares_the_hosts_route_through_the_same_gateway(tmp_path: Path) -
         c.kill("node1", "pulse", "TERM")
         c.wait_served(by="node2")
         assert sh(c, "node1", "ip route show default") == own_route
+
+
+@pytest.mark.slow
+@pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat")
+def test_route_with_a_source_spares_heartbeats(tmp_path: Path) -> None:
+    group = f"node1 {VIP}/24/eth0 ocf:heartbeat:Route::destination=192.168.100.0/25::device=eth0::source={VIP} httpd\n"
+    with Cluster(config=write_config(tmp_path, group), nodes=NODES) as c:
+        c.start()
+        c.wait_served(by="node1")
+        chain = f"type filter hook input priority 0; ip saddr {VIP} th dport 694 counter;"
+        sh(c, "node2", f"nft 'table ip test {{ chain input {{ {chain} }}; }}'")
+        time.sleep(6)  # until the source has been selected again
+        assert "packets 0 " in sh(c, "node2", "nft list table ip test")

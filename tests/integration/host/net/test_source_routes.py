@@ -109,3 +109,19 @@ def test_deleting_a_permanent_primary_vip_keeps_the_hosts_address_and_routes() -
     assert run("start") is OperationOutcome.OK
     ip(f"address del {VIP}/24 dev eth0")
     assert ip_route() == before
+
+
+@in_namespace
+def test_own_source_disregards_route_resources_but_not_the_hosts_routes() -> None:
+    set_up_host()
+    ip("address add 10.1.0.1/24 dev eth0")
+    routes = {
+        NEIGHBOR: "10.0.0.0/24 dev eth0",
+        REMOTE: f"198.51.100.0/24 via {GATEWAY}",
+        "10.1.0.2": "10.1.0.2 dev eth0",
+    }
+    for protocol, expected in (("18", [OWN, OWN, "10.1.0.1"]), ("95", [OWN, OWN, "10.1.0.1"]), ("static", [VIP] * 3)):
+        for route in routes.values():
+            ip(f"route prepend {route} src {VIP} protocol {protocol}")
+        assert {source_for(target) for target in routes} == {VIP}
+        assert [find_own_source(target, "eth0") for target in routes] == expected
