@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from hbcore.agents.lookup import ResolvedAgent
 from hbcore.model.route_protocol import RouteProtocol
 
 AGENT = "heartbeat:Route"
@@ -20,3 +21,16 @@ def add_protocol(args: Sequence[str]) -> tuple[str, ...]:
     if not {"proto", "protocol"} & set(table.split()):
         parameters["table"] = f"{table} protocol {RouteProtocol.ROUTE_AGENT}"
     return tuple(f"{name}={value}" for name, value in parameters.items())
+
+
+def has_ipv6_source(agent: ResolvedAgent) -> bool:
+    """True for a Route whose route outlives its source address. The kernel then only clears that attribute."""
+    return agent.name == AGENT and any(arg.startswith("source=") and ":" in arg for arg in agent.args)
+
+
+def build_parameters(agent: ResolvedAgent, operation: str) -> tuple[str, ...]:
+    """Return the parameters for an operation of the agent. A stop must also find a route that has lost its source."""
+    args = add_protocol(agent.args)
+    if operation == "stop" and has_ipv6_source(agent):
+        return tuple(arg for arg in args if not arg.startswith("source="))
+    return args

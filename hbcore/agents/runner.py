@@ -329,6 +329,8 @@ class ResourceRunner:
             return await self.run_drbd(resource.drbd_resource, operation, timeout_ns / 1e9), None
         if agent.kind is AgentClass.SYSTEMD:
             return await self._get_systemd().run(agent.name, operation, timeout_ns / 1e9), None
+        if operation == "start" and route.has_ipv6_source(agent):  # a route that has lost its source is in the way
+            await self._run_agent(agent, resource, "stop", timeout_ns)
         if self._secrets is not None:
             try:
                 arguments = self._secrets.resolve(agent.args, resource.secrets)
@@ -392,7 +394,7 @@ def prepare_run(
     """Return the call of a script or OCF agent whose secrets are resolved. `scratch_dir` is its HA_RSCTMP."""
     if agent.kind is not AgentClass.OCF:
         return ScriptRun(agent.path, agent.kind, agent.args, operation, env)
-    args = route.add_protocol(agent.args) if agent.name == route.AGENT else agent.args
+    args = route.build_parameters(agent, operation) if agent.name == route.AGENT else agent.args
     ocf_env = ocf.build_environment(agent.name, resource.name, args, timeout_ns, scratch_dir, paths.ocf_root)
     return ScriptRun(agent.path, agent.kind, (), operation, {**env, **ocf_env})
 

@@ -88,7 +88,7 @@ def _build_route(options: dict[str, str]) -> Route:
     is_ipv6 = destination == "default6" or ":" in destination or ":" in options.get("gateway", "")
     if destination in _DEFAULT_DESTINATIONS:
         destination = "::/0" if is_ipv6 else "0.0.0.0/0"
-    # An IPv6 route outlives its source address but loses that attribute, so the agent could no longer find it.
+    # The agent accepts a source only as `ip address` prints it, and haresources cannot hold its `::`.
     if is_ipv6 and "source" in options:
         raise _UntranslatableError("src")
     words = ["ocf:heartbeat:Route", f"destination={_format_address(destination, is_ipv6=is_ipv6)}"]

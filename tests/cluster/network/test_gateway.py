@@ -142,3 +142,20 @@ def test_route_with_a_source_spares_heartbeats(tmp_path: Path) -> None:
         sh(c, "node2", f"nft 'table ip test {{ chain input {{ {chain} }}; }}'")
         time.sleep(6)  # until the source has been selected again
         assert "packets 0 " in sh(c, "node2", "nft list table ip test")
+
+
+@pytest.mark.slow
+@pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat")
+def test_ipv6_route_regains_its_source_and_leaves_with_its_group(tmp_path: Path) -> None:
+    source = "fd00:1:1:1:1:1:1:9"
+    route = f"ocf:heartbeat:Route::destination=fd01:0:0:0:0:0:0:0/64::device=eth0::source={source}"
+    group = f"node1 {VIP}/24/eth0 {source}/64/eth0 {route} httpd\n"
+    with Cluster(config=write_config(tmp_path, group), nodes=NODES) as c:
+        c.start()
+        c.wait_served(by="node1")
+        sh(c, "node1", f"ip address del {source}/64 dev eth0")
+        until(lambda: source in sh(c, "node1", "ip -6 route show fd01::/64"), 30, 0.2)
+        assert "resource-failed" not in event_codes(c, "node1")
+
+        c.cut_link("node1")
+        until(lambda: not sh(c, "node1", "ip -6 route show fd01::/64"), 60, 0.2)
