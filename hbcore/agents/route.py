@@ -8,6 +8,7 @@ from hbcore.agents.lookup import ResolvedAgent
 from hbcore.model.route_protocol import RouteProtocol
 
 AGENT = "heartbeat:Route"
+NUMBER_PARAMETER = "number"  # ignored by the agent; it tells apart resources that differ only in their `params`
 
 
 def add_protocol(args: Sequence[str]) -> tuple[str, ...]:

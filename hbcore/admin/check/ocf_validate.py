@@ -13,7 +13,7 @@ import re
 import tempfile
 from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_network
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -26,7 +26,6 @@ from hbcore.agents.script import ScriptRun, build_environment
 from hbcore.config.mounts import iter_mounts
 from hbcore.config.syntax.lines import ProblemReport, shorten
 from hbcore.host.storage.secret_files import SecretResolver
-from hbcore.host.vip_placement import parse_network
 from hbcore.model.config import SECOND, ClusterConfig, GroupDef, Problem, Resource
 
 TIMEOUT_NS = 10 * SECOND
@@ -79,15 +78,18 @@ async def _validate_all(config: ClusterConfig, config_dir: Path, skip: Collectio
 
 
 def _list_provided_addresses(group: GroupDef, resource: Resource) -> list[str]:
-    """Return the source and gateway of a route, if the addresses that start before it make them usable."""
+    """Return the source and gateway of a route, if the resources that start before it make them usable."""
     if not resource.is_route:
         return []
-    earlier = [r.address for r in group.resources[: group.resources.index(resource)] if r.address]
-    provided = [address.ip for address in earlier]
+    earlier = group.resources[: group.resources.index(resource)]
+    provided = [r.address.ip for r in earlier if r.address]
+    networks = [f"{r.address.ip}/{r.address.prefix}" for r in earlier if r.address and r.address.prefix]
+    networks += [r.parameters.get("destination", "") for r in earlier if r.is_route and "gateway" not in r.parameters]
     gateway = resource.parameters.get("gateway", "")
-    with contextlib.suppress(ValueError):
-        if any(a.prefix and ip_address(gateway) in parse_network(a.ip, a.prefix) for a in earlier):
-            provided.append(gateway)
+    for network in networks:
+        with contextlib.suppress(ValueError):
+            if ip_address(gateway) in ip_network(network, strict=False):
+                provided.append(gateway)
     return provided
 
 

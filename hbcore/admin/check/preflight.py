@@ -25,7 +25,7 @@ from msgspec.structs import replace
 
 from hbcore.admin.check import fence_agents, mounts, promotable, secrets, unicast, units
 from hbcore.admin.check.scripts import check_status_action
-from hbcore.agents import metadata, ocf
+from hbcore.agents import metadata, ocf, route
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import NO_DIRECTOR_FILE, UNIT_DIRS, AgentPaths, MissingAgent, ResolvedAgent, find_agent
 from hbcore.config.load import load_config
@@ -394,6 +394,8 @@ def _check_ocf_parameters(agent: ResolvedAgent, resource: Resource, line: int, f
     """
     declared = metadata.read_declared_parameters(agent.path) if agent.kind is AgentClass.OCF else {}
     given = {arg.partition("=")[0] for arg in agent.args}
+    if agent.name == route.AGENT:
+        given.discard(route.NUMBER_PARAMETER)
     for name in sorted(given - declared.keys()) if declared else ():
         suggestion = find_closest(name, declared)
         if suggestion:

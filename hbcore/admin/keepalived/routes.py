@@ -9,6 +9,7 @@ from ipaddress import ip_interface
 from msgspec import Struct
 
 from hbcore.admin.keepalived.syntax import Directive, ImportReport
+from hbcore.agents.route import NUMBER_PARAMETER
 from hbcore.model.route_protocol import RouteProtocol
 
 _OPTIONS = {
@@ -58,7 +59,7 @@ def list_route_resources(routes: Sequence[Route]) -> list[str]:
     """
     resources = [route.resource for route in routes]
     return [
-        resource if resources.count(resource) == 1 else f"{resource}::number={number}"
+        resource if resources.count(resource) == 1 else f"{resource}::{NUMBER_PARAMETER}={number}"
         for number, resource in enumerate(resources, 1)
     ]
 

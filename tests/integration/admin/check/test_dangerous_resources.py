@@ -166,6 +166,12 @@ def test_unsupported_filesystem_type_is_reported(tmp_path: Path, kind: str, told
         ("203.0.113.10/29/eth0 ocf:heartbeat:Route::destination=0.0.0.0/0::gateway=203.0.113.9", ""),
         ("203.0.113.10/29/eth0 ocf:heartbeat:Route::destination=0.0.0.0/0::gateway=203.0.113.99", "203.0.113.99"),
         ("ocf:heartbeat:Route::destination=10.0.0.0/8::device=eth0::source=192.168.100.100", ""),
+        ("ocf:heartbeat:Route::destination=10.0.0.0/8::device=eth0::number=1", ""),  # as the importer writes it
+        (
+            "ocf:heartbeat:Route::destination=203.0.113.1::device=eth0 "
+            "ocf:heartbeat:Route::destination=0.0.0.0/0::gateway=203.0.113.1",
+            "",
+        ),
         ("IPsrcaddr::192.168.100.100", ""),
     ],
 )
