@@ -119,7 +119,7 @@ class CheckSupervisor:
         known = {record.use: record for record in self._records.values()}
         records = [known.get(use) or CheckRecord(next(self._ids), use, coded("check-no-result")) for use in uses]
         self._uses, self._records = uses, {record.id: record for record in records}
-        self.send_requests()
+        self._send_requests()
 
     def _iter_uses(self) -> Iterator[CheckUse]:
         for group in self._state.groups.values():
@@ -185,7 +185,7 @@ class CheckSupervisor:
             orphans.register(self._pid_dir, process.pid)
             writer.write(msgspec.json.encode(self._setup) + b"\n")
             self._writer, self._report_due_s = writer, self._clock_s + START_TIMEOUT_S
-            self.send_requests()
+            self._send_requests()
             watchdog = asyncio.create_task(self._watch(writer))
             try:
                 while (line := await reader.readline()).endswith(b"\n"):
@@ -219,7 +219,7 @@ class CheckSupervisor:
         finally:
             writer.transport.abort()
 
-    def send_requests(self) -> None:
+    def _send_requests(self) -> None:
         if self._writer is not None and not self._writer.is_closing():
             requests = [CheckRequest(r.id, r.use.definition, bool(r.use.resource)) for r in self._records.values()]
             self._writer.write(msgspec.json.encode(requests) + b"\n")

@@ -147,13 +147,13 @@ class NeighborService:
             loop = asyncio.get_running_loop()
             for round_index in range(rounds):
                 for codec, sock in sockets.items():
-                    await self.send_requests(sock, probe, probe.build_requests(codec, sock.mac, self._mark))
+                    await self._send_requests(sock, probe, probe.build_requests(codec, sock.mac, self._mark))
                 await asyncio.sleep(max(0.0, probe.started_s + (round_index + 1) * gap_ms / 1000 - loop.time()))
             await asyncio.sleep(REPLY_MARGIN_S)
             self._drain(sockets.values())  # evaluate only after reading the replies that the kernel has queued
             if probe.list_unconfirmed():
                 for codec, sock in sockets.items():
-                    await self.send_requests(sock, probe, probe.begin_confirmation(codec, sock.mac))
+                    await self._send_requests(sock, probe, probe.begin_confirmation(codec, sock.mac))
                 await asyncio.sleep(gap_ms / 1000)
                 self._drain(sockets.values())
             return probe.build_result()
@@ -209,7 +209,7 @@ class NeighborService:
         for sock in sockets:
             sock.drain()
 
-    async def send_requests(self, sock: PacketSocket, probe: NeighborProbe, frames: Iterable[bytes]) -> None:
+    async def _send_requests(self, sock: PacketSocket, probe: NeighborProbe, frames: Iterable[bytes]) -> None:
         for frame in frames:
             await self._limiters[sock.device].acquire()  # replies are read while this waits
             probe.record_send(sock.send(frame))
