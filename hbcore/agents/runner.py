@@ -18,7 +18,7 @@ from weakref import WeakValueDictionary
 
 from msgspec.structs import replace
 
-from hbcore.agents import ocf, orphans, output
+from hbcore.agents import ocf, orphans, output, route
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent, list_drop_ins
 from hbcore.agents.orphans import HungOperation
@@ -329,6 +329,8 @@ class ResourceRunner:
             return await self.run_drbd(resource.drbd_resource, operation, timeout_ns / 1e9), None
         if agent.kind is AgentClass.SYSTEMD:
             return await self._get_systemd().run(agent.name, operation, timeout_ns / 1e9), None
+        if operation == "start" and route.has_ipv6_source(agent):  # a route that has lost its source is in the way
+            await self._run_agent(agent, resource, "stop", timeout_ns)
         if self._secrets is not None:
             try:
                 arguments = self._secrets.resolve(agent.args, resource.secrets)
@@ -392,7 +394,8 @@ def prepare_run(
     """Return the call of a script or OCF agent whose secrets are resolved. `scratch_dir` is its HA_RSCTMP."""
     if agent.kind is not AgentClass.OCF:
         return ScriptRun(agent.path, agent.kind, agent.args, operation, env)
-    ocf_env = ocf.build_environment(agent.name, resource.name, agent.args, timeout_ns, scratch_dir, paths.ocf_root)
+    args = route.build_parameters(agent, operation) if agent.name == route.AGENT else agent.args
+    ocf_env = ocf.build_environment(agent.name, resource.name, args, timeout_ns, scratch_dir, paths.ocf_root)
     return ScriptRun(agent.path, agent.kind, (), operation, {**env, **ocf_env})
 
 

@@ -9,9 +9,9 @@ from ipaddress import ip_interface
 from msgspec import Struct
 
 from hbcore.admin.keepalived.syntax import Directive, ImportReport
+from hbcore.agents.route import NUMBER_PARAMETER
+from hbcore.model.route_protocol import RouteProtocol
 
-# RTPROT_KEEPALIVED. Without a protocol, the agent would take a similar route of the host for its own, and delete it.
-DEFAULT_PROTOCOL = "18"
 _OPTIONS = {
     "to": "destination", "dev": "device", "oif": "device", "via": "gateway", "gw": "gateway", "src": "source",
     "table": "table", "metric": "metric", "priority": "metric", "preference": "metric", "scope": "scope",
@@ -59,7 +59,7 @@ def list_route_resources(routes: Sequence[Route]) -> list[str]:
     """
     resources = [route.resource for route in routes]
     return [
-        resource if resources.count(resource) == 1 else f"{resource}::number={number}"
+        resource if resources.count(resource) == 1 else f"{resource}::{NUMBER_PARAMETER}={number}"
         for number, resource in enumerate(resources, 1)
     ]
 
@@ -89,7 +89,7 @@ def _build_route(options: dict[str, str]) -> Route:
     is_ipv6 = destination == "default6" or ":" in destination or ":" in options.get("gateway", "")
     if destination in _DEFAULT_DESTINATIONS:
         destination = "::/0" if is_ipv6 else "0.0.0.0/0"
-    # An IPv6 route outlives its source address but loses that attribute, so the agent could no longer find it.
+    # The agent accepts a source only as `ip address` prints it, and haresources cannot hold its `::`.
     if is_ipv6 and "source" in options:
         raise _UntranslatableError("src")
     words = ["ocf:heartbeat:Route", f"destination={_format_address(destination, is_ipv6=is_ipv6)}"]
@@ -98,7 +98,7 @@ def _build_route(options: dict[str, str]) -> Route:
             words.append(f"{name}={_format_address(options[name].partition('/')[0], is_ipv6=is_ipv6)}")
     if "device" in options:
         words.append(f"device={options['device']}")
-    table = [options.get("table", "main"), "protocol", options.get("protocol", DEFAULT_PROTOCOL)]
+    table = [options.get("table", "main"), "protocol", options.get("protocol", str(RouteProtocol.KEEPALIVED))]
     if "scope" in options and not is_ipv6:  # IPv6 routes have no scope
         table += ("scope", options["scope"])
     if int(options.get("metric", 0)):  # 0 selects the family's default

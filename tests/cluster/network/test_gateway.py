@@ -109,3 +109,53 @@ def test_nat_gateway_forwards_after_an_address_loss_and_a_failover(tmp_path: Pat
 
         c.power_off("node1")
         wait_forwarding()
+
+
+@pytest.mark.slow
+@pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat")
+def test_route_spares_the_hosts_route_through_the_same_gateway(tmp_path: Path) -> None:
+    group = f"node1 {VIP}/24/eth0 ocf:heartbeat:Route::destination=0.0.0.0/0::gateway=192.168.100.254 httpd\n"
+    with Cluster(command=(), config=write_config(tmp_path, group), nodes=NODES) as c:
+        c.start()
+        for node in NODES:
+            sh(c, node, "ip route del default; ip route add default via 192.168.100.254 proto dhcp metric 100")
+        own_route = sh(c, "node1", "ip route show default").replace("linkdown ", "")
+        for node in NODES:
+            start_hbcored(c, node)
+        c.wait_served(by="node1")
+        assert sh(c, "node2", "ip route show default") == own_route
+        assert len(sh(c, "node1", "ip route show default").splitlines()) == 2
+
+        c.kill("node1", "pulse", "TERM")
+        c.wait_served(by="node2")
+        assert sh(c, "node1", "ip route show default") == own_route
+
+
+@pytest.mark.slow
+@pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat")
+def test_route_with_a_source_spares_heartbeats(tmp_path: Path) -> None:
+    group = f"node1 {VIP}/24/eth0 ocf:heartbeat:Route::destination=192.168.100.0/25::device=eth0::source={VIP} httpd\n"
+    with Cluster(config=write_config(tmp_path, group), nodes=NODES) as c:
+        c.start()
+        c.wait_served(by="node1")
+        chain = f"type filter hook input priority 0; ip saddr {VIP} th dport 694 counter;"
+        sh(c, "node2", f"nft 'table ip test {{ chain input {{ {chain} }}; }}'")
+        time.sleep(6)  # until the source has been selected again
+        assert "packets 0 " in sh(c, "node2", "nft list table ip test")
+
+
+@pytest.mark.slow
+@pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat")
+def test_ipv6_route_regains_its_source_and_leaves_with_its_group(tmp_path: Path) -> None:
+    source = "fd00:1:1:1:1:1:1:9"
+    route = f"ocf:heartbeat:Route::destination=fd01:0:0:0:0:0:0:0/64::device=eth0::source={source}"
+    group = f"node1 {VIP}/24/eth0 {source}/64/eth0 {route} httpd\n"
+    with Cluster(config=write_config(tmp_path, group), nodes=NODES) as c:
+        c.start()
+        c.wait_served(by="node1")
+        sh(c, "node1", f"ip address del {source}/64 dev eth0")
+        until(lambda: source in sh(c, "node1", "ip -6 route show fd01::/64"), 30, 0.2)
+        assert "resource-failed" not in event_codes(c, "node1")
+
+        c.cut_link("node1")
+        until(lambda: not sh(c, "node1", "ip -6 route show fd01::/64"), 60, 0.2)
