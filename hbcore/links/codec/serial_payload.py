@@ -83,9 +83,9 @@ def encode(heartbeat: Heartbeat, key: AuthKey, *, extended: bool) -> bytes:
         echo.seq,
         clamp(echo.age_us, U32),
         header.max_version,
-        clamp(report.deadtime_ms, U32),
-        clamp(report.grace_ms, U32),
-        clamp(report.fence_delay_ms, U32),
+        _pack_duration(report.deadtime_ms),
+        _pack_duration(report.grace_ms),
+        _pack_duration(report.fence_delay_ms),
         len(release),
     )
     body = _FIXED_FIELDS.pack(
@@ -163,6 +163,17 @@ def _pack_varint(value: int) -> bytes:
     return bytes(out)
 
 
+def _pack_duration(duration_ms: int) -> int:
+    """Return a duration in seconds if it is a whole number of them, or else in milliseconds with the lowest bit set.
+
+    That keeps the usual timers within `serial_timing.FRAME_BYTES`.
+    """
+    duration_ms = clamp(duration_ms, U32)
+    if duration_ms % 1000:
+        return duration_ms << 1 | 1
+    return duration_ms // 1000 << 1
+
+
 class _FrameReader(Struct):
     """A sequential reader of a frame's body. Truncated or invalid data raises IndexError or ValueError."""
 
@@ -181,6 +192,13 @@ class _FrameReader(Struct):
                 return value
             shift += 7
 
+    def read_duration_ms(self) -> int:
+        value, is_in_ms = divmod(self.read_varint(U32 << 1 | 1), 2)
+        duration_ms = value if is_in_ms else value * 1000
+        if duration_ms > U32:
+            raise ValueError
+        return duration_ms
+
     def read_bytes(self, length: int) -> bytes:
         chunk = self.data[self.offset : self.offset + length]
         if len(chunk) != length:
@@ -198,8 +216,11 @@ def _read_heartbeat(reader: _FrameReader, cluster: bytes) -> Heartbeat:
         reader.read_bytes(_FIXED_FIELDS.size)
     )
     incarnation, generation, seq, echo_seq = (reader.read_varint(U63) for _ in range(4))
-    echo_age_us, max_version, deadtime_ms, grace_ms = (reader.read_varint(maximum) for maximum in (U32, 255, U32, U32))
-    fence_delay_ms = reader.read_varint(U32)
+    echo_age_us = reader.read_varint(U32)
+    max_version = reader.read_varint(255)
+    deadtime_ms = reader.read_duration_ms()
+    grace_ms = reader.read_duration_ms()
+    fence_delay_ms = reader.read_duration_ms()
     release = reader.read_bytes(reader.read_varint(MAX_RELEASE_CHARS * 4)).decode()
     if not nonce or not max_version or not is_valid_release(release):
         raise ValueError

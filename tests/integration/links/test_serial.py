@@ -120,13 +120,14 @@ def test_overrides_rotate_so_that_each_is_sent() -> None:
 
 
 def test_frame_size_is_within_the_timing_models_estimate() -> None:
-    """Assumes three months of heartbeats, 16,000 moves of every group, 4,000 versions and the longest deadtime."""
+    """Assumes three months of heartbeats, 16,000 moves of every group, 4,000 versions and long timers."""
     header = HeartbeatHeader(
         CLUSTER, 1, 2_200_000_000, 100, 2**27, 2**64 - 1, (Echo(0, 2**64 - 1, 2**27, 2_000_000),), 2
     )
     group = replace(GROUP, epoch=16_000)
     for groups in range(MAX_GROUPS + 1):
-        report = replace(SAMPLE_HEARTBEAT.report, groups=(group,) * groups, deadtime_ms=3_600_000)
+        report = replace(SAMPLE_HEARTBEAT.report, groups=(group,) * groups)
+        report = replace(report, deadtime_ms=3_600_000, grace_ms=3_600_000, fence_delay_ms=60_000)
         report = replace(report, config_version=ConfigVersion(4000, 1), proposal=Proposal(2))
         data = serial_payload.encode(Heartbeat(header, report, (65535,) * groups), SHA1, extended=False)
         assert len(cobs.encode(data)) <= serial_timing.frame_bytes(groups)
