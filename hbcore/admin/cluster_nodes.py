@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 
 from msgspec import Struct
@@ -14,6 +14,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.host import DescribeNode, NodeDescription
 from hbcore.api.schema import ApplyResult, DraftResult
+from hbcore.model.config import ClusterConfig
 
 
 class ClusterNodes(Struct, frozen=True):
@@ -24,12 +25,14 @@ class ClusterNodes(Struct, frozen=True):
         channels: An open channel to each node that was reached.
         descriptions: What each of them reported when it was reached.
         errors: Why each other node was not reached.
+        ssh_hosts: The host name or address of each node that was reached over SSH.
     """
 
     first: str
     channels: dict[str, AdminChannel]
     descriptions: dict[str, NodeDescription]
     errors: dict[str, ControlError]
+    ssh_hosts: Mapping[str, str] = {}
 
 
 def open_nodes(
@@ -38,6 +41,8 @@ def open_nodes(
     open_host: ChannelFactory,
     hosts: Sequence[str] = (),
     describe: Callable[[AdminChannel], NodeDescription] = lambda channel: channel.query(DescribeNode()),
+    *,
+    first_host: str = "",
 ) -> ClusterNodes:
     """Connect to the other nodes in the configuration of the node behind `first`.
 
@@ -49,6 +54,7 @@ def open_nodes(
         open_host: Opens the other channels.
         hosts: The SSH targets of nodes that cannot be reached by their names.
         describe: Asks a host for its place in the cluster.
+        first_host: The host name or address of `first`, if that is an SSH connection.
 
     Raises:
         ControlError: The first node or one of `hosts` cannot be reached, or is not a node of the cluster.
@@ -58,25 +64,51 @@ def open_nodes(
         raise ControlError("nodes-not-configured", node=own.node)
     names = sorted({*own.nodes, *(node.name for node in (own.status.nodes if own.status else ()))})
     channels, descriptions, errors = {own.node: first}, {own.node: own}, {}
+    ssh_hosts = {own.node: first_host} if first_host else {}
 
     def add_node(host: str, expected: Sequence[str]) -> None:
         channel = stack.enter_context(open_host(host))
         description = describe(channel)
         if description.node not in expected or description.cluster != own.cluster:
             raise ControlError("nodes-wrong-host", host=host, node=description.node, cluster=own.cluster)
-        channels.setdefault(description.node, channel)
-        descriptions.setdefault(description.node, description)
+        if description.node not in channels:
+            channels[description.node] = channel
+            descriptions[description.node] = description
+            ssh_hosts[description.node] = parse_target(host).host
 
     for host in hosts:
-        name = parse_target(host).host.lower()
-        # A host that is addressed by a node's name must not pass for another node, and receive that node's keys.
-        add_node(host, [node for node in names if name in (node, node.partition(".")[0])] or names)
+        add_node(host, names)
     for node in sorted(set(names) - set(channels)):
         try:
             add_node(node, [node])
         except ControlError as error:
             errors[node] = error
-    return ClusterNodes(own.node, dict(sorted(channels.items())), dict(sorted(descriptions.items())), errors)
+    return ClusterNodes(
+        own.node,
+        dict(sorted(channels.items())),
+        dict(sorted(descriptions.items())),
+        errors,
+        dict(sorted(ssh_hosts.items())),
+    )
+
+
+def require_identity(config: ClusterConfig, host: str, node: str) -> None:
+    """Raise ControlError if the SSH host `host`, which claims to be `node`, could be a witness that poses as a server.
+
+    Call this before sending it a credential or a secret. SSH authenticates only the name by which a host is addressed.
+    """
+    if not config.witnesses or node in config.witnesses:
+        return
+    if node not in config.nodes:
+        raise ControlError("nodes-wrong-host", host=host, node=node, cluster=config.cluster)
+    host = host.lower()
+    if not _is_name_of(host, node) or any(_is_name_of(host, witness) for witness in config.witnesses):
+        raise ControlError("propagate-unnamed-server", host=host, node=node)
+
+
+def _is_name_of(host: str, node: str) -> bool:
+    """True if the names are equal, or one of them is the other without its domain."""
+    return host in (node, node.partition(".")[0]) or host.partition(".")[0] == node
 
 
 def require_preview(channel: AdminChannel, request: ChangeRequest) -> DraftResult:

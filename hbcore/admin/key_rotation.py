@@ -11,7 +11,7 @@ import re
 import secrets
 from collections.abc import Mapping, Sequence
 
-from hbcore.admin.cluster_nodes import ClusterNodes, require_applied, require_preview
+from hbcore.admin.cluster_nodes import ClusterNodes, require_applied, require_identity, require_preview
 from hbcore.admin.dispatch import ChangePlan, ProgressCallback
 from hbcore.admin.handlers.config_files import compute_files_digest
 from hbcore.admin.new_config import KEY_BYTES
@@ -36,7 +36,7 @@ def plan_rotation(nodes: ClusterNodes) -> ChangePlan:
     Raises:
         ControlError: A node is unreachable, would refuse the file, or has an authkeys that is invalid or does not
             match the first node's. Replacing that one node at a time could partition the cluster. Or the nodes disagree
-            about which of them are witnesses.
+            about which of them are witnesses, or a server fails `require_identity`.
     """
     for node, error in nodes.errors.items():
         raise ControlError("key-not-accepted", node=node, reason=error)
@@ -52,7 +52,7 @@ def plan_rotation(nodes: ClusterNodes) -> ChangePlan:
             InstallFiles(files=_encode_authkeys(step) | credential, reload_keys=True)
             for step, credential in zip(texts, steps, strict=True)
         ]
-        for node, steps in _build_credential_steps(hosts, _list_witnesses(hosts, nodes.first)).items()
+        for node, steps in _build_credential_steps(hosts, _list_witnesses(hosts, nodes)).items()
     }
     for node, channel in nodes.channels.items():
         try:
@@ -83,12 +83,15 @@ def plan_rotation(nodes: ClusterNodes) -> ChangePlan:
     return ChangePlan(DraftResult(command="hbctl cluster rotate-key", steps=steps, details=details), apply)
 
 
-def _list_witnesses(hosts: Mapping[str, HostFiles], first: str) -> Sequence[str]:
-    """Return the witnesses. All nodes must agree, or one could obtain the tunnel key by editing its own files."""
-    witnesses = parse_draft(hosts[first].files).witnesses
+def _list_witnesses(hosts: Mapping[str, HostFiles], nodes: ClusterNodes) -> Sequence[str]:
+    """Return the witnesses. All nodes must agree, or one could obtain the tunnel key by editing its files or name."""
+    witnesses = parse_draft(hosts[nodes.first].files).witnesses
     for node, host in hosts.items():
-        if set(parse_draft(host.files).witnesses) != set(witnesses):
-            raise ControlError("key-roles-differ", node=node, first=first)
+        config = parse_draft(host.files)
+        if set(config.witnesses) != set(witnesses):
+            raise ControlError("key-roles-differ", node=node, first=nodes.first)
+        for claimed_node, ssh_host in nodes.ssh_hosts.items():
+            require_identity(config, ssh_host, claimed_node)
     return witnesses
 
 

@@ -27,19 +27,6 @@ def list_peers(source: HostFiles) -> list[str]:
     return list(peers)
 
 
-def identify_node(source: HostFiles, host: str, reported: str) -> str:
-    """Return the node that the SSH host `host` is, given the name that it has `reported`.
-
-    Raises:
-        ControlError: It claims to be a server, but could be a witness that wants a server's credential.
-    """
-    config = parse_draft(source.files)
-    is_named = host.lower().partition(".")[0] == reported.partition(".")[0] and host.lower() not in config.witnesses
-    if config.witnesses and reported not in config.witnesses and not is_named:
-        raise ControlError("propagate-unnamed-server", host=host, node=reported)
-    return reported
-
-
 def build_request(source: HostFiles, names: Sequence[str], host: str) -> InstallFiles:
     """Return the request that installs the files in `names` on the node `host`, with its credential and secrets."""
     files = {name: source.files[name] for name in names if name in source.files}

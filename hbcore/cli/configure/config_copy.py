@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from hbcore.admin.cluster_nodes import require_identity
 from hbcore.admin.provision import copy as selection
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.config_files import HostFiles, ReadHostFiles
@@ -16,7 +17,7 @@ from hbcore.api.requests.provision import SurveyHost
 from hbcore.cli.changes import format_findings, format_preview, run_query
 from hbcore.cli.command import Invocation, argument, command, config_option, confirmation_options, option
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask_yes_no, print_json, print_lines, print_notice
-from hbcore.config.load import CONFIG_FILES
+from hbcore.config.load import CONFIG_FILES, parse_draft
 from hbcore.messages import format_message
 
 HEARTBEAT_FILES = ("ha.cf", "authkeys")  # heartbeat's ha_propagate did not copy haresources either
@@ -51,11 +52,12 @@ def copy(invocation: Invocation, nodes: tuple[str, ...], all_files: bool) -> int
 
 
 def _copy_to(
-    invocation: Invocation, source: HostFiles, names: Sequence[str], host: str, node: str, report: dict[str, Any]
+    invocation: Invocation, source: HostFiles, names: Sequence[str], host: str, ssh_host: str, report: dict[str, Any]
 ) -> None:
     """Preview the copy on one host and apply it, recording the outcome in `report`. Raises ControlError on failure."""
     with invocation.open_channel(host) as channel:
-        node = selection.identify_node(source, node, channel.query(SurveyHost()).node)
+        node = channel.query(SurveyHost()).node
+        require_identity(parse_draft(source.files), ssh_host, node)
         request = selection.build_request(source, names, node)
         preview = channel.preview(request)
         if preview.refusal is not None:

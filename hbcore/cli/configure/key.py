@@ -14,6 +14,8 @@ from hbcore.cli.command import Invocation, argument, command, confirmation_optio
 @argument("hosts", metavar="[[USER@]HOST]...", nargs=-1, help="help-key-nodes")
 @confirmation_options
 def rotate_key(invocation: Invocation, hosts: tuple[str, ...]) -> int:
+    target = invocation.target
     with ExitStack() as stack:
-        nodes = open_nodes(stack, stack.enter_context(invocation.open_channel()), invocation.open_channel, hosts)
+        first = stack.enter_context(invocation.open_channel())
+        nodes = open_nodes(stack, first, invocation.open_channel, hosts, first_host=target.host if target else "")
         return review_plan(invocation, plan_rotation(nodes))

@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+from contextlib import ExitStack, nullcontext
 from itertools import permutations
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
-from hbcore.admin.channel import LocalChannel
+from hbcore.admin.channel import AdminChannel, LocalChannel
 from hbcore.admin.check.preflight import run_preflight
-from hbcore.admin.cluster_nodes import ClusterNodes
+from hbcore.admin.cluster_nodes import ClusterNodes, open_nodes
 from hbcore.admin.dispatch import AdminContext, ProgressCallback
 from hbcore.admin.key_rotation import plan_rotation
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import ChangeRequest
+from hbcore.api.requests.host import DescribeNode, NodeDescription
 from hbcore.api.schema import ApplyResult
 from hbcore.config.load import load_tunnel_credential
 from hbcore.config.parsers import authkeys
@@ -143,6 +146,29 @@ def test_witness_cannot_declare_itself_a_server(tmp_path: Path) -> None:
     with pytest.raises(ControlError) as error:
         cluster.rotate("node2")
     assert error.value.code == "key-roles-differ"
+
+
+@pytest.mark.parametrize(
+    ("first", "hosts"), [("node2", ()), ("node1", ("root@node2.example.com",)), ("node1", ("10.0.0.2",))]
+)
+def test_witness_cannot_take_the_name_of_a_server(tmp_path: Path, first: str, hosts: tuple[str, ...]) -> None:
+    cluster = Directories(tmp_path, OLD, OLD, OLD)
+    channels = {node: FailingChannel(cluster, node) for node in NODES}
+    impostor = FailingChannel(cluster, "node2")
+    claims: dict[AdminChannel, str] = {channel: node for node, channel in channels.items()}
+    claims[impostor] = "node3"
+
+    def describe(channel: AdminChannel) -> NodeDescription:
+        return replace(channel.query(DescribeNode()), node=claims[channel])
+
+    with ExitStack() as stack, pytest.raises(ControlError) as error:
+        entry = impostor if first == "node2" else channels[first]
+        plan_rotation(
+            open_nodes(
+                stack, entry, lambda host: nullcontext(channels.get(host, impostor)), hosts, describe, first_host=first
+            )
+        )
+    assert error.value.code == "propagate-unnamed-server"
 
 
 def test_key_that_was_edited_on_one_node_is_not_loaded(tmp_path: Path) -> None:

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.admin.channel import LocalChannel
+from hbcore.admin.cluster_nodes import require_identity
 from hbcore.admin.dispatch import AdminContext
 from hbcore.admin.provision import copy
 from hbcore.admin.provision.hosts import Host, adapt_files
@@ -17,6 +18,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.config_files import HostFiles
 from hbcore.api.requests.provision import HostSubnet, HostSurvey
 from hbcore.cli.output import print_lines, print_notice
+from hbcore.config.load import parse_draft
 
 
 def make_files(nodes: str, links: str = "bcast eth0\n") -> dict[str, bytes]:
@@ -113,12 +115,14 @@ def test_new_witness_is_sent_no_secret() -> None:
     assert refusal.value.code == "witness-sees-password"
 
 
-@pytest.mark.parametrize("host", ["node3", "10.0.0.3"])
+@pytest.mark.parametrize("host", ["node3", "NODE3.example.com", "10.0.0.3", "alias"])
 def test_witness_cannot_ask_for_the_copy_of_a_server(host: str) -> None:
-    source = HostFiles(node="node1", config_dir="", files=choose_files({}, {}, {}))
-    assert copy.identify_node(source, host, "node3") == "node3"
-    with pytest.raises(ControlError):
-        copy.identify_node(source, host, "node2")
+    config = parse_draft(choose_files({}, {}, {}))
+    require_identity(config, host, "node3")
+    require_identity(config, "NODE2.example.com", "node2")
+    for claimed_node in ("node2", "node3.example.com", "alias"):
+        with pytest.raises(ControlError):
+            require_identity(config, host, claimed_node)
 
 
 def test_line_from_another_host_cannot_erase_itself(capsys: pytest.CaptureFixture[str]) -> None:
