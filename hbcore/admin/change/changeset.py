@@ -537,7 +537,8 @@ def _plan_transition(draft: Changeset, rollout: Rollout) -> Transition | None:
         return None
     names = (rollout.local_node, *rollout.peers)
     transition = Transition(
-        {name: NodeTransition(rollout.fetch_status(name), draft.validations[name]) for name in names}
+        {name: NodeTransition(rollout.fetch_status(name), draft.validations[name]) for name in names},
+        [node for node in rollout.peers if node in config.witnesses],
     )
     transition.require_safe([*rollout.down_nodes, *rollout.detached])
     return transition

@@ -7,7 +7,7 @@ interrupted. The rules here hold for any order of reloads (docs/decisions/0040-c
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from msgspec import Struct
 
@@ -59,6 +59,7 @@ class Transition(Struct, frozen=True):
     """The switch of all nodes that are up, by name, to a new configuration."""
 
     nodes: Mapping[str, NodeTransition]
+    witnesses: Collection[str] = ()
 
     @property
     def stale_nodes(self) -> list[str]:
@@ -72,11 +73,12 @@ class Transition(Struct, frozen=True):
     def find_intermediate_timing(self) -> Timing | None:
         """Return the timing that all nodes must load first, or None if they can load the new one directly.
 
-        It has the shortest keepalive and the longest deadtime, and can therefore coexist with all the others.
+        It has the servers' shortest keepalive and longest deadtime, and can therefore coexist with all their timings.
+        A witness does not contribute to it, because it is written into the configuration.
         """
-        timings = {Timing(**settings.timers) for node in self.nodes.values() for settings in (node.old, node.new)}
-        if all(itertools.starmap(can_coexist, itertools.combinations(timings, 2))):
+        if all(itertools.starmap(can_coexist, itertools.combinations(_list_timings(self.nodes.values()), 2))):
             return None
+        timings = _list_timings(node for name, node in self.nodes.items() if name not in self.witnesses)
         return Timing(
             keepalive_ns=min(timing.keepalive_ns for timing in timings),
             deadtime_ns=max(timing.deadtime_ns for timing in timings),
@@ -109,6 +111,10 @@ class Transition(Struct, frozen=True):
                 expected = (*node.added_links, *node.list_working_links(state.peer))
                 if _identify(link) in map(_identify, expected):
                     yield link, state
+
+
+def _list_timings(nodes: Iterable[NodeTransition]) -> set[Timing]:
+    return {Timing(**settings.timers) for node in nodes for settings in (node.old, node.new)}
 
 
 def _identify(link: ConfiguredLink) -> tuple[str, int, int]:

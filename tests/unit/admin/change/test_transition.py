@@ -80,6 +80,13 @@ def test_each_node_keeping_a_different_network_is_refused() -> None:
     assert find_refusal(first, make_node("b", BOTH, "bcast eth1\n", CROSSED)) == ""
 
 
+def test_witness_cannot_choose_the_intermediate_timing() -> None:
+    new = f"{BOTH}deadtime 5\n"
+    nodes = {"a": make_node("a", BOTH, new), "b": make_node("b", f"{BOTH}keepalive 30\ndeadtime 300\n", new)}
+    timing = Transition(nodes, witnesses=["b"]).find_intermediate_timing()
+    assert timing is not None and timing.deadtime_ns == 5 * SECOND
+
+
 def test_intermediate_timing_can_coexist_with_both_sides() -> None:
     assert not can_coexist(PROFILES["standard"], PROFILES["wan"])
     timings = [*PROFILES.values(), Timing(SECOND, deadtime_ns=30 * SECOND), Timing(2 * SECOND, deadtime_ns=5 * SECOND)]
