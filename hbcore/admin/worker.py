@@ -21,6 +21,7 @@ from hbcore.api.methods import decode_params
 from hbcore.api.schema import (
     ConfigVersionInfo,
     ConfigVersionParams,
+    ConfigVersionsParams,
     GroupConfigParams,
     InstallConfigParams,
     InventoryParams,
@@ -88,6 +89,8 @@ def _handle_request(store: VersionStore, config_dir: Path, params: Any) -> Any:
             )
         case InstallConfigParams(version=version, ha_cf_base=ha_cf_base):
             return version_sync.accept_version(store, version, ha_cf_base)
+        case ConfigVersionsParams(for_witness=True):
+            return list(map(version_sync.export_outline, _list_versions(store)))
         case _:
             return list(map(version_sync.version_to_api, _list_versions(store)))
 

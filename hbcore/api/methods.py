@@ -28,6 +28,7 @@ from hbcore.api.schema import (
     ClusterStatus,
     ConfigVersionInfo,
     ConfigVersionParams,
+    ConfigVersionsParams,
     DirectorsParams,
     DraftParams,
     DraftResult,
@@ -107,7 +108,7 @@ METHODS: dict[str, MethodSpec] = {
     "apply": MethodSpec(ApplyParams, JobStatus, "admin", is_config=True),
     "job": MethodSpec(JobParams, JobStatus, "admin", is_config=True),
     # Nodes call these on each other to replicate the configuration.
-    "versions": MethodSpec(EmptyPayload, list[ConfigVersionInfo], "admin", is_config=True),
+    "versions": MethodSpec(ConfigVersionsParams, list[ConfigVersionInfo], "admin", is_config=True),
     "version": MethodSpec(ConfigVersionParams, ConfigVersionInfo, "admin", is_config=True),
     "validate-config": MethodSpec(ValidateConfigParams, ValidateConfigResult, "admin", is_config=True),
     "forecast-config": MethodSpec(ForecastParams, list[PlannedEffect], "admin", is_config=True),
@@ -141,11 +142,13 @@ def require_role(role: Role, method: str) -> None:
 
 def is_open_to_witness(method: str, params: bytes) -> bool:
     """True for the calls beyond the viewer role with which a witness catches up. They never return a server's ha.cf."""
-    if method == "version":
-        with contextlib.suppress(MalformedMessageError):
+    with contextlib.suppress(MalformedMessageError):
+        if method == "versions":
+            return decode(params, ConfigVersionsParams).for_witness
+        if method == "version":
             decoded = decode(params, ConfigVersionParams)
             return bool(decoded.id) and decoded.for_witness
-    return method == "versions"
+    return False
 
 
 def decode_params(method: str, data: bytes) -> ApiStruct:

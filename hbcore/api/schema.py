@@ -1371,11 +1371,17 @@ class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
     ha_cf: HaCfChange | None = None
 
 
+class ConfigVersionsParams(ApiStruct, frozen=True, kw_only=True):
+    """Parameters of "versions". A witness must set `for_witness`, which omits the commands and their reasons."""
+
+    for_witness: bool = False
+
+
 class ConfigVersionParams(ApiStruct, frozen=True, kw_only=True):
     """Parameters of "version", which returns the configuration version `id` with its files.
 
-    The ID "" returns the current files, including ha.cf. A witness must set `for_witness`, which omits the files of a
-    version that has no witness or contains a secret.
+    The ID "" returns the current files, including ha.cf. A witness must set `for_witness`, which omits the files, the
+    command and the reason of a version that has no witness or contains a secret.
     """
 
     id: str

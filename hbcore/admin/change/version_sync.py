@@ -62,7 +62,12 @@ def export_to_witness(version: StoredVersion) -> ConfigVersionInfo:
     exported = version_to_api(version, with_files=True)
     if parse_draft(version.files).witnesses and not find_witness_leaks(version.files):
         return exported
-    return replace(exported, files={})
+    return replace(exported, files={}, command="", reason="")
+
+
+def export_outline(version: StoredVersion) -> ConfigVersionInfo:
+    """Return a version's entry in a witness's list. A command line may repeat a password from the files."""
+    return replace(version_to_api(version), command="", reason="")
 
 
 def version_from_api(version: ConfigVersionInfo, ha_cf: bytes | None = None) -> StoredVersion:

@@ -47,6 +47,7 @@ from hbcore.api.schema import (
     ClusterStatus,
     ConfigVersionInfo,
     ConfigVersionParams,
+    ConfigVersionsParams,
     DirectorsParams,
     DraftParams,
     DraftResult,
@@ -243,7 +244,8 @@ class ApiClient:
 
     async def list_config_versions(self) -> list[ConfigVersionInfo]:
         """Return the node's configuration versions, newest first, without file contents."""
-        return await self._call("versions", EmptyPayload(), list[ConfigVersionInfo], CONFIG_TIMEOUT_S)
+        params = ConfigVersionsParams(for_witness=self.hello.role != "admin")
+        return await self._call("versions", params, list[ConfigVersionInfo], CONFIG_TIMEOUT_S)
 
     async def get_config_version(self, version_id: str) -> ConfigVersionInfo:
         """Return one configuration version, including its file contents unless they are withheld from a witness."""

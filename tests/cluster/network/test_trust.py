@@ -86,7 +86,7 @@ def test_witness_follows_changes_and_votes_but_cannot_administer() -> None:
     with Cluster(nodes=MEMBERS) as c:
         configure(c)
         start(c)
-        assert attack(c, "node3", "node1") == "['versions']"
+        assert attack(c, "node3", "node1") == "[]"
         assert rename_group(c, "node3", "never") == "change-on-witness"
         assert rename_group(c, "node1", "first") == "" and has_name(c, "node3", "first")
         c.power_off("node3")
@@ -131,7 +131,7 @@ def test_one_command_enables_changes_and_survives_an_interruption() -> None:
         assert rename_group(c, "node1", "never") == "tunnel-no-credential"
         assert hbctl("cluster", "rotate-key").code == 0
         assert rename_group(c, "node1", "first") == ""
-        assert attack(c, "node3", "node1") == "['versions']"
+        assert attack(c, "node3", "node1") == "[]"
 
         obstacle = c.directory("node2", "config") / "authkeys.before"
         obstacle.unlink()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.admin.change.version_sync import export_to_witness
+from hbcore.admin.change.version_sync import export_outline, export_to_witness
 from hbcore.admin.check.secrets import find_witness_leaks
 from hbcore.api.methods import is_open_to_witness
 from hbcore.host.storage.config_versions import StoredVersion
@@ -59,11 +59,16 @@ def test_reference_to_a_secret_is_accepted(file: str, addition: str) -> None:
     [({}, True), ({"haresources": b"a db::password=x\n"}, False), ({"hbcore.yaml": b"schema: 1\n"}, False)],
 )
 def test_witness_fetches_only_versions_that_were_checked_for_it(changes: dict[str, bytes], is_sent: bool) -> None:
-    version = StoredVersion(number=1, id="1", at=1.0, files={**build_files("ha.cf", ""), **changes})
+    files: dict[str, bytes | None] = {**build_files("ha.cf", ""), **changes}
+    version = StoredVersion(number=1, id="1", at=1.0, files=files, command="mysql -pCANARY", reason="CANARY")
     assert bool(export_to_witness(version).files) is is_sent
+    assert ("CANARY" in repr(export_to_witness(version))) is is_sent
+    assert "CANARY" not in repr(export_outline(version))
 
 
 def test_witness_cannot_ask_for_the_version_of_a_server() -> None:
     assert is_open_to_witness("version", b'{"id": "1", "for_witness": true}')
     assert not is_open_to_witness("version", b'{"id": "1"}')
     assert not is_open_to_witness("version", b'{"id": "", "for_witness": true}')
+    assert is_open_to_witness("versions", b'{"for_witness": true}')
+    assert not is_open_to_witness("versions", b"{}")
