@@ -42,6 +42,7 @@ class StatusSource(Struct):
         attempts: The number of failed connection attempts in a row.
         error_code: The message code of `reason`.
         discovered: The user did not name this target.
+        is_witness: It was discovered as a witness, through which the configuration cannot be changed.
         interval_s: The expected time between two statuses.
         outdated: Since `status` arrived, a node with which it claims contact has reported this node as gone.
         contacts: `NodeStatus.contact` in `status`, by node.
@@ -60,6 +61,7 @@ class StatusSource(Struct):
     attempts: int = 0
     error_code: str = ""
     discovered: bool = False
+    is_witness: bool = False
     interval_s: float = 1.0
     outdated: bool = False
     contacts: dict[str, str] = field(default_factory=dict)
@@ -185,9 +187,9 @@ class StatusStore(Struct):
     def select_source(self, now: float) -> StatusSource | None:
         """Choose and return the connection whose status is displayed, or None if there are no connections.
 
-        A fresh source is preferred, then one with quorum, then one that the user named; among equals, the current one
-        is kept. If none is fresh, the current source is kept if it has a status; failing that, the one with the newest
-        status is used.
+        A fresh source is preferred, then one with quorum, then one that the user named, then a server; among equals,
+        the current one is kept. If none is fresh, the current source is kept if it has a status; failing that, the one
+        with the newest status is used.
         """
         current = self.sources.get(self._current_target)
         if current is not None and not current.discovered and current.is_quorate and current.is_fresh(now):
@@ -201,11 +203,12 @@ class StatusStore(Struct):
             or [source for source in self.sources.values() if source.status]
         )
 
-        def rank(source: StatusSource) -> tuple[bool, bool, bool, float]:
+        def rank(source: StatusSource) -> tuple[bool, bool, bool, bool, float]:
             is_fresh = source.is_fresh(now)
             return (
                 is_fresh and source.is_quorate,
                 is_fresh and not source.discovered,
+                not source.is_witness,
                 source is current,
                 source.received_at,
             )

@@ -251,8 +251,10 @@ class StatusFeed:
             role=entry.role,
             get_cluster=lambda: status.cluster if (status := self._model.live_source.status) else "",
             host_key_prompt=partial(self._check_host_key, node) if self._prompt_host_key is not None else None,
+            is_witness=self._nodes[node].witness,
         )
         source = self._model.store.add_source(target)
+        source.is_witness = self._nodes[node].witness
         source.node, source.discovered, source.transport = node, True, _get_transport(routes[0])
         self._tasks[target] = asyncio.create_task(self._read_updates(target))
         self._discovered_at = self._model.clock()

@@ -113,6 +113,7 @@ class PeerSession(ClientSession):
         role: Role | None,
         get_cluster: Callable[[], str] = lambda: "",
         host_key_prompt: HostKeyPrompt | None = None,
+        is_witness: bool = False,
     ) -> None:
         """Create a session without connecting yet.
 
@@ -123,6 +124,7 @@ class PeerSession(ClientSession):
             role: As in `connect`.
             get_cluster: Returns the name of the cluster to which the node must belong; "" accepts any.
             host_key_prompt: As in `connect`.
+            is_witness: Refuse configuration methods, whose requests may contain secrets. The tunnel does so by itself.
         """
         super().__init__(
             list_routes()[0], tool=tool, role=role, host_key_prompt=host_key_prompt, backoff_s=RETRY_DELAYS_S
@@ -130,6 +132,7 @@ class PeerSession(ClientSession):
         self.subscribes = False
         self.poll_interval_s = POLL_INTERVAL_S
         self._node = node
+        self._is_witness = is_witness
         self._list_routes = list_routes
         self._get_cluster = get_cluster
         self._last_route: ConnectionTarget | None = None
@@ -164,6 +167,8 @@ class PeerSession(ClientSession):
                     if error.code.startswith("host-key-"):
                         break
                     continue
+                if self._is_witness and client.hello.peer_credential != "authkeys":
+                    client.hello = replace(client.hello, peer_credential="witness")
                 self.target = self._last_route = route
                 yield client
                 return

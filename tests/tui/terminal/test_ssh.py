@@ -8,6 +8,8 @@ from collections.abc import AsyncIterator
 import pytest
 from msgspec.structs import replace
 
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.alert import AddAlertRecipient
 from hbtui.app import HbApp
 from hbtui.data.store import StatusSource
 from screens.dialogs.host_key import HostKeyDialog
@@ -58,7 +60,7 @@ async def test_peer_name_that_resolves_to_the_same_node_is_not_a_second_view(pla
 
 @contextlib.asynccontextmanager
 async def two_nodes(
-    place: SshNode, monkeypatch: pytest.MonkeyPatch, peer_key: str
+    place: SshNode, monkeypatch: pytest.MonkeyPatch, peer_key: str, *, is_witness: bool = False
 ) -> AsyncIterator[tuple[contextlib.AsyncExitStack, FakeCluster]]:
     """Serve node1 at 127.0.0.1, and node2 only at its heartbeat address 127.0.0.2, with `peer_key` in known_hosts.
 
@@ -70,7 +72,7 @@ async def two_nodes(
     status2 = shop_status(2, 1)
     nodes = [
         replace(status2.nodes[0], contact="self"),
-        replace(status2.nodes[1], contact="two-way", addresses=["127.0.0.2"]),
+        replace(status2.nodes[1], contact="two-way", addresses=["127.0.0.2"], witness=is_witness),
     ]
     node1, node2 = FakeCluster(replace(status2, node="node1", nodes=nodes)), FakeCluster(status2)
     async with contextlib.AsyncExitStack() as stack, serving(node2, place.dir / "127.0.0.2"):
@@ -93,6 +95,16 @@ async def test_standby_is_offered_in_advance_and_takes_over_commands(
         await tui.press("s")
         await tui.confirm()
     assert [action.verb for action, _ in node2.actions] == ["standby"]
+
+
+async def test_secret_is_not_sent_to_a_discovered_witness(place: SshNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    key = f"[node2]:{place.port} {(place.dir / 'host.pub').read_text()}"
+    async with two_nodes(place, monkeypatch, key, is_witness=True), connected_tui(place) as tui:
+        await tui.until(lambda: get_peer(tui).status is not None)
+        assert get_peer(tui).is_witness
+        with pytest.raises(ControlError) as error:
+            await tui.app.model.draft(get_peer(tui).target, AddAlertRecipient(name="ops", url=b"https://a/secret"))
+    assert error.value.code == "tunnel-not-a-server"
 
 
 async def test_changed_key_of_a_node_is_not_bypassed_through_its_address(

@@ -74,6 +74,15 @@ def test_source_with_quorum_is_preferred() -> None:
     assert store.select_source(100.2) is node2
 
 
+def test_server_is_preferred_to_a_witness() -> None:
+    store = StatusStore()
+    witness = connect(store, "node3", 100.0, "node1")
+    witness.is_witness = True
+    assert store.select_source(100.0) is witness
+    server = connect(store, "node2", 100.1, "node1")
+    assert store.select_source(100.2) is server
+
+
 def test_alarm_of_several_nodes_is_listed_once_with_its_current_reporters() -> None:
     store = StatusStore()
     node1 = connect(store, "node1", 50.0)
