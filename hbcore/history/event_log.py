@@ -27,6 +27,7 @@ from hbcore.messages.coded_text import coded, get_argument, remove_subject
 from hbcore.messages.group_names import name_groups
 from hbcore.model import events as engine_events
 from hbcore.model.effects import LogEvent
+from hbcore.model.keys import RELOAD_RESULT_CODES
 
 MAX_EVENTS = 2000
 FAILURE_CODES = ("start-failed", "resource-failed", "stop-failed")
@@ -84,10 +85,12 @@ class EventLog:
     def write(self, entry: LogEvent) -> None:
         """Store, log and publish a local event, unless the rate limit suppresses it.
 
-        The record of a user's command is never suppressed. The API server limits the commands instead.
+        The record of a user's command is never suppressed. The API server limits the commands instead. Nor is the
+        result of a reload, which only root can request, and for which a key rotation waits.
         """
         self.flush_suppressed()
-        if entry.actor is not None or self._limiter.admit(entry, time.monotonic()):
+        is_requested = entry.actor is not None or entry.code in RELOAD_RESULT_CODES
+        if is_requested or self._limiter.admit(entry, time.monotonic()):
             self._emit(entry)
 
     def flush_suppressed(self) -> None:

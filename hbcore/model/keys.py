@@ -14,6 +14,8 @@ TUNNEL_KEY = "tunnel.key"  # a server's credential
 TUNNEL_PEM = "tunnel.pem"  # a witness's credential
 TUNNEL_FILES = (TUNNEL_KEY, TUNNEL_PEM)
 KEY_FILES = ("authkeys", *TUNNEL_FILES)
+RELOADED_CODE = "authkeys-reloaded"
+RELOAD_RESULT_CODES = (RELOADED_CODE, "authkeys-invalid")  # the events that answer a SIGHUP
 
 
 class AuthMethod(StrEnum):

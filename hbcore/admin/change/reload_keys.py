@@ -10,11 +10,11 @@ from hbcore.api.client.public import ConnectionTarget, ControlError, connect
 from hbcore.api.server.listener import SOCKET_NAME
 from hbcore.host.process import instance_lock
 from hbcore.messages import format_message
+from hbcore.model.keys import RELOAD_RESULT_CODES, RELOADED_CODE
 from hbcore.paths import get_runtime_dir
 
 RELOAD_TIMEOUT_S = 20.0
 POLL_INTERVAL_S = 0.05
-_RESULT_CODES = ("authkeys-reloaded", "authkeys-invalid")
 
 
 async def reload_authkeys() -> str:
@@ -33,8 +33,8 @@ async def reload_authkeys() -> str:
             async with asyncio.timeout(RELOAD_TIMEOUT_S):
                 while True:
                     for event in await client.get_events(began_at, 1000):
-                        if event.node == local_node and event.code in _RESULT_CODES:
-                            return "" if event.code == _RESULT_CODES[0] else event.text
+                        if event.node == local_node and event.code in RELOAD_RESULT_CODES:
+                            return "" if event.code == RELOADED_CODE else event.text
                     await asyncio.sleep(POLL_INTERVAL_S)
     except TimeoutError:
         return format_message("reload-unconfirmed", seconds=f"{RELOAD_TIMEOUT_S:g}")

@@ -42,6 +42,13 @@ def test_record_of_a_command_is_never_suppressed() -> None:
     assert len(log.events) == 500
 
 
+def test_confirmation_of_a_key_reload_is_never_suppressed() -> None:
+    log = EventLog("node1", None, lambda event: None)
+    for _ in range(2 * MAX_REPEATS):
+        log.write(LogEvent("authkeys-reloaded", (("id", "1"), ("method", "sha256"))))
+    assert len(log.events) == 2 * MAX_REPEATS
+
+
 def test_limit_is_per_subject() -> None:
     limiter = EventRateLimiter()
     assert all(
