@@ -1,16 +1,39 @@
-"""`hbctl cluster rotate-key` over real SSH: both nodes get a new key, keep their peer, and never log the key."""
+"""`hbctl cluster rotate-key` with real daemons: the nodes get new keys, keep their peers, and never log a key."""
 
 from __future__ import annotations
 
+import contextlib
+import time
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
 import pytest
 
-from tests.support.cluster.harness import Cluster
+from hbcore.admin.channel import RemoteChannel
+from hbcore.admin.cluster_nodes import ClusterNodes
+from hbcore.admin.dispatch import ProgressCallback
+from hbcore.admin.key_rotation import plan_rotation
+from hbcore.api.client.target import ConnectionTarget
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.base import ChangeRequest
+from hbcore.api.requests.config_files import InstallFiles
+from hbcore.api.schema import ApplyResult
+from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.membership import HA_CF, NODES, wait_members, write_config
 from tests.support.cluster.node_ssh import set_up_ssh
-from tests.support.cluster.queries import HOST, assert_no_event, event_codes, read_ha_log
+from tests.support.cluster.queries import (
+    HOST,
+    assert_no_event,
+    assert_nothing_lost,
+    event_codes,
+    read_ha_log,
+    write_file,
+)
 
-pytestmark = pytest.mark.needs("sshd", "ssh", "ssh-keygen")
+STEPS = 3
 
 
+@pytest.mark.needs("sshd", "ssh", "ssh-keygen")
 def test_rotation_replaces_weak_key_on_both_nodes_without_peer_loss() -> None:
     with Cluster() as c:
         c.start()
@@ -24,3 +47,63 @@ def test_rotation_replaces_weak_key_on_both_nodes_without_peer_loss() -> None:
             assert event_codes(c, node).count("authkeys-reloaded") == 3
             assert_no_event(c, node, {"peer-lost"})
             assert text.split()[-1] not in read_ha_log(c, node) + result.out + result.err
+
+
+class InterruptedChannel(RemoteChannel):
+    """A channel that fails between authkeys and the credential once `writes`, which all nodes share, is exhausted."""
+
+    def __init__(self, socket: str, writes: Iterator[int]) -> None:
+        super().__init__(ConnectionTarget(socket=Path(socket)), "", False, None)
+        self._writes = writes
+
+    def apply(
+        self, request: ChangeRequest, base: str, on_progress: ProgressCallback, *, reason: str = "", wait: bool = True
+    ) -> ApplyResult:
+        if next(self._writes, None) is not None:
+            return super().apply(request, base, on_progress)
+        assert isinstance(request, InstallFiles)
+        part = InstallFiles(files={"authkeys": request.files["authkeys"]}, reload_keys=True)
+        assert super().apply(part, self.preview(part).base, on_progress).refusal is None
+        raise ControlError("lost", "connection lost")
+
+
+def rotate(c: Cluster, nodes: Sequence[str], first: str, write_count: int) -> ApplyResult:
+    writes = iter(range(write_count))
+    with contextlib.ExitStack() as stack:
+        channels = ClusterNodes(first, {}, {}, {})
+        for node in nodes:
+            channel = InterruptedChannel(c.socket(node), writes)
+            channels.channels[node] = stack.enter_context(contextlib.closing(channel))
+        return plan_rotation(channels).apply(lambda message: None)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("has_witness", [True, False], ids=["witness", "three files"])
+def test_rotation_that_is_interrupted_at_any_write_keeps_service_and_administration(has_witness: bool) -> None:
+    nodes = NODES[:3] if has_witness else NODES[:2]
+    with Cluster(nodes=nodes) as c:
+        write_config(c, nodes, f"{HA_CF}keepalive 500ms\ndeadtime 5\n")
+        for node in nodes:
+            if has_witness:
+                write_file(c.directory(node, "config") / "hbcore.yaml", "schema: 1\nwitness: [node3]\n")
+            else:
+                (c.directory(node, "config") / "tunnel.key").unlink()
+        c.start(*nodes)
+        c.wait_served(by="node1")
+        wait_members(c, *nodes)
+        started = time.monotonic()
+        total = STEPS * len(nodes)
+        for write_count in range(total + 1):
+            server = nodes[write_count % 2]
+            assert (rotate(c, nodes, server, write_count).refusal is None) is (write_count == total)
+            changed = c.hbctl(server, "group", "edit", VIP, "--name", f"web{write_count}", "--yes", "--json")
+            if has_witness or write_count >= len(nodes):
+                assert changed.code == 0, changed
+                for node in nodes:
+                    assert f"web{write_count}" in (c.directory(node, "config") / "hbcore.yaml").read_text()
+            else:
+                assert '"tunnel-no-credential"' in changed.out, changed
+        assert_nothing_lost(c.report(started))
+        for node in nodes:
+            assert_no_event(c, node, {"peer-lost", "tunnel-process-exited"})
