@@ -124,7 +124,7 @@ def run_preflight(
     config, draft = loaded.config, loaded.draft
     local_node = (node or os.uname().nodename).lower()
     if draft is not None:  # report as much as possible in one run, even after an error
-        local_config = _strip_server_duties(draft) if check_host and local_node in draft.witnesses else draft
+        local_config = strip_server_duties(draft) if check_host and local_node in draft.witnesses else draft
         scripts, agent_problems = _check_agents(local_config, config_dir, check_host, committed or {})
         agent_problems += _check_respawn_programs(draft) if check_host else ()
         has_run = joining and state_dir is not None and config is not None and has_run_config(state_dir, config)
@@ -191,7 +191,7 @@ def _downgrade_errors(problems: Iterable[Problem]) -> list[Problem]:
     return [replace(p, severity=Severity.WARNING) if p.severity is Severity.ERROR else p for p in problems]
 
 
-def _strip_server_duties(config: ClusterConfig) -> ClusterConfig:
+def strip_server_duties(config: ClusterConfig) -> ClusterConfig:
     """Return the configuration without groups and fence devices. A witness needs no agents or networks for them."""
     return replace(config, groups=(), fencing=())
 

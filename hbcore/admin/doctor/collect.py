@@ -90,6 +90,8 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
     node = preflight.get_local_node_name()
     preflight_result = preflight.run_preflight(config_dir, node)
     config = preflight_result.config or load_config(config_dir).config
+    if config is not None and node in config.witnesses:
+        config = preflight.strip_server_duties(config)
     drbd_problems = drbd.find_problems(config, config_dir, node) if config else ()
     unchecked: list[str] = []
     status, daemon_error = _query_status()

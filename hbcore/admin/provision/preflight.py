@@ -34,7 +34,7 @@ def check_hosts(hosts: Sequence[Host], drafts: Mapping[str, FileContents]) -> li
     """
     config = parse_draft(drafts[hosts[0].node])
     examined = run_on_each(hosts, lambda host: examine_node(host.channel, InspectDraft(files=dict(drafts[host.node]))))
-    first, *peers = (_keep_relevant_facts(node, config) for node in examined)
+    first, *peers = (_keep_relevant_facts(node) for node in examined)
     findings = [
         _adapt_finding(finding)
         for finding in diagnose_nodes(first, {peer.facts.node: peer for peer in peers})
@@ -54,12 +54,10 @@ def check_hosts(hosts: Sequence[Host], drafts: Mapping[str, FileContents]) -> li
     return rules.sort_findings(findings)
 
 
-def _keep_relevant_facts(node: ExaminedNode, config: ClusterConfig) -> ExaminedNode:
+def _keep_relevant_facts(node: ExaminedNode) -> ExaminedNode:
     """Drop what provisioning fixes, and the state of a daemon that may still be waiting for its peers."""
     facts = replace(node.facts, alarms=[], down_groups=[], links=[], files=[], enabled_at_boot=True)
     facts = replace(facts, services=[service for service in facts.services if not rules.is_systemd_unit(service)])
-    if facts.node in config.witnesses:
-        facts = replace(facts, services=[], users=[], missing_mount_points=[])
     return replace(node, facts=facts)
 
 

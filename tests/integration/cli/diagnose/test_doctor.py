@@ -88,6 +88,19 @@ def test_without_systemd_services_are_found_from_rc_links_and_processes(root: Pa
     assert managed_services(root, tmp_path) == {("apache2", True, True)}
 
 
+@pytest.mark.parametrize(("node", "is_server"), [("node2", True), ("node3", False)])
+def test_witness_may_run_its_own_services_and_needs_no_mount_points(
+    root: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, node: str, is_server: bool
+) -> None:
+    monkeypatch.setenv("HBCORE_NODE", node)
+    monkeypatch.setenv("HBCORE_RUNTIME", str(tmp_path))
+    files = {"ha.cf": f"{BASE['ha.cf']}node node3\n", "hbcore.yaml": "schema: 1\nwitness: [node3]\n"}
+    config_dir = write_config(tmp_path / "ha.d", {**BASE, **files, "haresources": RESOURCES})
+    add_process(root, 10, "apache2")
+    facts = collect.collect_facts(config_dir, root)
+    assert bool(facts.services) is bool(facts.missing_mount_points) is is_server
+
+
 def test_other_cluster_managers_are_detected(root: Path) -> None:
     (root / "etc/rc3.d/S01keepalived").touch()
     add_process(root, 10, "corosync")
