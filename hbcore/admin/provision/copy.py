@@ -13,7 +13,9 @@ from hbcore.tunnel import credentials
 
 
 def check_source(source: HostFiles) -> None:
-    """Raise ControlError if the configuration has errors, which must never spread to other nodes."""
+    """Raise ControlError if the configuration must not spread to other nodes: it has errors, or is a witness's."""
+    if source.node in parse_draft(source.files).witnesses:
+        raise ControlError("change-on-witness", node=source.node)
     if source.errors:
         first = source.errors[0]
         error = coded("setup-on-node", node=f"{source.config_dir}/{first.location}", text=first.coded)

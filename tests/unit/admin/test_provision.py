@@ -102,6 +102,14 @@ def test_node_gets_only_the_credential_of_its_role(number: int, expected: str) -
         assert [name for name, data in sent.items() if data and name.startswith("tunnel")] == [expected]
 
 
+def test_configuration_is_not_copied_from_a_witness() -> None:
+    files = choose_files({}, {}, {})
+    copy.check_source(HostFiles(node="node2", config_dir="", files=files))
+    with pytest.raises(ControlError) as refusal:
+        copy.check_source(HostFiles(node="node3", config_dir="", files=files))
+    assert refusal.value.code == "change-on-witness"
+
+
 def test_new_witness_is_sent_no_secret() -> None:
     files = choose_files({}, {}, {}) | {"secrets/url": b"https://example.com/token"}
     files["hbcore.yaml"] += b"alerts: {to: [secrets/url]}\n"
