@@ -29,6 +29,8 @@ from hbcore.model.keys import TUNNEL_FILES
 from hbcore.tunnel import credentials
 
 CONTACT_TIMEOUT_S = 10.0
+# A node that has just joined may not have reached all other nodes yet, nor fetched the committed version.
+JOINING_ALARMS = ("peer-alarm-contact", "alarm-config-outdated")
 POLL_INTERVAL_S = 0.25
 WAIT_TIMEOUT_S = 120.0
 
@@ -240,11 +242,11 @@ def list_absent(status: ClusterStatus, nodes: Sequence[str]) -> list[str]:
 
 
 def collect_node_problems(host: Host, nodes: Sequence[str]) -> list[Message]:
-    """Return the alarms of `nodes`. One that has just joined `host` gets a moment to reach the other nodes too."""
+    """Return the alarms of `nodes`, as `host` sees them, after waiting a moment for the `JOINING_ALARMS` to end."""
     deadline = time.monotonic() + CONTACT_TIMEOUT_S
     while True:
         problems = list(_list_alarms(read_status(host), nodes))
-        if time.monotonic() > deadline or all(problem.code != "peer-alarm-contact" for problem in problems):
+        if time.monotonic() > deadline or all(problem.code not in JOINING_ALARMS for problem in problems):
             return problems
         time.sleep(POLL_INTERVAL_S)
 
@@ -253,3 +255,5 @@ def _list_alarms(status: ClusterStatus, nodes: Sequence[str]) -> Iterator[Messag
     for node in (node for node in status.nodes if node.name in nodes):
         for problem in status.alarms if node.name == status.node else node.alarms:
             yield Message(code=problem.code, text=coded("setup-on-node", node=node.name, text=problem.coded))
+    if status.node not in nodes:  # otherwise these were among its own alarms
+        yield from (Message(code=alarm.code, text=alarm.coded) for alarm in status.alarms if alarm.subject in nodes)

@@ -168,6 +168,7 @@ def test_added_node_is_started_with_its_secrets_and_its_missing_fence_device_is_
     node1.run("hbctl config apply --yes")
     add = ("node", "add", "node3", "--host", "alice@node1", "--sudo", "--yes")
     report = admin.run_json(*add)
+    assert "alarm-config-outdated" not in {alarm["code"] for alarm in node1.status()["alarms"]}
     assert report["joined"] and [message["code"] for message in report["missing"]] == ["node-not-fenced"]
     assert node3.run(UNIT_STATES, check=False).split() == ["enabled", "disabled", "active"]
     assert node3.run("cat /etc/ha.d/secrets/pdu; stat -c %a /etc/ha.d/secrets/pdu") == "hunter2\n600\n"
