@@ -662,6 +662,8 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
             if state.pinned_node(group.name) == location
             else eligibility.find_local_blocker(state, group, now_ns)
         )
+    if code == Blocker.WITNESS and location in state.peers:
+        code = ""  # nobody expects the group here
     codes = [code] if code and code != Blocker.NOT_LEADER else []  # `_explain_leader_checks` covers that
     if any(_refuses_start(peer, group) for name, peer in state.peers.items() if name != location):
         codes.append("start-failed-peer")

@@ -167,6 +167,11 @@ def test_fault_that_only_one_node_has_noticed_determines_the_health_of_every_nod
         assert cluster.health() == {"ok"}
 
 
+def test_witness_gives_no_reason_for_a_group_that_runs_on_a_server() -> None:
+    (group,) = Cluster(1).status(3).groups
+    assert group.node == "node1" and not group.reasons
+
+
 def test_peer_is_shown_as_the_local_drbd_sees_it_until_its_own_report_is_merged() -> None:
     cluster = Cluster(1)
 
