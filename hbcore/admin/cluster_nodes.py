@@ -62,6 +62,8 @@ def open_nodes(
     def add_node(host: str, expected: Sequence[str]) -> None:
         channel = stack.enter_context(open_host(host))
         description = describe(channel)
+        if description.nodes and own.node not in description.nodes:  # a removed node keeps the old list
+            raise ControlError("nodes-not-listed", peer=description.node, node=own.node)
         if description.node not in expected or description.cluster != own.cluster:
             raise ControlError("nodes-wrong-host", host=host, node=description.node, cluster=own.cluster)
         channels.setdefault(description.node, channel)
