@@ -316,7 +316,8 @@ AUTHKEYS = {
 }
 
 HARESOURCES = {
-    "no-group": "no groups are defined, so the cluster runs nothing: add a line `NODE ADDRESS SERVICE`",
+    "no-group": "no groups are defined, so the cluster runs nothing: run `hbctl group add`, or add a line "
+    "`NODE ADDRESS SERVICE`",
     "group-no-node": "the line starts with resource {value}: put the preferred node before it",
     "group-missing-backslash": (
         "{value} is not a node: to continue the previous group, end line {previous_line} with a backslash"
