@@ -678,9 +678,9 @@ class Engine:
         """Log changes in the state of each peer. One-way contact is logged only if it persists."""
         for name, peer in self.state.peers.items():
             peer_state = peer.state(now_ns)
-            if peer_state is self._logged_peer_states[name] or (
-                peer_state is PeerState.ONE_WAY and not peer.does_not_hear_us(now_ns)
-            ):
+            if peer_state is self._logged_peer_states[name]:
+                continue
+            if peer_state is PeerState.ONE_WAY and not peer.is_persistently_one_way(now_ns):
                 continue
             code, severity = PEER_LOG_CODES[peer_state]
             if peer_state is PeerState.LOST and not peer.heard_ns:

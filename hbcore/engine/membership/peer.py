@@ -287,6 +287,10 @@ class PeerView(Struct):
         """True if the peer is heard, but has not heard this node for longer than a restart would explain."""
         return not self.is_late(now_ns) and self.not_two_way_ns(now_ns) >= ONE_WAY_ALARM_NS
 
+    def is_persistently_one_way(self, now_ns: int) -> bool:
+        """Like `does_not_hear_us`, but False just after an outage, whose first heartbeats cannot have an echo yet."""
+        return self.does_not_hear_us(now_ns) and self.heard_for_ns(now_ns) >= ONE_WAY_ALARM_NS
+
     def lost_at_ns(self) -> int:
         """Return the time at which the peer counts as lost if no further heartbeat arrives."""
         if not self._lost_at_ns:

@@ -22,7 +22,6 @@ ends 40
    30.000  node1  hbcored stalled for 20000 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set a slower `profile` (vm or wan) in hbcore.yaml
    30.000  node1  exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs. If this recurs, set a slower `profile` (vm or wan) in hbcore.yaml
    30.100  *      fault cleared: eth0 on node1 silently drops all frames
-   30.125  node2  node1 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
    30.194  node1  exclusive0: was running on both nodes. Stopping it on node1; node2 keeps it
    30.195  node2  node1 joined
    30.214  *      node1 stopped serving exclusive0

@@ -18,7 +18,6 @@ ends 22
    10.503  *      node2 is serving non-exclusive0
    10.524  node2  non-exclusive0 started
    16.570  *      fault cleared: the nodes cannot reach each other on eth0, but can reach other hosts
-   16.594  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
    16.594  node1  non-exclusive0: was running on both nodes. Stopping it on node1; node2 keeps it
    16.594  *      node1 stopped serving non-exclusive0
    16.595  node2  node1 joined

@@ -19,7 +19,6 @@ ends 25
    10.603  *      node2 is serving non-exclusive0
    10.624  node2  non-exclusive0 started
    15.000  *      fault cleared: eth0 on node1 silently drops all frames
-   15.000  node2  node1 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
    15.001  node1  node2 joined
    15.001  node1  non-exclusive0: was running on both nodes. Stopping it on node1; node2 keeps it
    15.001  *      node1 stopped serving non-exclusive0

@@ -19,7 +19,6 @@ ends 20
    15.000  *      fault cleared: the hypervisor pauses node1
    15.000  *      split brain: non-exclusive0 is active on both nodes (H5)
    15.000  *      node1 is serving non-exclusive0
-   15.000  node2  node1 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
    15.001  node1  non-exclusive0: was running on both nodes. Stopping it on node1; node2 keeps it
    15.001  *      node1 stopped serving non-exclusive0
    15.001  node2  node1 joined

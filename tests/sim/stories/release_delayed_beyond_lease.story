@@ -35,8 +35,8 @@ ends 60
    20.914  *      node1 is serving non-exclusive0
    20.935  node1  non-exclusive0 started
    21.000  *      fault cleared: eth0 on node2 silently drops all frames
-   21.364  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
-   21.372  node2  node1 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
+   23.372  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
+   23.372  node2  node1 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
    40.000  *      fault cleared: heartbeats are delayed by 320 ms
    40.001  node1  node2 joined
    40.100  node2  node1 joined

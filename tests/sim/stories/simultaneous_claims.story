@@ -27,6 +27,5 @@ ends 45
    17.703  *      node1 is serving non-exclusive0
    17.724  node1  non-exclusive0 started
    30.000  *      fault cleared: the switch for eth1 fails
-   30.000  node2  node1 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
    30.001  node1  node2 joined
    30.100  node2  node1 joined

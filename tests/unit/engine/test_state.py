@@ -88,6 +88,16 @@ def test_peer_state_changes_are_logged_without_a_transient_one_way(
     assert [n.code for n in log_events] == codes and {n.about for n in log_events} == {"node1"}
 
 
+@pytest.mark.parametrize(("ms", "is_logged"), [(200, False), (2600, True)])
+def test_one_way_contact_after_an_outage_is_logged_only_if_it_persists(ms: int, is_logged: bool) -> None:
+    node = owner_node()
+    node.run(500, node.heartbeat(epoch=4))
+    node.run(3000)
+    node.effects.clear()
+    node.run(ms, node.heartbeat(epoch=4, two_way=False))
+    assert any(isinstance(effect, LogEvent) and effect.code == "peer-one-way" for effect in node.effects) is is_logged
+
+
 @pytest.mark.parametrize(("ms", "settled"), [(80, False), (100, True)])
 def test_peer_loss_is_settled_after_the_settling_time(ms: int, settled: bool) -> None:
     node = owner_node()
