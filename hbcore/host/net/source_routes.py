@@ -92,12 +92,16 @@ def _plan_routes(table: Sequence[Route], ip: str, interfaces: set[int], destinat
     if destination == _DEFAULT:
         subnets = {r.destination for r in host_routes if r.ifindex in interfaces and _is_subnet_route(r, ip)}
         networks = [*subnets, *_DEFAULT_HALVES]
-    planned = [
-        route._replace(destination=network, source=ip, protocol=RouteProtocol.SOURCE_ADDRESS)
-        for network in networks
-        if (route := _select_route(host_routes, network))
-    ]
-    return planned if all(route.ifindex in interfaces for route in planned) else []
+    originals = {network: route for network in networks if (route := _select_route(host_routes, network))}
+    if any(route.ifindex not in interfaces for route in originals.values()):
+        return []
+    return [_copy_route(route, network, ip) for network, route in originals.items()]
+
+
+def _copy_route(route: Route, network: IPv4Network, ip: str) -> Route:
+    # A longer prefix wins with any metric. With the same metric, a VPN could no longer add its own route to `network`.
+    metric = route.metric if route.destination == network else routes.MAX_METRIC
+    return route._replace(destination=network, source=ip, metric=metric, protocol=RouteProtocol.SOURCE_ADDRESS)
 
 
 def _select_route(table: Iterable[Route], network: IPv4Network) -> Route | None:

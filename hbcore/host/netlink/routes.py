@@ -17,11 +17,12 @@ from hbcore.model.route_protocol import RouteProtocol
 
 NEW_ROUTE, _DEL_ROUTE, GET_ROUTE = 24, 25, 26
 MAIN_TABLE = 254
+MAX_METRIC = 0xFFFFFFFF
 # rtmsg: family, destination length, source length, TOS, table, protocol, scope, type, flags
 _HEADER = struct.Struct("=BBBBBBBBI")
 _U32 = struct.Struct("=I")
 _DST, _OIF, _GATEWAY, _PRIORITY, _PREFSRC, _METRICS, _FLOW, _VIA, _ENCAP_TYPE, _ENCAP = 1, 4, 5, 6, 7, 8, 11, 18, 21, 22
-_PATH_ATTRIBUTES = (_OIF, _GATEWAY, _PRIORITY, _METRICS, _FLOW, _VIA, _ENCAP_TYPE, _ENCAP)
+_PATH_ATTRIBUTES = (_OIF, _GATEWAY, _METRICS, _FLOW, _VIA, _ENCAP_TYPE, _ENCAP)
 _TYPE_UNICAST = 1
 _FLAG_ONLINK, _FLAG_FIB_MATCH = 0x4, 0x2000
 DUMP_REQUEST = _HEADER.pack(socket.AF_INET, 0, 0, 0, 0, 0, 0, 0, 0)
@@ -34,7 +35,7 @@ class Route(NamedTuple):
         ifindex: The outgoing interface; 0 if there is none, or if there are several next hops.
         gateway: The IPv4 gateway, or "".
         source: The preferred source address, or "".
-        path: The packed attributes that a copy needs to take the same path: next hop, metric, MTU and so on.
+        path: The packed attributes that a copy needs to take the same path: next hop, MTU and so on.
     """
 
     destination: IPv4Network
@@ -43,6 +44,7 @@ class Route(NamedTuple):
     ifindex: int
     gateway: str
     source: str
+    metric: int
     is_onlink: bool
     path: bytes
 
@@ -63,6 +65,7 @@ def parse_route(body: bytes) -> Route:
         ifindex=_U32.unpack(attributes[_OIF])[0] if _OIF in attributes else 0,
         gateway=socket.inet_ntoa(attributes[_GATEWAY]) if _GATEWAY in attributes else "",
         source=socket.inet_ntoa(attributes[_PREFSRC]) if _PREFSRC in attributes else "",
+        metric=_U32.unpack(attributes[_PRIORITY])[0] if _PRIORITY in attributes else 0,
         is_onlink=bool(flags & _FLAG_ONLINK),
         path=b"".join(codec.pack_attribute(kind, attributes[kind]) for kind in _PATH_ATTRIBUTES if kind in attributes),
     )
@@ -84,6 +87,7 @@ def _pack_source_route(route: Route) -> bytes:
     flags = _FLAG_ONLINK if route.is_onlink else 0
     body = _HEADER.pack(socket.AF_INET, route.destination.prefixlen, 0, 0, *kind, flags)
     body += codec.pack_attribute(_DST, route.destination.network_address.packed)
+    body += codec.pack_attribute(_PRIORITY, _U32.pack(route.metric))
     return body + codec.pack_attribute(_PREFSRC, socket.inet_aton(route.source)) + route.path
 
 

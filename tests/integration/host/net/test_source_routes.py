@@ -93,6 +93,25 @@ def test_destination_limits_the_effect_and_other_interfaces_keep_their_traffic()
 
 
 @in_namespace
+def test_new_metric_of_the_default_route_is_no_failure() -> None:
+    set_up_host()
+    run("start")
+    ip("route del default")
+    ip(f"route add default via {GATEWAY} mtu 1400 protocol dhcp src {OWN} metric 100")
+    assert run("status") is OperationOutcome.RUNNING
+
+
+@in_namespace
+def test_vpn_can_add_its_routes_and_they_take_precedence() -> None:
+    set_up_host()
+    assert run("start") is OperationOutcome.OK
+    for half in ("0.0.0.0/1", "128.0.0.0/1"):
+        ip(f"route add {half} dev eth1")
+    assert " dev eth1 " in ip_route("get", REMOTE)
+    assert run("status") is run("start") is OperationOutcome.FAILED
+
+
+@in_namespace
 def test_deleting_a_permanent_primary_vip_keeps_the_hosts_address_and_routes() -> None:
     async def add_vip() -> None:
         with contextlib.closing(NetlinkClient()) as netlink:
