@@ -49,11 +49,12 @@ async def _run(ip: str, destination: IPv4Network, operation: str) -> tuple[Opera
     with contextlib.closing(NetlinkDumper()) as dumper:
         interfaces = {address.ifindex for address in await dumper.list_addresses() if address.ip == ip}
         table = await dumper.list_routes() if interfaces else []
+        suppressed_length = await dumper.read_suppressed_length()
     present = [route for route in table if _belongs_to(route, ip, destination)]
     if operation == "stop":
         await asyncio.to_thread(_replace_routes, present, [])
         return OperationOutcome.OK, "source-address-unused"
-    wanted = _plan_routes(table, ip, interfaces, destination)
+    wanted = _plan_routes(table, suppressed_length, ip, interfaces, destination)
     is_in_effect = set(present) == set(wanted) and all(_select_route(table, r.destination) == r for r in wanted)
     if operation == "status":
         if not present:
@@ -81,8 +82,10 @@ def _is_subnet_route(route: Route, ip: str) -> bool:
     return not route.gateway and route.destination.prefixlen > 1 and route.destination.supernet_of(IPv4Network(ip))
 
 
-def _plan_routes(table: Sequence[Route], ip: str, interfaces: set[int], destination: IPv4Network) -> list[Route]:
-    """Return the source routes that the host's routes call for; none if the traffic leaves through another interface.
+def _plan_routes(
+    table: Sequence[Route], suppressed_length: int, ip: str, interfaces: set[int], destination: IPv4Network
+) -> list[Route]:
+    """Return the source routes that the host's routes call for; none if the traffic may take another path.
 
     As in the stock agent, the default destination includes the address's subnet. A missing default route is tolerated,
     because a network manager may be about to restore it.
@@ -94,6 +97,9 @@ def _plan_routes(table: Sequence[Route], ip: str, interfaces: set[int], destinat
         networks = [*subnets, *_DEFAULT_HALVES]
     originals = {network: route for network in networks if (route := _select_route(host_routes, network))}
     if any(route.ifindex not in interfaces for route in originals.values()):
+        return []
+    # A rule, such as wg-quick's, may skip a route in favor of another table. A more specific copy would escape it.
+    if any(route.destination.prefixlen <= suppressed_length for route in originals.values()):
         return []
     return [_copy_route(route, network, ip) for network, route in originals.items()]
 

@@ -9,6 +9,7 @@ References: rtnetlink(7), linux/if_link.h, linux/if_addr.h, linux/neighbour.h.
 from __future__ import annotations
 
 import asyncio
+import errno
 import socket
 import struct
 
@@ -76,6 +77,16 @@ class NetlinkDumper:
         rows = await self._dump(routes.GET_ROUTE, routes.DUMP_REQUEST, routes.NEW_ROUTE)
         parsed = (routes.parse_route(bytes(body)) for body in rows)
         return [route for route in parsed if route.table == routes.MAIN_TABLE]
+
+    async def read_suppressed_length(self) -> int:
+        """Return the largest `suppress_prefixlength` (ip-rule(8)) of the IPv4 rules for the main table, or -1."""
+        try:
+            rows = await self._dump(routes.GET_RULE, routes.DUMP_REQUEST, routes.NEW_RULE)
+        except OSError as error:
+            if error.errno not in (errno.EAFNOSUPPORT, errno.EOPNOTSUPP):  # a kernel without policy routing
+                raise
+            return -1
+        return max((routes.parse_suppressed_length(bytes(body)) for body in rows), default=-1)
 
     async def _dump(self, kind: int, body: bytes, reply_kind: int) -> list[memoryview]:
         """Run a dump in the thread. Cancellation returns at once, while the thread reads the reply to its end."""

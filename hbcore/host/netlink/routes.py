@@ -1,14 +1,15 @@
-"""Read, add and delete IPv4 routes over rtnetlink, for the built-in IPsrcaddr (docs/decisions/0051).
+"""Read, add and delete IPv4 routes, and read routing rules, for the built-in IPsrcaddr (docs/decisions/0051).
 
 All calls block. Pulse imports this module, so it uses only the standard library.
 
-References: rtnetlink(7), linux/rtnetlink.h.
+References: rtnetlink(7), linux/rtnetlink.h, linux/fib_rules.h.
 """
 
 from __future__ import annotations
 
 import socket
 import struct
+import sys
 from ipaddress import IPv4Network
 from typing import NamedTuple
 
@@ -16,13 +17,16 @@ from hbcore.host.netlink import codec, rtnetlink
 from hbcore.model.route_protocol import RouteProtocol
 
 NEW_ROUTE, _DEL_ROUTE, GET_ROUTE = 24, 25, 26
+NEW_RULE, GET_RULE = 32, 34
 MAIN_TABLE = 254
 MAX_METRIC = 0xFFFFFFFF
 # rtmsg: family, destination length, source length, TOS, table, protocol, scope, type, flags
+# A rule's header, fib_rule_hdr, has the same layout up to the table, and the same size.
 _HEADER = struct.Struct("=BBBBBBBBI")
 _U32 = struct.Struct("=I")
 _DST, _OIF, _GATEWAY, _PRIORITY, _PREFSRC, _METRICS, _FLOW, _VIA, _ENCAP_TYPE, _ENCAP = 1, 4, 5, 6, 7, 8, 11, 18, 21, 22
 _PATH_ATTRIBUTES = (_OIF, _GATEWAY, _METRICS, _FLOW, _VIA, _ENCAP_TYPE, _ENCAP)
+_RULE_SUPPRESS_PREFIX_LENGTH = 14
 _TYPE_UNICAST = 1
 _FLAG_ONLINK, _FLAG_FIB_MATCH = 0x4, 0x2000
 DUMP_REQUEST = _HEADER.pack(socket.AF_INET, 0, 0, 0, 0, 0, 0, 0, 0)
@@ -69,6 +73,15 @@ def parse_route(body: bytes) -> Route:
         is_onlink=bool(flags & _FLAG_ONLINK),
         path=b"".join(codec.pack_attribute(kind, attributes[kind]) for kind in _PATH_ATTRIBUTES if kind in attributes),
     )
+
+
+def parse_suppressed_length(body: bytes) -> int:
+    """Return the prefix length up to which an RTM_NEWRULE payload ignores the main table's routes; -1 for none."""
+    _, _, _, _, table, *_ = _HEADER.unpack_from(body)
+    for kind, _, value in codec.iter_attributes(body, _HEADER.size):
+        if kind == _RULE_SUPPRESS_PREFIX_LENGTH and table == MAIN_TABLE:
+            return int.from_bytes(value, sys.byteorder, signed=True)
+    return -1
 
 
 def build_add_request(route: Route) -> rtnetlink.RtnlRequest:

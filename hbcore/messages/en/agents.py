@@ -21,7 +21,7 @@ MESSAGES: dict[str, str] = {
     "source-address-unused": "{ip} is not set as the source address for {destination}",
     "source-address-outdated": "the routes to {destination} have changed since {ip} was made their source address",
     "source-address-no-route": "this node does not route {destination} through the interface of {ip} alone: check "
-    "`ip route`, or set the parameter `destination`",
+    "`ip route` and `ip rule`, or set the parameter `destination`",
     "address-no-device": "interface {device} does not exist (available: {available})",
     "address-no-device-near": "interface {device} does not exist; did you mean {closest}? (available: {available})",
     "address-no-subnet": "no interface has an address in the subnet of {ip} (local subnets: {subnets}); specify the "

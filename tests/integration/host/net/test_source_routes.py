@@ -112,6 +112,21 @@ def test_vpn_can_add_its_routes_and_they_take_precedence() -> None:
 
 
 @in_namespace
+def test_rule_that_skips_the_default_route_is_not_bypassed() -> None:
+    set_up_host()
+    ip("route add default dev eth1 table 100")
+    ip("rule add not fwmark 1 table 100")
+    ip("rule add table 200 suppress_prefixlength 0")
+    assert run("start") is OperationOutcome.OK
+    ip("rule add table main suppress_prefixlength 0")
+    assert run("status") is OperationOutcome.FAILED
+    assert run("stop") is OperationOutcome.OK
+    assert run("start") is OperationOutcome.FAILED
+    assert " dev eth1 " in ip_route("get", REMOTE)
+    assert run("start", "destination=10.0.0.0/24") is OperationOutcome.OK
+
+
+@in_namespace
 def test_deleting_a_permanent_primary_vip_keeps_the_hosts_address_and_routes() -> None:
     async def add_vip() -> None:
         with contextlib.closing(NetlinkClient()) as netlink:
