@@ -8,6 +8,7 @@ from hbcore.config.cluster import ParsedFiles, assemble
 from hbcore.config.parsers import ha_cf, haresources
 
 AGENT = "ocf:heartbeat:IPsrcaddr::ipaddress=10.0.0.100"
+OTHER = "ocf:heartbeat:IPsrcaddr::ipaddress=10.0.0.101"
 
 
 @pytest.mark.parametrize(
@@ -20,6 +21,9 @@ AGENT = "ocf:heartbeat:IPsrcaddr::ipaddress=10.0.0.100"
         ("IPsrcaddr", ["source-address-invalid"]),
         ("IPsrcaddr::10.0.0.100::24", ["source-address-invalid"]),
         ("IPsrcaddr::10.0.0.101 10.0.0.101/24", ["source-address-order"]),
+        (f"{AGENT}\nnode2 10.0.0.101/24 IPsrcaddr::10.0.0.101", ["source-address-conflict"]),
+        (f"{AGENT}\nnode2 10.0.0.101/24 {OTHER}::destination=10.0.0.0/24", ["source-address-conflict"]),
+        (f"{AGENT}\nnode2 10.0.0.101/24 {OTHER}::destination=10.1.0.0/24", []),
     ],
 )
 def test_parameters_are_checked(resources: str, codes: list[str]) -> None:
