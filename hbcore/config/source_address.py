@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from ipaddress import IPv4Address, IPv4Network
 
 from hbcore.config.parsers.haresources import GroupLine
@@ -14,11 +14,12 @@ _PARAMETERS = frozenset({"ipaddress", "cidr_netmask", "destination"})
 _DEFAULT_DESTINATION = "0.0.0.0/0"
 
 
-def check_source_addresses(groups: Iterable[GroupLine], report: ProblemReport) -> None:
+def check_source_addresses(groups: Sequence[GroupLine], report: ProblemReport) -> None:
     """Report each IPsrcaddr that has unusable parameters, precedes its address, or competes with another.
 
     Any two groups can end up on one node. Two sources for a network would then keep failing and restarting each other.
     """
+    virtual_ips = {r.address.ip for group in groups for r in group.resources if r.address}
     sources: dict[IPv4Network, str] = {}
     for group in groups:
         for position, resource in enumerate(group.resources):
@@ -32,6 +33,8 @@ def check_source_addresses(groups: Iterable[GroupLine], report: ProblemReport) -
                 report.error(line, "source-address-invalid")
             elif any(later.address and later.address.ip == ip for later in group.resources[position:]):
                 report.error(line, "source-address-order", ip=ip)
+            elif ip not in virtual_ips:  # another kind of resource may add it
+                report.warning(line, "source-address-not-virtual", ip=ip)
             else:
                 for network in _list_networks(group, resource):
                     other = sources.setdefault(network, ip)

@@ -377,6 +377,8 @@ HARESOURCES = {
     "ocf:heartbeat:IPsrcaddr::ipaddress=192.168.1.100::destination=10.0.0.0/8",
     "source-address-conflict": "{other} is already the source address for {destination}, and a node that also has {ip} "
     "can use only one of them: remove one IPsrcaddr, or give each its own `destination`",
+    "source-address-not-virtual": "{ip} is not a virtual IP of this cluster, so IPsrcaddr cannot start on a node that "
+    "does not have it",
     "source-address-order": "IPsrcaddr would start before its address: move it after {ip}",
     "ocf-wrapper": "{value} uses heartbeat's OCF wrapper, which is not supported: move the parameters from "
     "conf/OCF/{agent}/{instance} to this line, as ocf:heartbeat:{agent}::NAME=VALUE",

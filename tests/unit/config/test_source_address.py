@@ -21,6 +21,7 @@ OTHER = "ocf:heartbeat:IPsrcaddr::ipaddress=10.0.0.101"
         ("IPsrcaddr", ["source-address-invalid"]),
         ("IPsrcaddr::10.0.0.100::24", ["source-address-invalid"]),
         ("IPsrcaddr::10.0.0.101 10.0.0.101/24", ["source-address-order"]),
+        ("IPsrcaddr::10.0.0.10", ["source-address-not-virtual"]),
         (f"{AGENT}\nnode2 10.0.0.101/24 IPsrcaddr::10.0.0.101", ["source-address-conflict"]),
         (f"{AGENT}\nnode2 10.0.0.101/24 {OTHER}::destination=10.0.0.0/24", ["source-address-conflict"]),
         (f"{AGENT}\nnode2 10.0.0.101/24 {OTHER}::destination=10.1.0.0/24", []),
