@@ -18,6 +18,7 @@ _OPTIONS = {
     "protocol": "protocol",
 }  # fmt: skip
 _DEFAULT_DESTINATIONS = ("default", "default6")
+_DEFAULT_IPV6_METRIC = 1024  # IP6_RT_PRIO_USER, which a metric of 0 selects
 
 
 class Route(Struct, frozen=True):
@@ -101,8 +102,10 @@ def _build_route(options: dict[str, str]) -> Route:
     table = [options.get("table", "main"), "protocol", options.get("protocol", str(RouteProtocol.KEEPALIVED))]
     if "scope" in options and not is_ipv6:  # IPv6 routes have no scope
         table += ("scope", options["scope"])
-    if int(options.get("metric", 0)):  # 0 selects the family's default
-        table += ("metric", options["metric"])
+    metric = int(options.get("metric", 0)) or (_DEFAULT_IPV6_METRIC if is_ipv6 else 0)
+    # The host's routes may have that protocol too. Without a metric, the agent would take them for its own.
+    if "metric" in options or "protocol" in options:
+        table += ("metric", str(metric))
     return Route("::".join(words), " ".join(table))
 
 

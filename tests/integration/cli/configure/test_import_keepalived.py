@@ -452,6 +452,12 @@ def test_group_with_services_keeps_keepaliveds_preemption(run: Importer, option:
     assert outcome.config.has_auto_failback(outcome.group) is (option == "preempt")
 
 
+@pytest.mark.parametrize(("gateway", "metric"), [("10.0.0.9", 0), ("fd00::9", 1024)])
+def test_route_with_the_hosts_protocol_is_identified_by_its_metric(run: Importer, gateway: str, metric: int) -> None:
+    outcome = run(instance(f"virtual_routes {{ default via {gateway} protocol static }}"))
+    assert outcome.group.resources[-1].parameters["table"] == f"main protocol static metric {metric}"
+
+
 @pytest.mark.parametrize("broadcast", ["10.0.0.100", "10.0.0.254", "10.0.255.255", "0.0.0.0"])
 def test_unusual_broadcast_address_is_kept_with_a_warning(run: Importer, broadcast: str) -> None:
     outcome = run(instance(address=f"10.0.0.100/24 brd {broadcast}"))
