@@ -247,7 +247,7 @@ def _plan_group(
         location=best.location,
         prefer=ranking,
         addresses=addresses,
-        routes=tuple(dict.fromkeys(route for instance in best.instances for route in instance.routes)),
+        routes=_merge_routes(best, report),
         checks=tuple(
             replace(one, check=replace(one.check, name=_allocate_name(one.check.name, one.check, check_names)))
             for one in checks
@@ -281,6 +281,15 @@ def _merge_addresses(units: Sequence[FailoverUnit], report: ImportReport) -> tup
             if address.label and address not in merged:
                 report.warning(unit.location, "import-label", label=address.labeled_device)
     return merged
+
+
+def _merge_routes(unit: FailoverUnit, report: ImportReport) -> tuple[Route, ...]:
+    """Return the routes of all instances, and report those that keepalived can add together but the agent cannot."""
+    routes = tuple(dict.fromkeys(route for instance in unit.instances for route in instance.routes))
+    for key, count in Counter(route.key for route in routes).items():
+        if count > 1:
+            report.error(unit.location, "import-route-duplicate", destination=key.destination)
+    return routes
 
 
 def _list_trackers(unit: FailoverUnit, instance: Instance) -> Iterator[tuple[Tracker, CheckDef]]:

@@ -21,6 +21,14 @@ _DEFAULT_DESTINATIONS = ("default", "default6")
 _DEFAULT_IPV6_METRIC = 1024  # IP6_RT_PRIO_USER, which a metric of 0 selects
 
 
+class RouteKey(Struct, frozen=True):
+    """What must be unique among a host's routes for `ip route add` to succeed."""
+
+    destination: str
+    table: str
+    metric: int
+
+
 class Route(Struct, frozen=True):
     """A Route resource.
 
@@ -32,6 +40,7 @@ class Route(Struct, frozen=True):
 
     resource: str
     table: str
+    key: RouteKey
 
 
 class _UntranslatableError(Exception):
@@ -93,7 +102,8 @@ def _build_route(options: dict[str, str]) -> Route:
     # The agent accepts a source only as `ip address` prints it, and haresources cannot hold its `::`.
     if is_ipv6 and "source" in options:
         raise _UntranslatableError("src")
-    words = ["ocf:heartbeat:Route", f"destination={_format_address(destination, is_ipv6=is_ipv6)}"]
+    destination = _format_address(destination, is_ipv6=is_ipv6)
+    words = ["ocf:heartbeat:Route", f"destination={destination}"]
     for name in ("gateway", "source"):
         if name in options:
             words.append(f"{name}={_format_address(options[name].partition('/')[0], is_ipv6=is_ipv6)}")
@@ -106,7 +116,7 @@ def _build_route(options: dict[str, str]) -> Route:
     # The host's routes may have that protocol too. Without a metric, the agent would take them for its own.
     if "metric" in options or "protocol" in options:
         table += ("metric", str(metric))
-    return Route("::".join(words), " ".join(table))
+    return Route("::".join(words), " ".join(table), RouteKey(destination, table[0], metric))
 
 
 def _format_address(text: str, *, is_ipv6: bool) -> str:

@@ -96,6 +96,8 @@ PROBLEMS = {
     "import-label": "the label {label} is not kept: update any firewall rule or script that uses it",
     "import-route": "the route to {destination} is added by ocf:heartbeat:Route, which fails if the node already has "
     "one with the same destination and metric: give it another `metric` in that case",
+    "import-route-duplicate": "several routes to {destination} have the same table and metric, so the group could not "
+    "start: give each its own `metric`",
     "import-route-option": "`{value}` cannot be translated: a route needs a destination and `dev` or `via`, and may "
     "have `table`, `metric`, `scope`, `protocol` and, for IPv4, `src`",
     "import-cleared-by-master": "keepalived ignores {keyword} with `state MASTER`, so it is omitted",

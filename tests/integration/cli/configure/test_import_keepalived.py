@@ -421,6 +421,7 @@ def test_arguments_are_not_interpreted_by_a_shell(run: Importer) -> None:
         (instance("virtual_routes { blackhole 10.1.0.0/16 }"), "import-route-option", 2),
         (instance("virtual_routes { default via 10.0.0.9 metric low }"), "import-route-option", 2),
         (instance("virtual_routes { default via fd00::9 src fd00::5 }"), "import-route-option", 2),
+        (instance("virtual_routes {", "default via 10.0.0.8", "0.0.0.0/0 dev eth0", "}"), "import-route-duplicate", 1),
         (instance("track_scripts { ok }"), "import-misplaced-block", 2),
         (instance().rstrip("}\n") + " }\n" + instance(), "import-misplaced-block", 6),
         (instance("unicast_peer { 10.0.0.2 }"), "import-fewer-peers", 1),
