@@ -18,6 +18,15 @@ _OPTIONS = {
     "protocol": "protocol",
 }  # fmt: skip
 _DEFAULT_DESTINATIONS = ("default", "default6")
+_DEFAULT_IPV6_METRIC = 1024  # IP6_RT_PRIO_USER, which a metric of 0 selects
+
+
+class RouteKey(Struct, frozen=True):
+    """What must be unique among a host's routes for `ip route add` to succeed."""
+
+    destination: str
+    table: str
+    metric: int
 
 
 class Route(Struct, frozen=True):
@@ -31,6 +40,7 @@ class Route(Struct, frozen=True):
 
     resource: str
     table: str
+    key: RouteKey
 
 
 class _UntranslatableError(Exception):
@@ -92,7 +102,8 @@ def _build_route(options: dict[str, str]) -> Route:
     # The agent accepts a source only as `ip address` prints it, and haresources cannot hold its `::`.
     if is_ipv6 and "source" in options:
         raise _UntranslatableError("src")
-    words = ["ocf:heartbeat:Route", f"destination={_format_address(destination, is_ipv6=is_ipv6)}"]
+    destination = _format_address(destination, is_ipv6=is_ipv6)
+    words = ["ocf:heartbeat:Route", f"destination={destination}"]
     for name in ("gateway", "source"):
         if name in options:
             words.append(f"{name}={_format_address(options[name].partition('/')[0], is_ipv6=is_ipv6)}")
@@ -101,9 +112,11 @@ def _build_route(options: dict[str, str]) -> Route:
     table = [options.get("table", "main"), "protocol", options.get("protocol", str(RouteProtocol.KEEPALIVED))]
     if "scope" in options and not is_ipv6:  # IPv6 routes have no scope
         table += ("scope", options["scope"])
-    if int(options.get("metric", 0)):  # 0 selects the family's default
-        table += ("metric", options["metric"])
-    return Route("::".join(words), " ".join(table))
+    metric = int(options.get("metric", 0)) or (_DEFAULT_IPV6_METRIC if is_ipv6 else 0)
+    # The host's routes may have that protocol too. Without a metric, the agent would take them for its own.
+    if "metric" in options or "protocol" in options:
+        table += ("metric", str(metric))
+    return Route("::".join(words), " ".join(table), RouteKey(destination, table[0], metric))
 
 
 def _format_address(text: str, *, is_ipv6: bool) -> str:

@@ -421,6 +421,7 @@ def test_arguments_are_not_interpreted_by_a_shell(run: Importer) -> None:
         (instance("virtual_routes { blackhole 10.1.0.0/16 }"), "import-route-option", 2),
         (instance("virtual_routes { default via 10.0.0.9 metric low }"), "import-route-option", 2),
         (instance("virtual_routes { default via fd00::9 src fd00::5 }"), "import-route-option", 2),
+        (instance("virtual_routes {", "default via 10.0.0.8", "0.0.0.0/0 dev eth0", "}"), "import-route-duplicate", 1),
         (instance("track_scripts { ok }"), "import-misplaced-block", 2),
         (instance().rstrip("}\n") + " }\n" + instance(), "import-misplaced-block", 6),
         (instance("unicast_peer { 10.0.0.2 }"), "import-fewer-peers", 1),
@@ -450,6 +451,12 @@ def test_prefix_length_of_a_host_address_is_ignored(run: Importer) -> None:
 def test_group_with_services_keeps_keepaliveds_preemption(run: Importer, option: str) -> None:
     outcome = run(instance(option, "virtual_routes { default via 10.0.0.9 metric 50 }") + virtual_server(""))
     assert outcome.config.has_auto_failback(outcome.group) is (option == "preempt")
+
+
+@pytest.mark.parametrize(("gateway", "metric"), [("10.0.0.9", 0), ("fd00::9", 1024)])
+def test_route_with_the_hosts_protocol_is_identified_by_its_metric(run: Importer, gateway: str, metric: int) -> None:
+    outcome = run(instance(f"virtual_routes {{ default via {gateway} protocol static }}"))
+    assert outcome.group.resources[-1].parameters["table"] == f"main protocol static metric {metric}"
 
 
 @pytest.mark.parametrize("broadcast", ["10.0.0.100", "10.0.0.254", "10.0.255.255", "0.0.0.0"])
