@@ -30,6 +30,7 @@ from hbcore.engine.groups.lifecycle import (
     OwnershipLoss,
 )
 from hbcore.engine.groups.log_buffer import abbreviate_names
+from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator import pins, restart
 from hbcore.engine.policy import delayed_takeover, eligibility, health, maintenance, majority, two_node
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, OwnershipPolicy, Wait, Yield
@@ -197,35 +198,40 @@ def _is_displaced_by_fault(state: EngineState, group: Group) -> bool:
 
 
 def _resume_or_stop(state: EngineState, group: Group, now_ns: int) -> None:
-    """Resume a group whose addresses were removed when its lease expired, provided that nobody has taken over.
-
-    If it cannot resume within one deadtime of the expiry, stop and release it, unless `_may_stay_suspended`.
-    """
+    """Resume a group whose addresses were removed when its lease expired, or else stop and release it in time."""
     if can_start_resources(state, group, now_ns) and not group.lifecycle.busy:
         group.log.add("lease-reacquired", "warning", "start")
         group.isolated_since_ns = 0
         group.lifecycle.begin_start(now_ns)
-    elif now_ns - group.lifecycle.expired_ns >= state.lease.deadtime_ns and not _may_stay_suspended(
-        state, group, now_ns
-    ):
+    elif not _may_stay_suspended(state, group, now_ns):
         group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, select_policy(state).LEASE_LOSS)
 
 
 def _may_stay_suspended(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if a guarded group's services keep running, because contact may return within the grace period.
+    """True while the services of a suspended group keep running, because its ownership may still be confirmed.
 
-    The wait ends once a peer has been heard for a deadtime without confirming the ownership: that peer may be waiting
-    for the release. See docs/decisions/0032.
+    Every group waits for a deadtime, and a guarded one for up to the grace period. See docs/decisions/0032.
     """
     lease = state.lease
-    if not group.gated or state.pulse.guard_error or not state.is_enabled(group.name):
-        return False
-    if now_ns - group.lifecycle.expired_ns >= lease.grace_ns:
+    suspended_ns = now_ns - group.lifecycle.expired_ns
+    if suspended_ns < lease.deadtime_ns:
+        return True
+    is_guarded = group.gated and not state.pulse.guard_error
+    if not is_guarded or not state.is_enabled(group.name) or suspended_ns >= lease.grace_ns:
         return False
     if can_start_resources(state, group, now_ns):  # only an operation in progress delays the resumption
         return True
     awaited = [peer for peer in state.peers.values() if not peer.left and peer.silent_ns(now_ns) < lease.grace_ns]
-    return bool(awaited) and all(peer.heard_for_ns(now_ns) < lease.deadtime_ns for peer in awaited)
+    return bool(awaited) and not any(_may_await_release(state, group, peer, now_ns) for peer in awaited)
+
+
+def _may_await_release(state: EngineState, group: Group, peer: PeerView, now_ns: int) -> bool:
+    """True if the peer has been heard for a deadtime, and does not confirm that this node owns the group."""
+    report = peer.group_report(group.wire_id)
+    has_vote = report is not None and report.vote == state.encode_vote(state.node_name)
+    if has_vote and peer.is_in_contact(now_ns):
+        return False
+    return peer.heard_for_ns(now_ns) >= state.lease.deadtime_ns
 
 
 def _must_wait_for_maintenance(state: EngineState, group: Group, now_ns: int) -> bool:

@@ -183,3 +183,12 @@ def test_failback_waits_until_the_group_has_started(topology: Topology) -> None:
     codes = [entry.code for entry in sim.world.log if entry.node == "node2"]
     assert [code for code in codes if code in ("group-started", "moving")] == ["group-started", "moving"]
     assert sim.owners(VIP) == ["node1"]
+
+
+def test_split_without_a_majority_restarts_nothing() -> None:
+    sim = start_cluster(build_config(Topology("four nodes", ("node1", "node2", "node3", "node4"))))
+    sim.partition(1, 2)
+    sim.run(2)
+    sim.world.network.heal()
+    sim.run(1.5)
+    assert_undisturbed(sim)
