@@ -198,12 +198,16 @@ def _is_displaced_by_fault(state: EngineState, group: Group) -> bool:
 
 
 def _resume_or_stop(state: EngineState, group: Group, now_ns: int) -> None:
-    """Resume a group whose addresses were removed when its lease expired, or else stop and release it in time."""
-    if can_start_resources(state, group, now_ns) and not group.lifecycle.busy:
+    """Resume a group whose addresses were removed when its lease expired, or else stop and release it in time.
+
+    A group that another node has owned since does not resume, because that node's start and hooks must be superseded.
+    """
+    has_had_other_owner = any(report.epoch > group.ownership.epoch for report in state.live_reports(group, now_ns))
+    if can_start_resources(state, group, now_ns) and not group.lifecycle.busy and not has_had_other_owner:
         group.log.add("lease-reacquired", "warning", "start")
         group.isolated_since_ns = 0
         group.lifecycle.begin_start(now_ns)
-    elif not _may_stay_suspended(state, group, now_ns):
+    elif has_had_other_owner or not _may_stay_suspended(state, group, now_ns):
         group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, select_policy(state).LEASE_LOSS)
 
 

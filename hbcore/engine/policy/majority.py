@@ -161,8 +161,9 @@ def _track_candidate(peer: PeerView, group: Group) -> None:
     """Record which run of hbcored (incarnation) on the peer has this node's vote, and its ownership epoch."""
     group.election.incarnation = max(group.election.incarnation, peer.incarnation)
     report = peer.group_report(group.wire_id)
-    if report is not None and group.exclusive and not group.is_owner:
+    if report is not None and not group.is_owner:
         # The next owner needs a higher epoch than this peer, even if it takes over after a reboot.
+        # The epoch also tells a suspended owner that it was replaced, even if this peer is lost by then.
         group.ownership.lose(max(group.ownership.epoch, report.epoch))
 
 

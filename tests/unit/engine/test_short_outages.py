@@ -12,9 +12,9 @@ from hbcore.config.load import parse_draft
 from hbcore.model.config import SECOND, CheckDef, CheckKind, ClusterConfig, GuardMode
 from hbcore.model.timing import PROFILES
 from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.majority_scenario import DEVICE
+from hbcore.sim.majority_scenario import DEVICE, with_hooks
 from hbcore.sim.network_faults import report_carrier
-from tests.support.cluster.database import PAIR, THREE_NODES, TOPOLOGIES, Topology
+from tests.support.cluster.database import PAIR, PAIR_WITH_WITNESS, THREE_NODES, TOPOLOGIES, Topology
 from tests.support.cluster.harness import VIP
 from tests.support.config.setup_files import render_setup_files
 from tests.support.engine.majority import MajoritySim, nodes_running
@@ -192,3 +192,20 @@ def test_split_without_a_majority_restarts_nothing() -> None:
     sim.world.network.heal()
     sim.run(1.5)
     assert_undisturbed(sim)
+
+
+@pytest.mark.parametrize("topology", [PAIR, PAIR_WITH_WITNESS], ids=lambda topology: topology.name)
+def test_owner_that_was_replaced_meanwhile_runs_its_hook_again(topology: Topology) -> None:
+    sim = MajoritySim(with_hooks(build_config(topology)))
+    sim.world.network.interface_faults[0, DEVICE] = "silent"
+    sim.run(1.5)
+    assert sim.node(2).finished_hooks[-1] == "active"
+    sim.node(2).power_off()
+    if topology is PAIR:  # only the peer can confirm an ownership
+        sim.node(2).boot()
+    sim.run(1)
+    sim.node(1).finished_hooks.clear()
+    restore_ports(sim)
+    sim.run(3)
+    (owner,) = (machine for machine in sim.world.machines if [machine.name] == sim.owners(VIP))
+    assert owner.finished_hooks[-2:] == ["standby", "active"]
