@@ -12,8 +12,8 @@ from functools import partial
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.model.config import SECOND
-from hbcore.model.timing import compute_lease_timing, unfenced_takeover_ns
+from hbcore.model.config import SECOND, ClusterConfig
+from hbcore.model.timing import STANDARD, compute_lease_timing, unfenced_takeover_ns
 from hbcore.sim import faults
 from hbcore.sim.cluster.drbd import recovery_limit_ns
 from hbcore.sim.cluster.world import SimLogEntry, SimWorld
@@ -23,6 +23,7 @@ from hbcore.sim.scenario import RunPlan
 
 SAMPLE_INTERVAL_S, MEASURE_INTERVAL_S = 0.5, 0.01
 MIN_STABLE_NS = 5 * SECOND  # the minimum time for which the recovered cluster is observed
+MAX_FENCE_DELAYS = 4  # the latest turn in a fence race (safety.md 11, rule 4)
 OPERATOR_DELAY_NS = 3 * SECOND  # from the final repair until the operator clears all overrides
 
 
@@ -159,16 +160,26 @@ def takeover_limit_ns(plan: RunPlan) -> int:
     """Return the time within which a takeover must complete.
 
     It covers the deadtime, the claim, and the stops and starts. One more deadtime is allowed for the less preferred
-    node, and one for an address that must stay silent. The wait before an unfenced takeover is added where it applies.
+    node, and one for an address that must stay silent. The waits of `_takeover_wait_ns` are added.
     """
     timing = plan.config.timing
     resource_count = sum(len(group.resources) for group in plan.config.groups)
     agent_time_ns = 2 * resource_count * (plan.agent.start_ns + plan.agent.stop_ns)
-    lease = compute_lease_timing(timing)
-    presumed = any(map(plan.config.presumes_stop, plan.config.groups))
-    wait_ns = unfenced_takeover_ns(lease, lease.grace_ns, timing.stop_allowance_ns) if presumed else 0
-    wait_ns += recovery_limit_ns(plan.config)
+    wait_ns = _takeover_wait_ns(plan.config) + recovery_limit_ns(plan.config)
     return 6 * timing.deadtime_ns + 4 * timing.keepalive_ns + agent_time_ns + 4 * SECOND + wait_ns
+
+
+def _takeover_wait_ns(config: ClusterConfig) -> int:
+    """Return the longest time for which the configuration makes a takeover wait (safety.md 11 and 12)."""
+    timing = config.timing
+    lease = compute_lease_timing(timing)
+    # A suspended owner may hold on for the grace period. The limit's margins cover the default one.
+    waits_ns = [0, timing.grace_ns - STANDARD.grace_ns]
+    if any(map(config.presumes_stop, config.groups)):
+        waits_ns.append(unfenced_takeover_ns(lease, lease.grace_ns, timing.stop_allowance_ns))
+    if config.fencing and (config.fences_all_groups or any(group.exclusive for group in config.groups)):
+        waits_ns.append(lease.grace_ns + MAX_FENCE_DELAYS * timing.fence_delay_ns)
+    return max(waits_ns)
 
 
 def settle_limit_ns(plan: RunPlan) -> int:

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from hbcore.model.config import MS, SECOND, GroupDef
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.fault_spec import FaultSpec
+from hbcore.sim.majority_scenario import build_cluster, with_fence_devices, with_ping_node
 from hbcore.sim.run import run_plan
 from hbcore.sim.scenario import NODE_NAMES, PING_NODE_IP, RunPlan, build_group, draw_plan
 from tests.support.sim.batch import run_batch
@@ -32,6 +33,32 @@ def test_random_runs_violate_no_invariant_and_reach_minimum_coverage(runs: int) 
     print(f"{batch.runs} runs, {batch.hours:.1f} simulated hours, {batch.speed:.0f} x real time")
     assert not batch.violations, "`python -m tests.sim SEED --shrink` prints a minimal failing run"
     assert not batch.below_minimum()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(10))
+def test_fenced_pair_with_untrusted_arp_replies_never_has_two_owners(seed: int) -> None:
+    config = with_fence_devices(draw_plan(seed).config)
+    timing = replace(config.timing, fence_delay_ns=(2 + seed % 3 * 4) * SECOND)
+    plan = draw_plan(seed, replace(config, timing=timing, trusts_arp=False))
+
+    def answer_for_node1(world: SimWorld) -> None:
+        node1 = world.machines[0]
+        world.network.arp_table = dict.fromkeys((node1.base_ip, *world.group_of), node1.mac)
+
+    result = run_plan(plan, on_start=answer_for_node1)
+    assert (result.violations, result.overlaps) == ([], [])
+
+
+@pytest.mark.parametrize("cause", ["fence delay", "grace period"])
+def test_configured_wait_does_not_violate_l1(cause: str) -> None:
+    config = with_ping_node(build_cluster(2, groups=2))
+    if cause == "fence delay":
+        config = replace(with_fence_devices(config), trusts_arp=False)
+    else:
+        config = replace(config, timing=replace(config.timing, grace_ns=15 * SECOND))
+    fault = FaultSpec(2 * SECOND, "interface", 0, "eth0", detail="no-rx")
+    assert run_plan(RunPlan(seed=1, config=config, faults=(fault,), time_scale=0.3)).violations == []
 
 
 def test_node_lost_after_ten_daemon_crashes_does_not_violate_l3() -> None:
