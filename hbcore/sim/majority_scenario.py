@@ -33,7 +33,7 @@ from hbcore.model.config import (
     Resource,
     Timing,
 )
-from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.sim.cluster.daemon import GATEWAY_MAC, AgentBehavior
 from hbcore.sim.cluster.drbd import recovery_limit_ns
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import NetworkNoise, SimLogEntry, SimWorld
@@ -141,13 +141,14 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, s
     constraint_rng = RandomStream(seed, "relations")
     if constraint_rng.chance(0.3):
         config = with_constraint(config, constraint_rng.choice(list(RELATIONS)))
+    config = replace(config, trusts_arp=RandomStream(seed, "arp").chance(0.75))
     return run_cluster(config, seed, on_start)
 
 
 def run_cluster(
     config: ClusterConfig, seed: int, on_start: Callable[[SimWorld], None] | None = None, *, drbd_protected: bool = True
 ) -> MajorityRunResult:
-    """Run a cluster with random boot times, clock drift and up to eight faults, then repair and verify it.
+    """Run a cluster with random boot times, clock drift and up to nine faults, then repair and verify it.
 
     `on_start` is called with the world before the run begins. `drbd_protected` is as in `scenario.RunPlan`.
     """
@@ -161,6 +162,8 @@ def run_cluster(
     world.configure_drbd(protected=drbd_protected)
     if rng.chance(0.4):
         world.noises[0] = NetworkNoise(rng.uniform(0, 0.05), rng.uniform(0, 0.05), rng.uniform(0, 5))
+    if not config.trusts_arp:
+        _answer_arp_from_table(world, RandomStream(seed, "arp table"))
     if on_start is not None:
         on_start(world)
     for machine in world.machines:
@@ -171,8 +174,18 @@ def run_cluster(
             int(2 * SECOND * time_scale) + fault_rng.duration_ns(0, 12_000),
             partial(inject_random_fault, world, fault_rng),
         )
+    switch_rng = RandomStream(seed, "switch", time_scale)
+    if switch_rng.chance(0.4):
+        world.schedule(switch_rng.duration_ns(2_000, 14_000), partial(_fail_switch, world, switch_rng))
     run_measured(world, int(FAULT_PHASE_NS * time_scale))
     return repair_and_verify(world, checker, seed, int(SETTLE_NS * time_scale) + recovery_limit_ns(config))
+
+
+def _answer_arp_from_table(world: SimWorld, rng: RandomStream) -> None:
+    """Let the network answer for all addresses, with the MAC address of its router or of the assigned machine."""
+    table = {machine.base_ip: machine.mac for machine in world.machines}
+    table |= {ip: rng.choice(world.machines).mac for ip in world.group_of}
+    world.network.arp_table = dict.fromkeys(table, GATEWAY_MAC) if rng.chance(0.3) else table
 
 
 def repair_and_verify(
@@ -322,6 +335,16 @@ def _unplug(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
 
 def _restore_port(world: SimWorld, port: tuple[int, str]) -> None:
     world.network.interface_faults.pop(port, None)
+
+
+def _fail_switch(world: SimWorld, rng: RandomStream) -> None:
+    """Fail the ports of all machines, possibly for longer than the grace period. They return one by one."""
+    world.checker.count("fault switch")
+    outage_ns = rng.duration_ns(300, 7_000)
+    for machine in world.machines:
+        port = machine.index, world.network.service_interface
+        world.network.interface_faults[port] = "silent"
+        world.schedule(outage_ns + rng.duration_ns(0, 1_000), partial(_restore_port, world, port))
 
 
 def _firewall(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:

@@ -36,6 +36,7 @@ def test_majority_cluster_keeps_a_single_owner_under_random_faults(
     assert violations == []
     assert play is majority_scenario.run_seed or counts["went on"] > 10 * counts["stopped and started"] > -1, counts
     fault_names = [majority_scenario.fault_kind(kind) for kind in FAULTS]
+    fault_names += ["switch"] if play is majority_scenario.run_seed else []
     assert runs < 100 or all(
         counts[f"fault {kind}"] >= runs / (40 if play is membership_scenario.run_seed else 20) for kind in fault_names
     ), counts
