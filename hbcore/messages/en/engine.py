@@ -631,8 +631,8 @@ MESSAGES: dict[str, str] = {
     "alarm-secret-differs": "Secret file {paths} differs between {node} and {peer}, so a failover may fail. Correct "
     "the file, or enter the password again with `hbctl group edit`",
     "secret-fetched": "copied the missing secret file {path} from {peer}",
-    "alarm-fence-device": "{node} cannot be fenced: {agent} is not responding: {error}. Failover of its exclusive "
-    "groups will need manual confirmation",
+    "alarm-fence-device": "{node} cannot be fenced: {agent} is not responding: {error}. A failover that requires "
+    "fencing it will need manual confirmation",
     "alarm-fence-redundancy": "fence device {agent} of {node} is not responding: {error}. {node} can still be fenced "
     "with another device",
     "why-fencing": "waiting until its previous node is fenced",
