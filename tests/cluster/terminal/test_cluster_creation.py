@@ -96,7 +96,7 @@ def test_cluster_is_created_from_the_welcome_screen_and_gets_a_third_node(admin:
         tmux.shows("until you confirm", seconds=STEP_TIMEOUT_S)
         assert "hunter2" not in tmux.screen() and not any(server.path("/etc/ha.d").exists() for server in servers)
         apply_review(tmux, "Open dashboard")
-        tmux.shows("The cluster is running", "moved to node2", seconds=STEP_TIMEOUT_S)
+        tmux.shows("The cluster is running", "apache2 on node2", seconds=STEP_TIMEOUT_S)
         assert admin.network.fetch_page() == "node1"
         assert node2.run("cat /etc/ha.d/secrets/*").count("hunter2") >= 1
         assert "http://127.0.0.1/" in node2.run("cat /etc/ha.d/hbcore.yaml")
