@@ -157,6 +157,7 @@ class LifecycleScenario:
         self._versions = {self.desired_config.version: self.desired_config}
         self._fetch_rng = RandomStream(seed, "fetches")
         self.stray_copy_due_ns = 0  # by when the last stray copy must have been probed, in world time
+        self.is_edit_erased = False  # a snapshot has reverted the only server that had the desired configuration
 
     def build_config(self, layout: dict[str, tuple[str, ...]], number: int = 1) -> ClusterConfig:
         """Return a version of the configuration. Its number also determines `exclusive` and the monitor interval."""
@@ -235,6 +236,12 @@ class LifecycleScenario:
         self.desired_config = self._versions[config.version] = config
         self.checker.count("edits")
         return True
+
+    def repeat_erased_edit(self) -> None:
+        """Apply the desired configuration again if no server has it any more. A witness cannot supply it."""
+        server = self.servers[0]
+        if self.is_edit_erased and server.engine is not None:
+            self.is_edit_erased = not server.load_config(self.desired_config)
 
     def start_proxy_by_hand(self, machine: SimMachine) -> None:
         if PROXY not in machine.kernel.services:
@@ -388,6 +395,7 @@ def _restore_memory(scenario: LifecycleScenario, rng: RandomStream) -> None:
         if all(is_heard(other) for other in changed if other is not machine and _may_own(other)):
             world.checker.count("restored with memory")
             machine.restore_snapshot(snapshot)
+            scenario.is_edit_erased = all(server.config is not scenario.desired_config for server in scenario.servers)
 
     world.schedule(rng.duration_ns(200, 10_000), restore)
 
@@ -656,7 +664,8 @@ def _end_maintenance(scenario: LifecycleScenario) -> bool:
 def _settle(scenario: LifecycleScenario) -> bool:
     """Repair all faults but failing checks, run the commands that an operator would, and return `is_serving`.
 
-    A failed stop must be cleared, and an operator's stop ended. Nothing else may need a command.
+    A failed stop must be cleared, an operator's stop ended, and an edit repeated if a snapshot has erased its only
+    copy. Nothing else may need a command.
     The time limit is suspended while the result of a fence is unknown: if the fencer has restarted, its target starts
     nothing for the device's timeout (safety.md 12, rule 6). It is also suspended until a stray copy has been probed.
     """
@@ -672,6 +681,7 @@ def _settle(scenario: LifecycleScenario) -> bool:
         world.run(1)
         if _end_maintenance(scenario):
             continue
+        scenario.repeat_erased_edit()
         if scenario.is_serving():
             world.run(3)
             if scenario.is_serving():

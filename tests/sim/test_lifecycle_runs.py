@@ -33,3 +33,9 @@ def test_maintenance_ends_once_the_group_that_holds_a_moved_resource_is_stopped(
 @pytest.mark.system
 def test_standby_that_is_blocked_by_a_failed_probe_can_be_cleared_in_maintenance() -> None:
     assert lifecycle_scenario.run_seed(315).violations == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [119, 376])
+def test_cluster_converges_after_a_snapshot_has_erased_an_edit(seed: int) -> None:
+    assert lifecycle_scenario.run_seed(seed).violations == []
