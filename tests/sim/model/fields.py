@@ -264,7 +264,7 @@ FIELDS: dict[type, FieldSpec] = {
     GroupLog: _field_spec(constant="group", reset={"pending": list}),
     GroupLifecycle: _field_spec(
         constant="exclusive",
-        verbatim="phase removing_addresses",
+        verbatim="phase removing_addresses has_started",
         ages={"expired_ns": MAX_AGE_TICKS, "opened_ns": MAX_AGE_TICKS + 1},
         custom="log resources after_stop stop_reason",
         reset={
@@ -278,7 +278,6 @@ FIELDS: dict[type, FieldSpec] = {
             "restart_from": str,
             "failed_since_ns": int,
             "failure_streak": int,
-            "has_started": bool,  # read only under majority voting
             "since_ns": int,
             "up_since_ns": int,
         },
