@@ -29,10 +29,12 @@ from hbcore.api.server.server import ApiServer
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 from hbcore.daemon import handover_files
 from hbcore.daemon.agent_paths import build_agent_paths
+from hbcore.daemon.api.alarms import find_duplicate_names
 from hbcore.daemon.api.backend import DaemonBackend
 from hbcore.daemon.api.config_worker import ConfigWorkerClient
 from hbcore.daemon.api.peer_clients import PeerClients
-from hbcore.daemon.api.status import StatusInputs, build_status, compute_alarm_flags, find_duplicate_names
+from hbcore.daemon.api.status import build_status, compute_alarm_flags
+from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.daemon.config_follower import ConfigFollower
 from hbcore.daemon.drivers.fencing import Fencer, prepare_devices
 from hbcore.daemon.drivers.lvs import DirectorSupervisor

@@ -24,7 +24,7 @@ from hbcore.api.schema import Action, ActionResponse, ActorInfo, ClusterEvent, C
 from hbcore.daemon.api.agent_info import to_api_agent
 from hbcore.daemon.api.config_worker import ConfigWorkerClient
 from hbcore.daemon.api.peer_clients import PeerClients
-from hbcore.daemon.api.status import group_message_args
+from hbcore.daemon.api.reasons import group_message_args
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
 from hbcore.daemon.monitors.migration import MigrationMonitor
 from hbcore.engine.engine import Engine

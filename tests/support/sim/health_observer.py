@@ -6,7 +6,8 @@ from collections import Counter
 
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.schema import ClusterStatus
-from hbcore.daemon.api.status import StatusInputs, build_status, compute_alarm_flags
+from hbcore.daemon.api.status import build_status, compute_alarm_flags
+from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.engine.groups.resource_state import STANDBY_PROBE_NS
 from hbcore.model.config import MS, SECOND, GroupDef
 from hbcore.model.events import AlarmsChanged

@@ -9,7 +9,8 @@ from __future__ import annotations
 from msgspec import Struct, field
 
 from hbcore.api.analysis.split_brain import Contradiction, NodeView, build_node_view, find_contradictions
-from hbcore.daemon.api.status import StatusInputs, build_status
+from hbcore.daemon.api.status import build_status
+from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.model.config import MS, SECOND
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld

@@ -12,7 +12,8 @@ from msgspec.structs import replace
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.summary import format_applying
 from hbcore.api.schema import ClusterStatus
-from hbcore.daemon.api.status import StatusInputs, build_status, compute_alarm_flags
+from hbcore.daemon.api.status import build_status, compute_alarm_flags
+from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.daemon.config_follower import ConfigFollower
 from hbcore.daemon.config_progress import APPLY_TIMEOUT_NS, ProgressTracker
 from hbcore.host.storage.config_versions import VersionStore

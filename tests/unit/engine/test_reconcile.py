@@ -12,7 +12,8 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
-from hbcore.daemon.api.status import StatusInputs, build_status
+from hbcore.daemon.api.status import build_status
+from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.daemon.uptime import LocalUptime
 from hbcore.engine.engine import Engine
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change

@@ -12,7 +12,8 @@ from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.risks import list_risks
 from hbcore.api.schema import Action, ActionPlan, ClusterStatus
 from hbcore.daemon.api.backend import DaemonBackend
-from hbcore.daemon.api.status import StatusInputs, build_status, compute_alarm_flags
+from hbcore.daemon.api.status import build_status, compute_alarm_flags
+from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.drbd.details import ReplicaDetails
 from hbcore.engine.engine import Engine
 from hbcore.messages.coded_text import coded

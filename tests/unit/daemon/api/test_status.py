@@ -11,7 +11,8 @@ from msgspec.structs import replace
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
 from hbcore.daemon.api.alarm_summary import summarize
-from hbcore.daemon.api.status import StatusInputs, build_status, compute_alarm_flags
+from hbcore.daemon.api.status import build_status, compute_alarm_flags
+from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.daemon.drivers.fencing import FenceResult
 from hbcore.daemon.uptime import LocalUptime
 from hbcore.engine.groups.log_buffer import abbreviate_names
@@ -128,7 +129,7 @@ def test_resource_keeps_its_uptime_while_another_one_is_down() -> None:
     first, *__, last = node.engine.state.groups["web"].lifecycle.resources
     inputs.uptimes.local["web"] = LocalUptime(1000.0, {first.resource.name: 1000.0, last.resource.name: 1001.0})
     last.state = ResourcePhase.STOPPED
-    with mock.patch("hbcore.daemon.api.status._group_run_state", return_value="failed"):
+    with mock.patch("hbcore.daemon.api.status.get_group_run_state", return_value="failed"):
         (group,) = build_status(node.engine, inputs, node.now).groups
     assert group.resources[0].since == 1000.0 and group.resources[-1].since != 1001.0
 

@@ -9,7 +9,8 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.api.analysis.health import evaluate_health
-from hbcore.daemon.api.status import StatusInputs, build_status
+from hbcore.daemon.api.status import build_status
+from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.engine.engine import Engine
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig, OnFail, Resource, ResourcePolicy

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.daemon.api.status import StatusInputs, build_status
+from hbcore.daemon.api.status import build_status
+from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.model.config import MANUAL_TAKEOVER, SECOND
 from hbcore.sim.majority_scenario import build_cluster, with_takeover_delay
 from tests.support.engine.majority import MajoritySim

@@ -6,7 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.api.analysis.health import evaluate_health
-from hbcore.daemon.api.status import StatusInputs, build_status
+from hbcore.daemon.api.status import build_status
+from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.engine.engine import Engine
 from hbcore.engine.operator.postconditions import PendingCommand
 from hbcore.model.commands import Command, CommandVerb

@@ -1,0 +1,229 @@
+"""Explain from the engine's state where a group runs, or why it does not. The status and the alarms share this."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from hbcore.api.errors import make_message
+from hbcore.api.schema import Message
+from hbcore.daemon.api.status_inputs import StatusInputs
+from hbcore.engine import controller, reconcile
+from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.groups.log_buffer import abbreviate_names
+from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.operator.planner import locate_group
+from hbcore.engine.policy import clearance, delayed_takeover, eligibility, maintenance
+from hbcore.engine.policy.placement import choose_placement
+from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.engine.state import EngineState
+from hbcore.messages.coded_text import coded
+from hbcore.messages.time_format import format_duration, format_time
+from hbcore.model.config import RELATIONS, SECOND
+from hbcore.model.heartbeat import GroupRunState
+
+STILL_SERVED_CODES = ("vip-answers", Blocker.STILL_ANSWERS)  # the group's owner is lost, but has not stopped it
+# These announce a takeover or a start, which does not happen while no node may promote its DRBD replica.
+TAKEOVER_PROGRESS_CODES = ("why-fencing", "why-grace-period", "why-initdead", "why-vote-pending", "why-probing")
+
+
+def get_maintenance_stage(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the value for `GroupStatus.maintenance`, or "" if the group is not in maintenance."""
+    override = state.maintenance_of(group.name)
+    if override is None:
+        return ""
+    if override.ending:
+        return "ending"
+    # Only the owner has to wait. A node that is lost after the owner has frozen changes nothing.
+    if override.owner in state.peers:
+        report = state.peers[override.owner].group_report(group.wire_id)
+        return "on" if group.frozen and (report is None or report.frozen) else "pending"
+    waiting = not group.frozen if override.owner else maintenance.find_unfrozen_nodes(state, group, now_ns)
+    return "pending" if waiting else "on"
+
+
+def find_maintained_holder(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the node on which a group in maintenance runs or, if there is not exactly one, its recorded owner."""
+    instances = maintenance.find_instances(state, group, now_ns)
+    return instances[0] if len(instances) == 1 else state.running_node(group.name, now_ns)
+
+
+def describe_maintenance(state: EngineState, group: Group, now_ns: int) -> tuple[str, str, dict[str, str]]:
+    """Return the message code, alarm severity and message arguments for a group in maintenance."""
+    stage, holder = get_maintenance_stage(state, group, now_ns), find_maintained_holder(state, group, now_ns)
+    args = {"group": group.definition.display_name, "node": holder}
+    instances = maintenance.find_instances(state, group, now_ns)
+    if holder in state.peers and state.peers[holder].state(now_ns) in (PeerState.LOST, PeerState.LEFT):
+        return "maintenance-owner-lost", "critical", args
+    if stage == "ending":
+        code, nodes = maintenance.find_exit_obstacle(state, group, now_ns)
+        return code or "maintenance-adopting", "warning", args | {"nodes": ", ".join(nodes)}
+    if stage == "pending":
+        nodes = maintenance.find_unfrozen_nodes(state, group, now_ns)
+        return "maintenance-pending", "warning", args | {"nodes": ", ".join(nodes) or "-"}
+    if get_group_run_state(state, group, holder, now_ns) == "started":
+        return "maintenance-running", "warning", args
+    return "maintenance-partly-running" if instances else "maintenance-not-running", "warning", args
+
+
+def get_group_run_state(state: EngineState, group: Group, holder: str, now_ns: int) -> str:
+    reports = state.peer_reports(group)
+    peer_unknown = group.lifecycle.run_state is GroupRunState.STOPPED and any(
+        r.state is GroupRunState.UNKNOWN for r in reports.values()
+    )
+    if holder == state.node_name or (not holder and not peer_unknown):
+        return group.lifecycle.run_state.name.lower()
+    if not holder:
+        return "unknown"
+    report = reports.get(holder)
+    if report is None or state.peers[holder].state(now_ns) in (PeerState.LOST, PeerState.NEVER_SEEN):
+        return "unknown"  # it may still be running on the silent node
+    return report.state.name.lower()
+
+
+def build_reason_args(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int) -> dict[str, str]:
+    return group_message_args(state, group, inputs.failures, now_ns)
+
+
+def group_message_args(
+    state: EngineState, group: Group, failures: Mapping[tuple[str, str], str], now_ns: int, peer: str = ""
+) -> dict[str, str]:
+    """Return every argument that a "why-*" message about the group may use.
+
+    `failures` has the latest failure by node and group. `peer` defaults to the holder, or the best-ranked other node.
+    """
+    holder = locate_group(state, group, now_ns)
+    peer = peer or next((node for node in (holder, *state.rank_nodes(group)) if node in state.peers), state.node_name)
+    local_failure, peer_failure = (
+        failures.get((node, group.name), coded("failed-unknown-cause", node=node)) for node in (state.node_name, peer)
+    )
+    return {
+        "current_node": holder or "-",
+        "failed_here": local_failure,
+        "failed_there": peer_failure,
+        "group": group.definition.display_name,
+        "peer": peer,
+        "node": state.node_name,
+        # A plan gives "node" and "peer" other meanings, but a blocker about DRBD is always about the local replica.
+        "replica_node": state.node_name,
+        "partner_node": next((node for node in group.definition.prefer if node != state.node_name), "-"),
+        "previous_owner": group.election.vote or group.election.unlisted_node,
+        "active": abbreviate_names([node for node in state.active_nodes(group, now_ns) if node != group.election.vote])
+        or "-",
+        "unprobed": abbreviate_names(state.unprobed_nodes(group, now_ns)) or "-",
+        "preferred_node": state.failback_node(group),
+        **{kind: _format_groups(state, getattr(group.definition, kind)) for kind in RELATIONS},
+        "failover_time": format_time(delayed_takeover.reservation_end_s(state, group)),
+        "failback_delay": format_duration(group.definition.failback_delay_ns / SECOND),
+        "checks": abbreviate_names([check.definition.name for check in group.checks.failing]) or "-",
+        "ping_target": group.environment.ping_target or "-",
+        "ip": abbreviate_names(group.address_probe.ips) or "-",
+        "mac": format_macs(group.address_probe.foreign_macs) or "-",
+        "holder": format_macs(group.address_probe.peer_macs) or "-",
+    }
+
+
+def _format_groups(state: EngineState, ids: Iterable[str]) -> str:
+    names = [state.groups[name].definition.display_name if name in state.groups else name for name in ids]
+    return abbreviate_names(names) or "-"
+
+
+def list_reasons(state: EngineState, group: Group, location: str, inputs: StatusInputs, now_ns: int) -> list[Message]:
+    """Return the value for `GroupStatus.reasons`. A lack of current data comes first, as it outlasts the others."""
+    reasons = _explain_group(state, group, location, inputs, now_ns)
+    if (obstacle := explain_missing_replica(state, group, inputs, now_ns)) is None:
+        return reasons
+    return [obstacle, *(reason for reason in reasons if reason.code not in (obstacle.code, *TAKEOVER_PROGRESS_CODES))]
+
+
+def explain_missing_replica(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int) -> Message | None:
+    """Return why no reachable node has a DRBD replica on which the stopped group may start; None if one has."""
+    obstacle = eligibility.find_replica_obstacle(state, group, now_ns)
+    if obstacle is None or (not group.is_owner and explain_not_running(state, group, now_ns) in STILL_SERVED_CODES):
+        return None
+    code, node = obstacle
+    peer = node if node in state.peers else ""
+    return make_message(f"why-{code}", **group_message_args(state, group, inputs.failures, now_ns, peer))
+
+
+def explain_pending_change(state: EngineState, group: Group, now_ns: int) -> list[Message]:
+    """Return the message that says what a change of the group is waiting for, if it waits."""
+    if group.donors:
+        holder = state.groups.get(group.donors[0], group).definition.display_name
+        return [make_message("why-resource-held", holder=holder, node=state.node_name)]
+    if (group.is_removed or not group.is_current) and reconcile.is_frozen(state, group, now_ns):
+        return [make_message("why-change-frozen")]
+    if group.is_removed:
+        return [make_message("why-group-removed")]
+    if not group.is_cleared and (nodes := clearance.list_awaited_nodes(state, group, now_ns)):
+        return [make_message("why-change-awaits-nodes", nodes=abbreviate_names(nodes))]
+    return []
+
+
+def _explain_group(state: EngineState, group: Group, location: str, inputs: StatusInputs, now_ns: int) -> list[Message]:
+    """Return the messages that explain why the group runs on this node, or why it does not."""
+    args = build_reason_args(state, group, inputs, now_ns)
+    if group.phase is GroupPhase.BLOCKED:
+        return [make_message("group-blocked", **args)]
+    if group.phase is GroupPhase.SUSPENDED:
+        return [make_message("why-suspended")]
+    if group.phase is GroupPhase.STOPPING:
+        stop_errors = (
+            [make_message("why-stop-fails", **args)] if any(m.stop_failures for m in group.lifecycle.resources) else []
+        )
+        return [
+            *stop_errors,
+            make_message("stopping-because", reason=coded(f"why-{group.lifecycle.stop_reason[0]}", **args), **args),
+        ]
+    pending = explain_pending_change(state, group, now_ns)
+    if group.donors or group.is_removed:
+        return pending
+    displaced = location and state.pinned_node(group.name) not in ("", location) and not state.is_move_pending(group)
+    pin = [make_message("why-pinned-elsewhere", **args)] if displaced else []
+    if group.is_owner:
+        code = choose_placement(state, group, now_ns).code
+        waits = (
+            group.phase in (GroupPhase.IDLE, GroupPhase.FOUND, GroupPhase.STARTING) or group.lifecycle.needs_recovery
+        )
+        if waits and state.is_enabled(group.name):
+            code = controller.find_exclusion_blocker(state, group, now_ns) or code
+        reasons = [*pending, *([make_message(f"why-{code}", **args)] if code else []), *pin]
+        if group.decision == "O7":
+            reasons.append(make_message("why-alone-no-ping-target", **args))
+        return reasons
+    code = explain_not_running(state, group, now_ns)
+    if not code and location in state.peers:
+        code = (
+            "pinned"
+            if state.pinned_node(group.name) == location
+            else eligibility.find_local_blocker(state, group, now_ns)
+        )
+    if code == Blocker.WITNESS and location in state.peers:
+        code = ""  # nobody expects the group here
+    codes = [code] if code and code != Blocker.NOT_LEADER else []  # `explain_leader_checks` covers that
+    if any(refuses_start(peer, group) for name, peer in state.peers.items() if name != location):
+        codes.append("start-failed-peer")
+    return [*(make_message(f"why-{code}", **args) for code in dict.fromkeys(codes)), *pending, *pin]
+
+
+def explain_leader_checks(group: Group) -> list[Message]:
+    names = [check.name for check in group.definition.checks if check.leader]
+    return [make_message("why-follows-leader", checks=abbreviate_names(names))] if names else []
+
+
+def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
+    code = controller.select_policy(state).explain_not_running(state, group, now_ns)
+    if group.takeover_delayed and code in (Blocker.TAKEOVER_DELAYED, Blocker.WITNESS):
+        return "takeover-scheduled" if delayed_takeover.reservation_end_s(state, group) else Blocker.TAKEOVER_DELAYED
+    return code
+
+
+def refuses_start(peer: PeerView, group: Group) -> bool:
+    """True if the peer reports that the group failed to start there and that it will not retry."""
+    report = peer.group_report(group.wire_id)
+    return report is not None and report.refuses_start
+
+
+def format_macs(macs: Iterable[bytes]) -> str:
+    return ", ".join(mac.hex(":") for mac in macs)
