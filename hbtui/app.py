@@ -231,7 +231,7 @@ class HbApp(BaseApp):
         """
         self._has_new_data = True
         source, store = self.model.live_source, self.model.store
-        counts = store.event_count, store.failovers.step_count
+        counts = store.event_count, store.outages.step_count
         data = (source.target, source.phase, source.reason, source.received_at, counts)
         if data != self._displayed_data:
             self._displayed_data = data

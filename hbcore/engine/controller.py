@@ -256,6 +256,7 @@ def _follow_placement(state: EngineState, group: Group, now_ns: int) -> None:
     placement = choose_placement(state, group, now_ns)
     if placement.node is None:
         if group.phase in ACTIVE_PHASES:
+            group.log.add("group-stopping", kind="stop", why=placement.code)
             group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, placement.code)
     elif placement.node != state.node_name:
         _hand_over(state, group, placement.node, placement.code, now_ns)
@@ -421,6 +422,8 @@ def _shut_down(state: EngineState, group: Group, now_ns: int) -> None:
     if not group.is_owner:
         select_policy(state).withdraw_claim(state, group, now_ns)
     if group.phase in STOPPABLE_PHASES:
+        if group.is_owner:
+            group.log.add("group-stopping", kind="stop", why=Blocker.LEAVING)
         group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, Blocker.LEAVING)
     elif group.phase is GroupPhase.IDLE and group.is_owner:
         _release(state, group, now_ns)

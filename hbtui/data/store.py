@@ -12,9 +12,9 @@ from typing import Literal
 
 from msgspec import Struct, field
 
-from hbcore.api.client.public import FailoverTracker
 from hbcore.api.schema import Alarm, BackendCapabilities, ClusterEvent, ClusterStatus, Role
 from hbtui.data.latency_history import LatencyHistory
+from hbtui.data.outage_tracker import OutageTracker
 
 STALE_AFTER_S = 3.0  # three missed updates: the server sends at least one a second (hbcore.api.schema)
 MAX_EVENTS = 2000
@@ -145,7 +145,7 @@ class StatusStore(Struct):
     events: list[ClusterEvent] = field(default_factory=list)
     event_count: int = 0  # total ever added, including those since discarded
     latencies: LatencyHistory = field(default_factory=LatencyHistory)
-    failovers: FailoverTracker = field(default_factory=FailoverTracker)
+    outages: OutageTracker = field(default_factory=OutageTracker)
     _current_target: str = ""
 
     def add_source(self, target: str) -> StatusSource:

@@ -181,7 +181,7 @@ class StatusFeed:
                 source.phase = "live"
                 model.store.publish(source.target, update.status, update.received_at)
                 is_displayed = source is model.live_source
-                model.store.failovers.observe(update.status, primary=is_displayed)
+                model.store.outages.observe(update.status, primary=is_displayed)
                 if is_displayed and self._discovers:
                     self._discover_nodes(update.status.nodes)
             case EventUpdate():

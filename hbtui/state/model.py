@@ -18,8 +18,7 @@ from msgspec import Struct, field
 from hbcore.api.client.public import (
     ApiClient,
     ControlError,
-    Failover,
-    FailoverTracker,
+    Outage,
     apply_and_follow,
     build_apply_params,
 )
@@ -40,12 +39,13 @@ from hbcore.messages import format_message
 from hbtui.data import filter
 from hbtui.data.merged_events import merge_events
 from hbtui.data.node_views import AlarmEntry, NodeViewSet
+from hbtui.data.outage_tracker import OutageTracker
 from hbtui.data.store import StatusSource, StatusStore
 from hbtui.state.command_log import CommandLog
 from hbtui.state.history_cursor import HistoryPoint
 from hbtui.views import failover, formatting, split_brain_banner
 from hbtui.views.glyphs import UNICODE, Glyphs
-from hbtui.views.rows import Cell, ViewContext, get_thresholds
+from hbtui.views.rows import Cell, ViewContext
 
 if TYPE_CHECKING:
     from hbtui.wizard.draft import GroupDraft
@@ -85,7 +85,7 @@ class AppModel(Struct):
     expanded_groups: dict[str, bool] = field(default_factory=dict)
     log: CommandLog = field(default_factory=CommandLog)
     group_drafts: dict[str, GroupDraft] = field(default_factory=dict)
-    _history_failovers: FailoverTracker = field(default_factory=FailoverTracker)  # from events alone
+    _history_outages: OutageTracker = field(default_factory=OutageTracker)  # from events alone
     _merged_events: list[ClusterEvent] = field(default_factory=list)
     _merged_key: object = None
 
@@ -126,19 +126,23 @@ class AppModel(Struct):
         reported, finished = self._reported_events, [item for item in self.failovers if item.until is not None]
         key = self.store.event_count, len(reported), reported[-1:], len(finished), finished[-1:], self.glyphs
         if key != self._merged_key:
-            names = self.display_names
-            summaries = [failover.build_event(item, names, self.glyphs) for item in finished]
+            summaries = [failover.build_event(item, self.glyphs) for item in finished]
             self._merged_events = sorted([*merge_events(reported), *summaries], key=lambda event: event.at)
             self._merged_key = key
         return self._merged_events
 
     @property
-    def failovers(self) -> list[Failover]:
-        """The finished failovers and planned moves, oldest first, followed by those in progress."""
+    def outages(self) -> list[Outage]:
+        """The finished outages, oldest first, followed by the ongoing ones."""
         if (status := self.status) is None:
             return []
-        tracker = self.store.failovers if self.history_point is None else self._history_failovers
-        return tracker.list_failovers(self._reported_events, status, get_thresholds(status)[1] / 1000)
+        tracker = self.store.outages if self.history_point is None else self._history_outages
+        return tracker.list_outages(self._reported_events, status)
+
+    @property
+    def failovers(self) -> list[Outage]:
+        """Those of `outages` in which a group moves, restarts or recovers."""
+        return [outage for outage in self.outages if failover.is_failover(outage)]
 
     @property
     def events_version(self) -> object:

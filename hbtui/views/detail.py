@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from itertools import islice
 
 from hbcore.api.client.public import (
-    Failover,
+    Outage,
     format_instances,
     format_progress,
     get_fencing_state,
@@ -104,7 +104,7 @@ def render_page(
     key: str,
     view: ViewContext,
     max_events: int,
-    failovers: Sequence[Failover] = (),
+    failovers: Sequence[Outage] = (),
 ) -> Lines:
     """Return an object's details followed by its last failover and its most recent events, newest first."""
     lines = render_detail(status, events, key, view)
@@ -115,7 +115,7 @@ def render_page(
         return failover.render_steps(summarized, status, view) if summarized is not None else lines
     if last := next((item for item in reversed(failovers) if kind == "group" and item.group == name), None):
         lines += _render_section(
-            "LAST MOVE" if last.planned else "LAST FAILOVER", failover.render_steps(last, status, view)
+            "LAST MOVE" if last.is_planned else "LAST FAILOVER", failover.render_steps(last, status, view)
         )
     short_names = formatting.build_short_names([node.name for node in status.nodes])
     related: Lines = [

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
-from hbcore.api.client.public import Failover, FailoverStep
+from hbcore.api.client.public import Outage, OutageStep, format_downtime
 from hbcore.api.schema import ClusterEvent, ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_datetime, format_time
@@ -16,65 +16,64 @@ SUMMARY_EVENT = "failover-finished"  # the code of the events that `build_event`
 RECENT_S = 60.0  # a finished failover stays above the overview's events for this long, and then is one of them
 MAX_SUMMARY_LINES = 3  # what is left at 80x24 beside three nodes, eight groups and the latest events
 MAX_LISTED_GROUPS = 3
-_PROBLEM_TONES = {"lost": "bad", "failed": "bad", "fence-failed": "bad", "fencing": "warn", "fenced": "warn"}
+_FAILURE_KINDS = ("failed", "start-failed", "stop-failed", "fence-failed")
+_PROBLEM_TONES = {"lost": "bad", "fencing": "warn", "fenced": "warn"} | dict.fromkeys(_FAILURE_KINDS, "bad")
 
 
-def _format_downtime(failovers: Sequence[Failover]) -> str:
-    """Return " (down 3.3 s)" for the longest of the downtimes, or "" if one of them is unknown."""
-    known = [downtime_s for failover in failovers if (downtime_s := failover.downtime_s) is not None]
-    if len(known) < len(failovers):
-        return ""
-    longest_s = max(known)
-    if any(failover.is_approximate for failover in failovers):
-        code, duration = "tui-failover-down-about", formatting.format_age(max(1, round(longest_s))).replace(".0", "")
-    else:
-        code = "tui-failover-down" if len(known) == 1 else "tui-failover-down-up-to"
-        duration = f"{max(1.0, longest_s * 1000):.0f} ms" if longest_s < 0.1 else formatting.format_age(longest_s)
-    return f" ({format_message(code, duration=duration)})"
+def is_failover(outage: Outage) -> bool:
+    """True if the outage has ended with a start or is meant to, as opposed to a stop that an operator requested."""
+    return outage.cause != "stop" and (outage.until is None or bool(outage.destination))
 
 
-def _format_groups(failovers: Sequence[Failover], names: Mapping[str, str]) -> str:
+def _format_downtime(failovers: Sequence[Outage]) -> str:
+    """Return " (down 3.3 s)" for the longest of the downtimes."""
+    longest = max(failovers, key=lambda failover: failover.downtime_s or 0.0)
+    is_exact = not (longest.is_lower_bound or longest.is_approximate)
+    code = "tui-failover-down-up-to" if is_exact and len(failovers) > 1 else "tui-failover-down"
+    return f" ({format_message(code, duration=format_downtime(longest))})"
+
+
+def _format_groups(failovers: Sequence[Outage]) -> str:
     if len(failovers) > MAX_LISTED_GROUPS:
         return format_message("tui-failover-groups", count=len(failovers))
-    return ", ".join(names.get(failover.group, failover.group) for failover in failovers)
+    return ", ".join(failover.title for failover in failovers)
 
 
-def _format_route(failovers: Sequence[Failover], glyphs: Glyphs) -> str:
+def _format_route(failovers: Sequence[Outage], glyphs: Glyphs) -> str:
     """Return "node1 → node2, node3" for failovers from one node, or only that node if no destination is known."""
     destinations = sorted({failover.destination for failover in failovers} - {""})
     return f"{failovers[0].source} {glyphs.arrow} {', '.join(destinations)}" if destinations else failovers[0].source
 
 
-def _describe_finished(failovers: Sequence[Failover], names: Mapping[str, str], glyphs: Glyphs) -> str:
-    first, groups = failovers[0], _format_groups(failovers, names)
+def _describe_finished(failovers: Sequence[Outage], glyphs: Glyphs) -> str:
+    first, groups = failovers[0], _format_groups(failovers)
     if first.source == first.destination:
-        text = format_message("tui-failover-recovered", groups=groups, node=first.source)
+        code = "tui-failover-restarted" if first.is_planned else "tui-failover-recovered"
+        text = format_message(code, groups=groups, node=first.source)
     else:
-        # Without a known cause, "moved" is all that can be said.
-        is_move = first.planned or first.steps[0].kind in ("resource-starting", "resource-started", "running")
-        code = "tui-failover-moved" if is_move else "tui-failover-done"
+        code = "tui-failover-moved" if first.is_planned else "tui-failover-done"
         text = format_message(code, groups=groups, route=_format_route(failovers, glyphs))
     return text + _format_downtime(failovers)
 
 
-def _describe_step(step: FailoverStep) -> str:
-    if step.kind in ("failed", "fence-failed"):
+def _describe_step(step: OutageStep) -> str:
+    if step.kind in _FAILURE_KINDS:
         return step.text
     text = format_message(f"tui-step-{step.kind}", node=step.node, resource=step.resource, peer=step.peer)
-    return f"{text} ({step.text})" if step.kind in ("moving", "stopped") and step.cause else text
+    return f"{text} ({step.text})" if step.kind in ("moving", "stopping", "stopped") and step.reason else text
 
 
-def _describe_progress(failover: Failover) -> str:
+def _describe_progress(failover: Outage) -> str:
     last = failover.steps[-1]
     if failover.waiting and last.kind != "fencing":
         return format_message("tui-failover-waiting", reason=failover.waiting)
     return _describe_step(last)
 
 
-def build_event(failover: Failover, names: Mapping[str, str], glyphs: Glyphs) -> ClusterEvent:
-    """Return an entry for the list of events that sums up a finished failover. `names` has the groups' titles."""
+def build_event(failover: Outage, glyphs: Glyphs) -> ClusterEvent:
+    """Return an entry for the list of events that sums up a finished failover."""
     assert failover.until is not None
-    text = _describe_finished([failover], names, glyphs)
+    text = _describe_finished([failover], glyphs)
     return ClusterEvent(
         id=0,
         at=failover.until,
@@ -86,7 +85,7 @@ def build_event(failover: Failover, names: Mapping[str, str], glyphs: Glyphs) ->
     )
 
 
-def find_by_event(failovers: Sequence[Failover], event: ClusterEvent) -> Failover | None:
+def find_by_event(failovers: Sequence[Outage], event: ClusterEvent) -> Outage | None:
     """Return the failover that an event from `build_event` sums up; None for any other event."""
     matches = (failover for failover in failovers if (failover.group, failover.until) == (event.subject, event.at))
     return next(matches, None) if event.code == SUMMARY_EVENT else None
@@ -97,21 +96,22 @@ def _shorten(lines: Sequence[Cell], status: ClusterStatus) -> list[Cell]:
     return [tuple((formatting.shorten_node_names(text, short_names), tone) for text, tone in line) for line in lines]
 
 
-def render_summary(failovers: Sequence[Failover], status: ClusterStatus, view: ViewContext) -> list[Cell]:
+def render_summary(failovers: Sequence[Outage], status: ClusterStatus, view: ViewContext) -> list[Cell]:
     """Return at most `MAX_SUMMARY_LINES` lines: the failovers in progress, then those that have just finished.
 
     Groups that leave the same node and are at the same step share a line.
     """
-    now, names, glyphs = status.at + view.lag, status.display_names, view.glyphs
+    now = status.at + view.lag
+    glyphs = view.glyphs
     latest = {failover.group: failover for failover in failovers if (failover.until or now) > now - RECENT_S}
-    batches: dict[object, list[Failover]] = {}
+    batches: dict[object, list[Outage]] = {}
     for failover in sorted(
         latest.values(), key=lambda failover: (-(failover.until or float("inf")), not failover.waiting)
     ):
         if failover.until is None:
             key: object = failover.source, _describe_progress(failover)
         else:
-            key = failover.source, failover.planned, failover.source == failover.destination, failover.steps[0].kind
+            key = failover.source, failover.cause, failover.source == failover.destination, failover.is_lower_bound
         batches.setdefault(key, []).append(failover)
     shown = list(batches.values())
     if len(shown) > MAX_SUMMARY_LINES:
@@ -120,17 +120,17 @@ def render_summary(failovers: Sequence[Failover], status: ClusterStatus, view: V
     for batch in shown:
         first = batch[0]
         if first.until is not None:
-            text = _describe_finished(batch[::-1], names, glyphs)
+            text = _describe_finished(batch[::-1], glyphs)
             lines.append(((f"{format_time(first.until)} ", "muted"), (f"{glyphs.ok} ", "ok"), (text, "strong")))
             continue
         glyph, tone = (glyphs.warn, "warn") if first.waiting else (glyphs.busy, "busy")
-        elapsed = formatting.format_duration(now - first.since) if first.since is not None else ""
+        elapsed = formatting.format_duration(now - first.since)
         route = f" {_format_route(batch, glyphs)}" if first.destination else ""
         lines.append(
             (
                 (f"{elapsed:>8} ", "muted"),
                 (f"{glyph} ", tone),
-                (f"{_format_groups(batch, names)}{route}: ", "strong"),
+                (f"{_format_groups(batch)}{route}: ", "strong"),
                 (_describe_progress(first), tone),
             )
         )
@@ -139,16 +139,16 @@ def render_summary(failovers: Sequence[Failover], status: ClusterStatus, view: V
     return _shorten(lines, status)
 
 
-def render_steps(failover: Failover, status: ClusterStatus, view: ViewContext) -> list[Cell]:
+def render_steps(failover: Outage, status: ClusterStatus, view: ViewContext) -> list[Cell]:
     """Return every step of a failover with the time since its beginning, and then its result or what it waits for."""
-    began_at = failover.since or failover.steps[0].at
+    began_at = min(failover.since, failover.steps[0].at)
 
     def render(at: float, text: str, tone: str) -> Cell:
         return (f"{'+' + formatting.format_age(at - began_at):>7}  ", "muted"), (text, tone)
 
     lines: list[Cell] = [((format_datetime(began_at), "muted"),)]
     if failover.until is not None:
-        lines.insert(0, ((_describe_finished([failover], status.display_names, view.glyphs), "strong"),))
+        lines.insert(0, ((_describe_finished([failover], view.glyphs), "strong"),))
     if began_at < failover.steps[0].at:
         lines.append(render(began_at, format_message("tui-step-last-heartbeat", node=failover.source), "text"))
     for step in failover.steps:

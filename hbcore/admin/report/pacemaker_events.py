@@ -6,9 +6,8 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from hbcore.api.analysis.failover import convert_events
 from hbcore.api.schema import ClusterEvent, ClusterStatus
-from hbcore.messages.coded_text import coded, get_argument
+from hbcore.messages.coded_text import get_argument
 
 _FAILURE_CODES = {"start": "start-failed", "stop": "stop-failed"}  # by operation
 
@@ -34,22 +33,13 @@ def add_implied_events(statuses: Sequence[ClusterStatus], events: Sequence[Clust
 def _translate_operations(
     events: Sequence[ClusterEvent], groups: ClusterStatus, statuses: Sequence[ClusterStatus]
 ) -> Iterator[ClusterEvent]:
+    names = {resource.name: group.name for group in groups.groups for resource in group.resources}
     for event in events:
-        for step in convert_events([event], groups) if event.code in ("pcmk-done", "pcmk-failed") else ():
-            implied = replace(event, at=step.at, subject=step.group)
-            if step.kind == "failed":
-                task = get_argument(event.coded, "task") or ""
-                yield replace(implied, code=_FAILURE_CODES.get(task, "resource-failed"))
-            elif step.kind == "running":
-                yield replace(implied, code="group-started")
-            elif step.kind == "resource-stopping":
-                # After a failure, the outage has begun already. Otherwise only a loss of quorum is an unplanned cause.
-                after = next((status for status in statuses if status.at >= step.at), statuses[-1])
-                cause = coded("cause-stopped-by-operator" if after.quorum.quorate else "cause-no-quorum")
-                text = coded("group-stopped", group=step.group, why=cause)
-                yield ClusterEvent(
-                    id=0, at=step.at, node=step.node, code="group-stopped", subject=step.group, text=text
-                )
+        task = get_argument(event.coded, "task") or ""
+        if event.code == "pcmk-failed" and event.subject in names:
+            yield replace(event, subject=names[event.subject], code=_FAILURE_CODES.get(task, "resource-failed"))
+        elif event.code == "pcmk-done" and event.subject in names and task == "start":
+            yield replace(event, subject=names[event.subject], code="group-started")
 
 
 def _translate_own_fencing(events: Sequence[ClusterEvent], statuses: Sequence[ClusterStatus]) -> Iterator[ClusterEvent]:

@@ -8,7 +8,7 @@ are pure, and all times are Unix seconds.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import pairwise
 from typing import Literal
 
@@ -16,13 +16,14 @@ from msgspec import Struct, field
 
 from hbcore.admin.report.pacemaker_events import add_implied_events
 from hbcore.alerts.incidents import CONSEQUENCE_CODES, CONTACT_LOST_CODES, DELAY_BY_SEVERITY_S, SUPPRESSED_CODES
-from hbcore.api.analysis.failover import FAILURE_EVENTS, PLANNED_STOP_CAUSES, get_stop_cause
-from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus, GroupStatus, LinkStatus
+from hbcore.api.analysis.outages import Outage, find_outages
+from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus, LinkStatus
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import get_argument, remove_subject
 
 FaultKind = Literal["node", "service", "link", "alarm"]
 
+FAILURE_EVENTS = ("resource-failed", "start-failed", "stop-failed", "stop-blocked")
 NO_FAILOVER_ALARMS = ("why-start-failed-here", "alarm-no-failover-target", "group-blocked")  # raised after a failure
 FAILURE_DETAILS = {"start-failed": "unstartable", "stop-failed": "stuck", "stop-blocked": "stuck"}
 SPLIT_BRAIN_CODES = ("both-hold", "yielded", "peer-answers")  # a service ran on two nodes
@@ -68,24 +69,6 @@ class NodeHistory(Struct, frozen=True):
     daemon_start_times: list[float] = []
 
 
-class ServiceOutage(Struct):
-    """A period in which a group was unavailable.
-
-    Attributes:
-        group: The group's name.
-        since: The start of the outage.
-        until: Its end, or None if it is ongoing.
-        node: The node that started the group again.
-        planned: True if the outage was planned: an operator's command, a shutdown or a failback.
-    """
-
-    group: str
-    since: float
-    until: float | None = None
-    node: str = ""
-    planned: bool = False
-
-
 class TimelineFault(Struct):
     """One fault, with the outages that it caused.
 
@@ -109,12 +92,12 @@ class TimelineFault(Struct):
     until: float | None = None
     detail: str = ""
     reasons: list[str] = field(default_factory=list)
-    outages: list[ServiceOutage] = field(default_factory=list)
+    outages: list[Outage] = field(default_factory=list)
 
 
 class FaultTimeline(Struct, frozen=True):
     faults: list[TimelineFault]
-    planned_outages: list[ServiceOutage]  # requested, or not attributable to any fault
+    planned_outages: list[Outage]  # requested, or not attributable to any fault
     split_brain_events: list[ClusterEvent]  # evidence that a group ran on two nodes
 
 
@@ -128,6 +111,7 @@ def build_timeline(
     """
     # Events from before the first snapshot are old ones that were reported a second time.
     history_start = min((history.snapshots[0][0] for history in histories if history.snapshots), default=since)
+    recorded = [event for event in events if min(history_start, since) - STATUS_LAG_S <= event.at <= until]
     events = add_implied_events([status for history in histories for _, status in history.snapshots], events)
     in_range = [event for event in events if min(history_start, since) - STATUS_LAG_S <= event.at <= until]
     node_faults = _find_node_faults(histories, in_range)
@@ -143,10 +127,11 @@ def build_timeline(
         *alarms,
     ]
     faults.sort(key=lambda fault: fault.since)
-    planned: list[ServiceOutage] = []
-    for outage in _find_outages(histories, in_range, node_faults, history_start):
+    planned: list[Outage] = []
+    statuses = [history.snapshots[-1][1] for history in histories if history.snapshots]
+    for outage in find_outages(recorded, statuses[0]) if statuses else ():
         if outage.until is None or outage.until >= since:
-            cause = None if outage.planned else _find_cause(outage, faults)
+            cause = None if outage.is_planned else _find_cause(outage, faults)
             (planned if cause is None else cause.outages).append(outage)
     split_brain = [event for event in in_range if event.code in SPLIT_BRAIN_CODES and event.at >= since]
     return FaultTimeline(
@@ -367,55 +352,7 @@ def _is_blocked_on_node(status: ClusterStatus, event: ClusterEvent) -> bool:
     )
 
 
-def _find_outages(
-    histories: Sequence[NodeHistory], events: Sequence[ClusterEvent], node_faults: Sequence[TimelineFault], since: float
-) -> Iterator[ServiceOutage]:
-    """Yield the outages of each group, based on the events of its owners."""
-    ongoing: dict[str, ServiceOutage] = {}
-    initial_statuses = [status for history in histories if (status := _find_status_at(history, since)) is not None]
-    owners = {group.name: group.node for status in initial_statuses for group in status.groups if group.node}
-
-    def find_owner_loss_time(event: ClusterEvent) -> float:
-        """Return when the group's previous owner was lost, or the time of the event if it was not."""
-        times = [
-            fault.since
-            for fault in node_faults
-            if fault.since <= event.at and owners.get(event.subject) in (fault.subject, fault.node)
-        ]
-        return max(times, default=event.at)
-
-    for event in events:
-        group = event.subject
-        match event.code:
-            case "resource-failed" | "start-failed" | "stop-failed":
-                ongoing.setdefault(group, ServiceOutage(group, event.at)).planned = False
-            case "group-stopped":
-                planned = get_stop_cause(event) in PLANNED_STOP_CAUSES
-                ongoing.setdefault(group, ServiceOutage(group, event.at, planned=planned))
-            case "taken-over":
-                ongoing.setdefault(group, ServiceOutage(group, find_owner_loss_time(event)))
-            case "group-started":
-                if owners.get(group, event.node) != event.node:  # majority voting logs no "taken-over" event
-                    ongoing.setdefault(group, ServiceOutage(group, find_owner_loss_time(event)))
-                owners[group] = event.node
-                if group in ongoing:
-                    outage = ongoing.pop(group)
-                    outage.until, outage.node = event.at, event.node
-                    yield outage
-    for outage in ongoing.values():
-        if not any(
-            _is_group_started(history.snapshots[-1][1].groups, outage.group)
-            for history in histories
-            if history.snapshots
-        ):
-            yield outage
-
-
-def _is_group_started(groups: Iterable[GroupStatus], name: str) -> bool:
-    return any(group.name == name and group.state in ("started", "maintenance") for group in groups)
-
-
-def _find_cause(outage: ServiceOutage, faults: Sequence[TimelineFault]) -> TimelineFault | None:
+def _find_cause(outage: Outage, faults: Sequence[TimelineFault]) -> TimelineFault | None:
     """Return the node or service fault that most likely caused an outage, or None if none was in progress.
 
     A failure of the group itself at the start of the outage is preferred; otherwise the latest fault is chosen.

@@ -4,8 +4,8 @@
 """
 
 from hbcore.api.action_commands import format_action
-from hbcore.api.analysis.failover import Failover, FailoverStep, FailoverTracker
 from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.analysis.outages import Outage, OutageStep, StepKind, find_outages, format_downtime
 from hbcore.api.analysis.replicas import find_worst_replica, format_progress, list_replica_notes, list_resource_replicas
 from hbcore.api.analysis.risks import Risk, describe_acceptance, describe_risk, list_open_risks, list_risks
 from hbcore.api.analysis.split_brain import Contradiction, NodeView, build_node_view, find_contradictions
@@ -71,17 +71,17 @@ __all__ = [
     "ControlError",
     "Disconnected",
     "EventUpdate",
-    "Failover",
-    "FailoverStep",
-    "FailoverTracker",
     "HostKeyPrompt",
     "NodeView",
     "Notification",
+    "Outage",
+    "OutageStep",
     "PeerSession",
     "RecoveryOption",
     "Risk",
     "SessionUpdate",
     "StatusUpdate",
+    "StepKind",
     "UnknownHostKey",
     "add_split_brain_alarms",
     "apply_and_follow",
@@ -97,12 +97,14 @@ __all__ = [
     "evaluate_health",
     "find_acknowledgment",
     "find_contradictions",
+    "find_outages",
     "find_partitions",
     "find_secrets",
     "find_worst_replica",
     "format_acknowledgment",
     "format_action",
     "format_applying",
+    "format_downtime",
     "format_instances",
     "format_progress",
     "format_quorum",

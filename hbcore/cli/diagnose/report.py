@@ -15,7 +15,8 @@ from typing import Any
 import msgspec
 
 from hbcore.admin.report.collect import ClusterHistory, collect_history
-from hbcore.admin.report.timeline import FaultTimeline, ServiceOutage, TimelineFault, build_timeline
+from hbcore.admin.report.timeline import FaultTimeline, TimelineFault, build_timeline
+from hbcore.api.analysis.outages import Outage
 from hbcore.api.analysis.replicas import format_progress, list_replica_notes
 from hbcore.api.client.public import ApiClient, ControlError
 from hbcore.api.requests.report import CollectPacemakerFiles
@@ -329,7 +330,7 @@ def _format_fault_details(
         yield format_message("report-harmless")
 
 
-def _format_outage(outage: ServiceOutage, labels: Mapping[str, str], code: str = "report-outage") -> str:
+def _format_outage(outage: Outage, labels: Mapping[str, str], code: str = "report-outage") -> str:
     group = labels.get(outage.group, outage.group)
     if outage.until is None:
         return format_message("report-outage-ongoing", group=group, at=format_time(outage.since))
@@ -338,7 +339,7 @@ def _format_outage(outage: ServiceOutage, labels: Mapping[str, str], code: str =
         group=group,
         at=format_time(outage.since),
         duration=format_duration(outage.until - outage.since),
-        node=outage.node,
+        node=outage.destination or "-",
     )
 
 

@@ -227,6 +227,8 @@ class GroupLifecycle:
                 if entry.state is ResourcePhase.STOPPED and entry.record is not None:  # see `_require_stops`
                     entry.set_state(ResourcePhase.FAILED, now_ns)
         if resources and is_restart:
+            if self.up_since_ns:
+                self.log.add("restarting-for-change", kind="stop")
             self.up_since_ns = 0
         if resources and self.phase in (GroupPhase.STARTING, GroupPhase.RUNNING):
             self._enter_recovery(now_ns)
@@ -944,11 +946,13 @@ class GroupLifecycle:
 
     def _fail_resource(self, now_ns: int, entry: ResourceState) -> None:
         entry.record_failure(now_ns)
+        severity = "warning"  # the failure is ignored, so no outage begins
         if entry.state is ResourcePhase.FAILED:
             self.up_since_ns = 0
+            severity = "error"
         name = entry.resource.name
         self.log.add(
-            "resource-failed", "error", "failure", resource=name, count=str(entry.failures), detail=entry.detail
+            "resource-failed", severity, "failure", resource=name, count=str(entry.failures), detail=entry.detail
         )
         self.failed = self.failed or entry.recovery_exhausted
 

@@ -43,6 +43,8 @@ def observe(state: EngineState, group: Group, now_ns: int) -> None:
 def decide(state: EngineState, group: Group, now_ns: int) -> Verdict:
     inputs = decision_inputs(state, group, now_ns)
     row = select_row(group.is_owner, inputs)
+    if row.action is TableAction.VETO and group.decision != row.name:
+        group.log.add("takeover-vetoed", "warning", "move", peer=state.peer.name)
     group.decision = row.name
     return (_decide_as_owner if group.is_owner else _decide_as_non_owner)(state, group, inputs, row, now_ns)
 

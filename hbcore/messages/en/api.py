@@ -4,6 +4,10 @@ MESSAGES: dict[str, str] = {
     # Punctuation around other messages
     "reason-separator": "; ",
     "forecast-mismatch": "{node} runs another release or node list",
+    "downtime-seconds": "{seconds} s",
+    "downtime-milliseconds": "{ms} ms",
+    "downtime-at-least": "at least {duration}",
+    "downtime-about": "about {duration}",
     "full-stop": "{text}.",
     "hint-and-output": "{hint} | {output}",
     "problem-at": "{location}: {text}",

@@ -15,5 +15,6 @@ ends 25
    12.251  node1  non-exclusive0: already running on node1: 192.168.100.100, httpd
    12.251  node1  non-exclusive0 started
    12.300  node2  node1 is unreachable (no heartbeat within deadtime)
+   12.300  node2  non-exclusive0: no failover, because node1 still answers for its virtual IP
    12.750  *      fault cleared: heartbeats from node1 on eth0 are dropped
    12.800  node2  node1 joined

@@ -13,6 +13,7 @@ ends 45
     0.563  node1  non-exclusive0 started
    10.000  *      the switch for eth1 fails
    10.400  node2  node1 is unreachable (no heartbeat within deadtime)
+   10.400  node2  non-exclusive0: no failover, because node1 still answers for its virtual IP
    10.401  node1  node2 is unreachable (no heartbeat within deadtime)
    14.000  *      the switch for eth0 fails
    14.200  *      node1 stopped serving non-exclusive0
@@ -26,6 +27,7 @@ ends 45
    17.700  node1  non-exclusive0: failing over to node1 because node2 is unreachable
    17.703  *      node1 is serving non-exclusive0
    17.724  node1  non-exclusive0 started
+   17.814  node2  non-exclusive0: no failover, because node1 still answers for its virtual IP
    30.000  *      fault cleared: the switch for eth1 fails
    30.001  node1  node2 joined
    30.100  node2  node1 joined

@@ -24,6 +24,7 @@ ends 70
    12.126  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
    22.000  *      hbcored on node2 is shut down
    22.000  node2  hbcored is shutting down on node2: groups not in maintenance stop, and move where possible
+   22.000  node2  non-exclusive0: stopping on node2 (hbcored shutting down)
    22.023  node2  non-exclusive0 stopped (hbcored shutting down)
    22.023  *      node2 stopped serving non-exclusive0
    22.024  node1  hbcored was stopped on node2, so its groups can be taken over

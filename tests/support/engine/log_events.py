@@ -10,7 +10,7 @@ import string
 
 from hbcore.engine.policy.two_node_table import NON_OWNER_ROWS, OWNER_ROWS
 from hbcore.messages import CATALOG
-from hbcore.model.config import ClusterConfig
+from hbcore.model.config import ClusterConfig, OnFail
 from hbcore.model.effects import LogEvent
 
 EVENT_TABLE = """
@@ -44,6 +44,7 @@ vip-conflict            error    failure  group mac ip
 vip-conflict-director   error    failure  group mac ip address
 group-found             info     start    group resources
 group-started           info     start    group
+group-stopping          info     stop     group why
 group-stopped           info     stop     group why
 status-unknown          warning  failure  group resource detail
 status-unconfirmed      warning  other    group resource
@@ -59,6 +60,7 @@ stop-failed             error    failure  group resource detail
 stop-blocked            error    failure  group resource
 claiming                warning  move     group row
 takeover-canceled       warning  other    group row
+takeover-vetoed         warning  move     group peer
 taken-over              warning  move     group peer
 takeover-delayed        error    failure  group peer
 moving                  info     move     group to why
@@ -68,6 +70,7 @@ hook-skipped            warning  other    group event
 hooks-interrupted       warning  failure  group
 move-canceled           warning  move     group to
 restarting              info     stop     group resource
+restarting-for-change   info     stop     group
 handed-over             info     move     group to why
 lease-reacquired        warning  start    group
 found-shut              warning  failure  group
@@ -122,6 +125,10 @@ def assert_valid_event(event: LogEvent, node_name: str, config: ClusterConfig) -
     """Assert that an event of a two-node cluster matches `EVENT_TABLE`, the configuration and the message catalog."""
     severity, kind, names = EVENT_SPECS[event.code]
     args = dict(event.args)
+    if event.code == "resource-failed":
+        resources = (resource for group in config.groups for resource in group.resources)
+        if any(item.name == args["resource"] and item.policy.on_fail is OnFail.IGNORE for item in resources):
+            severity = "warning"
     assert (event.severity, event.kind, list(args)) == (severity, kind, names), event
     groups = {group.name: group for group in config.groups}
     devices = {link.device for link in config.links} | {"eth0", "eth1"}

@@ -15,6 +15,7 @@ from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus, HistoryRecord
 from hbcore.cli.diagnose.report import format_report
 from hbcore.messages.coded_text import coded
 from tests.support.api.memory_backend import sample_status
+from tests.support.tui.shop import shop_status
 
 NODE1, NODE2 = (node.name for node in sample_status().nodes)
 GROUP = sample_status().groups[0].name
@@ -31,7 +32,7 @@ def status_from(by: str, heard: str = "two-way", *alarms: Alarm) -> ClusterStatu
     """Return the status as node `by` reports it, with `heard` as its contact with the other node."""
     status = sample_status()
     nodes = [replace(node, contact="self" if node.name == by else heard) for node in status.nodes]
-    return replace(status, node=by, nodes=nodes, alarms=list(alarms))
+    return replace(status, node=by, nodes=nodes, alarms=list(alarms), settings=shop_status().settings)
 
 
 def lost_alarm(at: float) -> Alarm:
@@ -50,7 +51,7 @@ NODE_LOSS_EVENTS = (
     event(1100.7, NODE2, "taken-over", peer=NODE1),
     event(1101, NODE2, "group-started"),
     event(1200, NODE2, "peer-two-way", NODE1),
-    event(1201, NODE2, "group-stopped", why=coded("cause-failback")),
+    event(1201, NODE2, "moving", to=NODE1, why=coded("cause-failback")),
     event(1202, NODE1, "group-started"),
 )
 SURVIVOR_HISTORY = NodeHistory(
@@ -118,13 +119,6 @@ def test_merge_corrects_clock_offsets_and_drops_duplicate_events() -> None:
     assert [(entry.node, entry.at) for entry in merged.events] == [(NODE1, 1100), (NODE2, 1101)]
     ((at, status),) = merged.node_histories[0].snapshots
     assert (at, status.alarms[0].since) == (1000, 1100)
-
-
-def test_outage_without_takeover_event_starts_at_node_loss() -> None:
-    """Clusters of three nodes log no takeover event."""
-    moved = event(1101, NODE2, "group-started")
-    (fault,) = build_report([SURVIVOR_HISTORY], event(1100.5, NODE2, "peer-lost", NODE1), moved)[0].faults
-    assert [(outage.since, outage.until) for outage in fault.outages] == [(1100, 1101)]
 
 
 def test_repeated_start_failure_is_one_fault_until_the_group_recovers() -> None:

@@ -1,0 +1,529 @@
+"""Find the periods in which groups were down, from the events of either backend.
+
+`find_outages` is the only computation of downtime. Events are converted to `OutageStep`s, which are replayed in time
+order. The current status decides only whether an unfinished outage is still going on.
+
+An outage begins with the first of these, and ends when the whole group has started:
+
+- The beginning of a stop or restart.
+- The last heartbeat of a lost node, by the clock of the node that took over. The lost node's events are not needed.
+- The detection of a failure. The service failed at some time before, so the downtime is only a lower bound.
+
+Nothing here does I/O or reads a clock. Times are Unix seconds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Literal
+
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from hbcore.api.schema import ClusterEvent, ClusterStatus, GroupStatus
+from hbcore.messages.coded_text import coded, get_argument, ref_of
+from hbcore.messages.time_format import format_duration
+
+OutageCause = Literal["node-lost", "failure", "move", "restart", "stop"]
+StepKind = Literal[
+    "lost",
+    "rejoined",
+    "fencing",
+    "fence-failed",
+    "fenced",
+    "failed",
+    "start-failed",
+    "stop-failed",
+    "moving",
+    "stopping",
+    "restarting",
+    "resource-stopping",
+    "resource-stopped",
+    "stopped",
+    "answering",
+    "takeover",
+    "resource-starting",
+    "resource-started",
+    "running",
+    "found",
+    "yielded",
+    "stop-requested",
+    "unobserved",
+]
+
+MAX_REACTION_S = 120.0  # a failure or a loss that ended longer ago than this is not the cause of an outage
+MAX_TRANSITION_GAP_S = 30.0  # with Pacemaker, a longer pause between a stop and a start means that it was left stopped
+MAX_STEPS = 100  # of one outage; a group may fail to start again and again
+
+FENCE_KINDS = ("fencing", "fence-failed", "fenced")
+FAILURE_KINDS = ("failed", "start-failed", "stop-failed")
+START_KINDS = ("takeover", "resource-starting", "resource-started", "running")
+
+_REQUESTED_MOVES = ("pinned", "standby-here", "leaving", "failback")
+_CONSTRAINT_MOVES = ("follows-group", "waits-for-group", "keeps-apart")
+# After a stop for any other reason, such as a failed health check, clients may have been affected before it began.
+_EXACT_STOP_REASONS = ("", "stopped-by-operator", "no-quorum", *_REQUESTED_MOVES, *_CONSTRAINT_MOVES)
+
+_NODE_EVENTS: dict[str, StepKind] = {
+    "peer-lost": "lost",
+    "peer-two-way": "rejoined",
+    "fencing": "fencing",
+    "fencing-one-way": "fencing",
+    "fencing-replica": "fencing",
+    "fencing-stop-failed": "fencing",
+    "fence-failed": "fence-failed",
+    "fenced": "fenced",
+    "asked-fence": "fenced",
+}
+_GROUP_EVENTS: dict[str, StepKind] = {
+    "resource-failed": "failed",
+    "address-gone": "failed",
+    "lapsed": "failed",
+    "lease-expired-stall": "failed",
+    "isolated": "failed",
+    "one-way-claim": "failed",
+    "abandoned": "failed",
+    "start-failed": "start-failed",
+    "stop-failed": "stop-failed",
+    "moving": "moving",
+    "group-stopping": "stopping",
+    "restarting": "restarting",
+    "restarting-for-change": "restarting",
+    "restarting-in-order": "restarting",
+    "group-stopped": "stopped",
+    "takeover-vetoed": "answering",
+    "taken-over": "takeover",
+    "group-started": "running",
+    "group-found": "found",
+    "maintenance-adopted": "found",
+    "yielded": "yielded",
+    "asked-group-stop": "stop-requested",
+    "maintenance-began": "unobserved",
+}
+_FAILED_OPERATIONS: dict[str, StepKind] = {"start": "start-failed", "stop": "stop-failed"}
+
+
+class OutageStep(Struct, frozen=True):
+    """One thing that happened to a node or a group.
+
+    Attributes:
+        node: The node that it happened on or to.
+        group: The ID of the group; "" for a step that concerns the whole node.
+        resource: The name of the resource, if the step concerns only one.
+        peer: For a step that concerns the whole node, the node that reports it. For "moving", the destination. For
+            "takeover", the previous owner.
+        reason: For "moving", "stopping" and "stopped", the code of the reason, such as "failback".
+        text: The reason or the failure in words.
+    """
+
+    at: float
+    kind: StepKind
+    node: str
+    group: str = ""
+    resource: str = ""
+    peer: str = ""
+    reason: str = ""
+    text: str = ""
+
+
+class Outage(Struct, frozen=True, kw_only=True):
+    """A period in which a group did not serve its clients.
+
+    Attributes:
+        group: The ID of the group.
+        title: The name to display, also if the group has been removed since.
+        cause: "node-lost" if its node was lost or fenced. "failure" if a resource or check failed, or the node had to
+            give the group up. "move", "restart" and "stop" are planned.
+        source: The node that ran it before.
+        destination: The node that runs it afterwards. "" if that is not known yet, or if the outage did not end with a
+            start: the group was removed, put in maintenance or stopped by an operator, or its requested start failed.
+        since: When it went down, or when that was noticed if `is_lower_bound`.
+        until: When the outage ended; None while it goes on.
+        is_lower_bound: The group may have been down for longer. Show the downtime as "at least".
+        is_approximate: The times are whole seconds, as in Pacemaker's records.
+        is_confirmed: False for an ongoing outage in which the group may still be serving, on a node that is lost but
+            not known to be off, or that failed to stop it.
+        steps: What happened, oldest first. There is at least one step.
+        waiting: Why an ongoing outage is not making progress, according to the current status; otherwise "".
+    """
+
+    group: str
+    title: str
+    cause: OutageCause
+    source: str
+    destination: str = ""
+    since: float
+    until: float | None = None
+    is_lower_bound: bool = False
+    is_approximate: bool = False
+    is_confirmed: bool = True
+    steps: tuple[OutageStep, ...]
+    waiting: str = ""
+
+    @property
+    def is_planned(self) -> bool:
+        return self.cause in ("move", "restart", "stop")
+
+    @property
+    def downtime_s(self) -> float | None:
+        """The duration of a finished outage; None while it goes on."""
+        return None if self.until is None else self.until - self.since
+
+
+def find_outages(events: Iterable[ClusterEvent], status: ClusterStatus) -> list[Outage]:
+    """Return the finished outages in the order in which they ended, followed by the ongoing ones.
+
+    Args:
+        events: The events of all nodes, in any order and without duplicates.
+        status: The current status. It also supplies the deadtime, and the groups of Pacemaker's resources.
+    """
+    replay = _Replay(status)
+    # Pacemaker's times are whole seconds, within which a stop precedes a start.
+    for step in sorted(replay.convert_events(events), key=lambda step: (step.at, step.kind in START_KINDS)):
+        replay.add(step)
+    return replay.list_outages()
+
+
+def format_downtime(outage: Outage, now: float = 0.0) -> str:
+    """Return the duration of an outage as "6.1 s", "at least 6.1 s" or "about 6 s". An ongoing one counts to `now`."""
+    seconds = max(0.0, (now if outage.until is None else outage.until) - outage.since)
+    if seconds >= 60:
+        duration = format_duration(seconds)
+    elif outage.is_approximate:
+        duration = coded("downtime-seconds", seconds=max(1, round(seconds)))
+    elif seconds >= 0.1:
+        duration = coded("downtime-seconds", seconds=f"{seconds:.1f}")
+    else:
+        duration = coded("downtime-milliseconds", ms=max(1, round(seconds * 1000)))
+    if outage.is_lower_bound:
+        return coded("downtime-at-least", duration=duration)
+    return coded("downtime-about", duration=duration) if outage.is_approximate else duration
+
+
+def is_movable(group: GroupStatus) -> bool:
+    """True unless the group is a Pacemaker clone, bundle or fence device, for which no outages are computed."""
+    return group.kind in ("", "group", "resource")
+
+
+def get_deadtime_s(status: ClusterStatus) -> float:
+    """Return how long after its last heartbeat a node is declared lost; 0 with Pacemaker."""
+    value = next((setting.value for setting in status.settings if setting.option == "deadtime"), "")
+    number, _, unit = value.partition(" ")
+    if status.is_pacemaker or not number.replace(".", "", 1).isdecimal():
+        return 0.0
+    return float(number) / (1000 if unit == "ms" else 1)
+
+
+def _get_nested_code(event: ClusterEvent, argument: str) -> str:
+    ref = ref_of(get_argument(event.coded, argument))
+    return ref["code"] if ref is not None else ""
+
+
+def _convert_group_event(event: ClusterEvent) -> OutageStep:
+    message = event.coded
+    return OutageStep(
+        event.at,
+        _GROUP_EVENTS[event.code],
+        event.node,
+        event.subject,
+        resource=get_argument(message, "resource") or "",
+        peer=get_argument(message, "to") or get_argument(message, "peer") or "",
+        reason=_get_nested_code(event, "why").removeprefix("cause-"),
+        text=str(get_argument(message, "why") or event.text),
+    )
+
+
+def _convert_operation(event: ClusterEvent, group: GroupStatus) -> Iterator[OutageStep]:
+    """Yield the steps for a Pacemaker operation, whose event has the time at which it began."""
+    step = OutageStep(event.at, "failed", event.node, group.name, event.subject)
+    task = get_argument(event.coded, "task") or ""
+    seconds = get_argument(event.coded, "seconds") or ""
+    ended_at = event.at + (int(seconds) if seconds.isdecimal() and len(seconds) < 9 else 0)
+    if event.code == "pcmk-failed":
+        yield replace(step, kind=_FAILED_OPERATIONS.get(task, "failed"), text=event.text)
+    elif task == "stop":
+        yield replace(step, kind="resource-stopping")
+        yield replace(step, kind="resource-stopped", at=ended_at)
+    elif task == "start":
+        yield replace(step, kind="resource-starting")
+        yield replace(step, kind="resource-started", at=ended_at)
+        if event.subject == _get_last_resource(group):
+            yield replace(step, kind="running", at=ended_at, resource="")
+
+
+def _get_last_resource(group: GroupStatus | None) -> str:
+    """Return the name of the resource that starts last and stops first, or ""."""
+    resources = group.resources if group is not None else []
+    return next((resource.name for resource in reversed(resources) if not resource.disabled), "")
+
+
+class _GroupHistory(Struct):
+    """What is known about one group at some point of the replay."""
+
+    owner: str = ""  # the node that runs it or last ran it
+    owned_since: float = 0.0
+    steps: list[OutageStep] = field(default_factory=list)  # since it last ran
+    answered_at: float = 0.0  # when its lost owner was last found to answer for its address
+
+
+class _Loss(Struct):
+    """The latest period in which one node did not hear another."""
+
+    step: OutageStep
+    rejoined_at: float | None = None
+
+
+class _Replay:
+    """The state of all groups after the steps that have been added, which must be in time order."""
+
+    def __init__(self, status: ClusterStatus) -> None:
+        self._status = status
+        self._groups = {group.name: group for group in status.groups}
+        self._titles: dict[str, str] = {}  # by group, according to its latest event
+        self._deadtime_s = get_deadtime_s(status)
+        self._finished: list[Outage] = []
+        self._histories: dict[str, _GroupHistory] = {}
+        self._losses: dict[tuple[str, str], _Loss] = {}  # by (node, reporter)
+        self._fence_steps: dict[str, list[OutageStep]] = {}  # by node
+
+    def convert_events(self, events: Iterable[ClusterEvent]) -> Iterator[OutageStep]:
+        """Yield the steps that the events imply, and note the names by which they refer to groups."""
+        movable = (group for group in self._status.groups if group.kind and is_movable(group))
+        groups_by_resource = {resource.name: group for group in movable for resource in group.resources}
+        for event in events:
+            code = event.code
+            if code in _NODE_EVENTS:
+                yield OutageStep(event.at, _NODE_EVENTS[code], event.subject, peer=event.node, text=event.text)
+            elif code == "resource-failed" and event.severity == "warning":
+                continue  # `on_fail: ignore`: no recovery follows
+            elif code in _GROUP_EVENTS:
+                if event.subject not in self._groups and (title := get_argument(event.coded, "group")):
+                    self._titles[event.subject] = title
+                yield _convert_group_event(event)
+            elif code == "message-repeated" and _get_nested_code(event, "last") == "group-started":
+                yield OutageStep(event.at, "unobserved", event.node, event.subject)
+            elif code == "pcmk-fenced" and get_argument(event.coded, "action") != "on":
+                is_off = get_argument(event.coded, "state") == "success"
+                yield OutageStep(event.at, "fenced" if is_off else "fence-failed", event.subject, text=event.text)
+            elif code in ("pcmk-done", "pcmk-failed") and event.subject in groups_by_resource:
+                yield from _convert_operation(event, groups_by_resource[event.subject])
+
+    def add(self, step: OutageStep) -> None:
+        loss = self._losses.get((step.node, step.peer))
+        if step.group:
+            self._add_group_step(self._histories.setdefault(step.group, _GroupHistory()), step)
+        elif step.kind == "lost":
+            if loss is None or loss.rejoined_at is not None:
+                self._losses[step.node, step.peer] = _Loss(step)
+        elif step.kind == "rejoined":
+            if loss is not None and loss.rejoined_at is None:
+                loss.rejoined_at = step.at
+        else:
+            self._fence_steps.setdefault(step.node, []).append(step)
+
+    def _add_group_step(self, history: _GroupHistory, step: OutageStep) -> None:
+        if step.kind == "answering":
+            history.answered_at = step.at
+        elif step.kind == "found":
+            if not history.steps and history.owner in ("", step.node):
+                self._set_owner(history, step.node, step.at)
+        elif step.kind == "yielded":  # the other node has been running it too
+            if history.owner == step.node:
+                self._set_owner(history, step.peer, step.at)
+        elif step.kind == "unobserved" or step.reason == "group-removed":
+            self._end_without_start(history, step.group, step.at if step.reason else None)
+        elif step.kind == "stop-requested":
+            if history.steps and not self._is_stopped_on_request(history):
+                self._end_without_start(history, step.group, step.at)
+        elif step.kind == "running":
+            self._end_with_start(history, step)
+        else:
+            self._extend(history, step)
+
+    @staticmethod
+    def _set_owner(history: _GroupHistory, node: str, at: float) -> None:
+        history.owner = node
+        history.owned_since = at
+        history.steps = []
+
+    @staticmethod
+    def _is_stopped_on_request(history: _GroupHistory) -> bool:
+        return bool(history.steps) and history.steps[0].reason == "stopped-by-operator"
+
+    def _extend(self, history: _GroupHistory, step: OutageStep) -> None:
+        """Add a step to the group's outage, or begin one with it."""
+        if step.kind == "start-failed" and self._is_stopped_on_request(history):
+            self._end_without_start(history, step.group, step.at)  # from here on, it is down because of a failure
+        follows_failure = step.kind == "resource-stopping" and history.steps and history.steps[-1].kind == "failed"
+        if follows_failure and step.at - history.steps[-1].at > MAX_REACTION_S:
+            history.steps = []  # Pacemaker's on-fail=ignore
+        if not history.steps:
+            if not self._begins_outage(history, step):
+                return
+            source = step.peer if step.kind == "takeover" else step.node
+            if source != history.owner and step.kind not in ("resource-starting", "start-failed"):
+                self._set_owner(history, source, 0.0)
+        history.steps.append(step)
+        if len(history.steps) > MAX_STEPS:
+            del history.steps[MAX_STEPS // 2]
+
+    def _begins_outage(self, history: _GroupHistory, step: OutageStep) -> bool:
+        """True if the step shows that a group which was running is down. A former owner may just be cleaning up."""
+        if step.kind in ("takeover", "start-failed", "moving", "stopping", "restarting"):
+            return True
+        if step.kind in START_KINDS:
+            return bool(history.owner)
+        if step.kind in ("failed", "resource-stopping"):
+            return history.owner in ("", step.node)
+        return history.owner == step.node
+
+    def _end_with_start(self, history: _GroupHistory, step: OutageStep) -> None:
+        if history.steps or history.owner:
+            outage = self._build(step.group, history, [*history.steps, step], step.node)
+            # A start on the same node without a known cause adds a resource, or adopts those that run.
+            if outage.steps[0].kind not in START_KINDS or outage.source != step.node:
+                self._finished.append(replace(outage, destination=step.node, until=step.at, is_confirmed=True))
+        self._set_owner(history, step.node, step.at)
+
+    def _end_without_start(self, history: _GroupHistory, group: str, at: float | None) -> None:
+        """End the group's outage, if it has one. If `at` is None, nothing is known after its last step."""
+        if history.steps:
+            outage = self._build(group, history, history.steps, self._status.node)
+            until = history.steps[-1].at if at is None else at
+            is_lower_bound = outage.is_lower_bound or at is None
+            self._finished.append(replace(outage, until=until, is_lower_bound=is_lower_bound, is_confirmed=True))
+        self._set_owner(history, "", 0.0)
+
+    def _find_loss(self, history: _GroupHistory, observer: str, first: OutageStep | None) -> OutageStep | None:
+        """Return the loss of the group's owner that belongs to the outage whose first own step is `first`."""
+        # With Pacemaker, the log has only the losses that the responding node has seen.
+        loss = self._losses.get((history.owner, observer)) if not self._status.is_pacemaker else None
+        if loss is None and (observer == history.owner or self._status.is_pacemaker):
+            losses = (item for (node, _), item in self._losses.items() if node == history.owner)
+            loss = max(losses, key=lambda item: item.step.at, default=None)
+            if first is not None and first.kind not in START_KINDS and not self._status.is_pacemaker:
+                return None  # the owner has accounted for the outage itself
+        if loss is None or loss.step.at < history.owned_since:
+            return None
+        if loss.rejoined_at is None:
+            return loss.step
+        if first is None:
+            return None
+        margin_s = MAX_REACTION_S if first.kind in START_KINDS else 0.0
+        return loss.step if loss.rejoined_at >= first.at - margin_s else None
+
+    def _build(self, group: str, history: _GroupHistory, own_steps: Sequence[OutageStep], observer: str) -> Outage:
+        """Combine a group's steps with the loss and fencing of its owner, as the node `observer` saw them."""
+        steps = [*own_steps]
+        first = steps[0] if steps else None
+        loss = self._find_loss(history, observer, first)
+        if loss is not None and loss not in steps:
+            steps.append(loss)
+        began_at = min(step.at for step in steps)
+        if first is None or first.kind in START_KINDS:  # fencing may precede the loss
+            began_at = max(history.owned_since, began_at - (MAX_REACTION_S if loss is None else self._deadtime_s))
+        fence_steps = {step.kind: step for step in self._fence_steps.get(history.owner, ()) if step.at >= began_at}
+        steps = sorted([*fence_steps.values(), *steps], key=lambda step: step.at)
+        status = self._groups.get(group)
+        outage = Outage(
+            group=group,
+            title=status.display_name if status is not None else self._titles.get(group, group),
+            cause=self._classify(steps),
+            source=history.owner or steps[0].node,
+            since=steps[0].at,
+            is_lower_bound=steps[0].kind not in ("moving", "stopping", "restarting", "resource-stopping")
+            or steps[0].reason not in _EXACT_STOP_REASONS,
+            is_approximate=self._status.is_pacemaker,
+            steps=tuple(steps),
+        )
+        if loss is not None and loss.at - self._deadtime_s <= outage.since:
+            if history.answered_at > loss.at - self._deadtime_s:  # the service outlived the node's heartbeats
+                return _date_from_takeover(replace(outage, cause="node-lost"))
+            return replace(
+                outage, cause="node-lost", since=loss.at - self._deadtime_s, is_lower_bound=not self._deadtime_s
+            )
+        failed_stop = next((step for step in steps if step.kind in FAILURE_KINDS), None)
+        if failed_stop and failed_stop.kind == "stop-failed" and failed_stop.resource == _get_last_resource(status):
+            return _date_from_takeover(outage)  # nothing had been stopped, so the service may have gone on
+        return outage
+
+    def _classify(self, steps: Sequence[OutageStep]) -> OutageCause:
+        first = steps[0]
+        if first.kind in ("lost", "takeover", *FENCE_KINDS):
+            return "node-lost"
+        if first.reason == "stopped-by-operator":
+            return "stop"
+        if any(step.kind in FAILURE_KINDS for step in steps):
+            return "failure"
+        if first.reason not in ("", *_REQUESTED_MOVES, *_CONSTRAINT_MOVES):
+            return "failure"
+        if first.kind == "restarting":
+            return "restart"
+        if first.kind == "resource-stopping":  # Pacemaker does not record why
+            start = next((step for step in steps if step.kind in START_KINDS), None)
+            stopped_at = max(step.at for step in steps if step.kind not in START_KINDS)
+            if start is not None and start.at - stopped_at > MAX_TRANSITION_GAP_S:
+                return "stop"
+            if start is not None and start.node == first.node:
+                return "restart"
+        return "move"
+
+    def list_outages(self) -> list[Outage]:
+        """Return the finished outages, and those that go on according to the status."""
+        for name, history in self._histories.items():
+            if name not in self._groups:
+                self._end_without_start(history, name, None)
+        self._finished.sort(key=lambda outage: outage.until or 0.0)
+        down = (group for group in self._status.groups if group.state not in ("started", "maintenance"))
+        ongoing = (self._find_ongoing(group) for group in down if is_movable(group))
+        return [*self._finished, *(outage for outage in ongoing if outage is not None)]
+
+    def _find_ongoing(self, group: GroupStatus) -> Outage | None:
+        status = self._status
+        history = self._histories.get(group.name) or _GroupHistory()
+        steps = history.steps
+        lost_nodes = {node.name for node in status.nodes if node.contact == "lost"}
+        if not steps:
+            if group.node in lost_nodes and group.node != history.owner:
+                history = _GroupHistory(group.node or "", answered_at=history.answered_at)
+            if history.owner not in lost_nodes or group.target_state == "stopped":
+                return None
+            loss = self._find_loss(history, status.node, None)
+            if loss is None:
+                noticed_at = min((a.since for a in status.alarms if a.subject == history.owner), default=status.at)
+                step = OutageStep(noticed_at, "lost", history.owner, peer=status.node)
+                outage = self._build(group.name, history, [step], status.node)
+            else:
+                outage = self._build(group.name, history, [loss], status.node)
+        else:
+            outage = self._build(group.name, history, steps, status.node)
+        destination = ""
+        for step in outage.steps:
+            if step.kind == "moving":
+                destination = step.peer
+            elif step.kind in START_KINDS:
+                destination = step.node
+        if group.state == "starting":
+            destination = group.node or destination
+        cause = outage.cause
+        if status.is_pacemaker and cause == "move" and group.target_state == "stopped":
+            cause = "stop"
+        elif status.is_pacemaker and cause == "move" and not status.quorum.quorate:
+            cause = "failure"
+        is_busy = group.state in ("starting", "stopping")
+        return replace(
+            outage,
+            cause=cause,
+            destination=destination,
+            is_confirmed=outage.is_confirmed and not (group.state == "unknown" and cause == "node-lost"),
+            waiting="" if is_busy else "; ".join(reason.text for reason in group.reasons),
+        )
+
+
+def _date_from_takeover(outage: Outage) -> Outage:
+    """Date an outage whose group may have gone on serving at first from the step that shows that it no longer did."""
+    proofs = (step for step in outage.steps if step.kind in ("fenced", "stopped", *START_KINDS))
+    proof = next(proofs, None)
+    if proof is None:
+        return replace(outage, is_lower_bound=True, is_confirmed=False)
+    return replace(outage, since=proof.at, is_lower_bound=True)

@@ -1,0 +1,157 @@
+"""Test the computation of outages from the events of both backends."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.api.analysis.outages import find_outages, get_deadtime_s
+from hbcore.api.schema import ClusterEvent, ClusterStatus, Message
+from hbcore.messages.coded_text import coded
+from tests.support.tui.shop import shop_status
+
+WEB = "192.168.100.100"
+
+
+def event(at: float, reporter: str, code: str, subject: str = WEB, **args: Any) -> ClusterEvent:
+    if "why" in args:
+        args["why"] = coded(f"cause-{args['why']}")
+    text = coded(code, **{"group": "web", "node": reporter if subject == WEB else subject, **args})
+    return ClusterEvent(id=1, at=at, node=reporter, code=code, text=text, subject=subject)
+
+
+def status(at: float, state: str, node: str | None, *, lost: bool = False, **fields: Any) -> ClusterStatus:
+    """Return node2's status of a cluster with one group, in which node1 may be lost."""
+    base = shop_status(groups=1)
+    nodes = [replace(base.nodes[0], contact="lost" if lost else "two-way"), *base.nodes[1:]]
+    groups = [replace(base.groups[0], state=state, node=node, **fields)]
+    return replace(
+        base, at=at, nodes=nodes, groups=groups, version="Pacemaker 2.1" if "kind" in fields else base.version
+    )
+
+
+def summarize(events: list[ClusterEvent], current: ClusterStatus) -> list[tuple[str, float, float | None, bool]]:
+    return [(item.cause, item.since, item.until, item.is_lower_bound) for item in find_outages(events, current)]
+
+
+RUNNING = status(5000.0, "started", "node2")
+STARTED = event(10.0, "node1", "group-started")
+DEADTIME_S = get_deadtime_s(RUNNING)
+NODE_LOSS = [
+    event(100.0, "node2", "peer-lost", "node1"),
+    event(100.1, "node3", "peer-lost", "node1"),
+    event(100.2, "node2", "fencing", "node1"),
+    event(101.0, "node2", "fenced", "node1"),
+    event(101.1, "node2", "taken-over", peer="node1"),
+    event(101.3, "node2", "group-started"),
+]
+
+
+def test_failover_is_dated_from_the_last_heartbeat_without_the_lost_nodes_events() -> None:
+    (outage,) = find_outages(NODE_LOSS, RUNNING)
+    assert (outage.source, outage.destination, outage.cause) == ("node1", "node2", "node-lost")
+    assert [step.kind for step in outage.steps] == ["lost", "fencing", "fenced", "takeover", "running"]
+    assert DEADTIME_S > 0 and outage.downtime_s == pytest.approx(1.3 + DEADTIME_S)
+    assert not outage.is_lower_bound
+
+
+def test_blocked_failover_is_ongoing_and_unconfirmed() -> None:
+    reasons = [Message(code="why-waits-for-fencing", text="confirm that node1 is off")]
+    (outage,) = find_outages(NODE_LOSS[:2], status(160.0, "unknown", "node1", lost=True, reasons=reasons))
+    assert (outage.since, outage.until, outage.is_confirmed) == (100.0 - DEADTIME_S, None, False)
+    assert outage.waiting == reasons[0].text
+
+
+def test_time_in_which_the_lost_node_went_on_answering_is_no_downtime() -> None:
+    events = [*NODE_LOSS, event(100.15, "node2", "takeover-vetoed", peer="node1")]
+    assert summarize(events, RUNNING) == [("node-lost", 101.0, 101.3, True)]
+
+
+@pytest.mark.parametrize(("why", "cause"), [("standby-here", "move"), ("check-failed-here", "failure")])
+def test_move_includes_a_slow_stop_but_not_an_earlier_loss(why: str, cause: str) -> None:
+    events = [
+        STARTED,
+        event(20.0, "node2", "peer-lost", "node1"),
+        event(21.0, "node2", "peer-two-way", "node1"),
+        event(30.0, "node1", "moving", to="node2", why=why),
+        event(38.0, "node1", "group-stopped", why=why),
+        event(39.0, "node2", "group-started"),
+    ]
+    assert summarize(events, RUNNING) == [(cause, 30.0, 39.0, cause == "failure")]
+
+
+def test_recovery_restart_and_stop_are_outages_and_an_ignored_failure_is_none() -> None:
+    failure = event(20.0, "node1", "resource-failed", resource="apache2", count="1", detail="not running")
+    events = [
+        STARTED,
+        failure,
+        event(21.0, "node1", "group-started"),
+        replace(failure, at=24.0, severity="warning"),
+        event(25.0, "node1", "restarting", resource="apache2"),
+        event(27.0, "node1", "group-started"),
+        event(30.0, "node1", "group-stopping", why="stopped-by-operator"),
+        event(32.0, "node1", "group-stopped", why="stopped-by-operator"),
+        event(90.0, "node1", "start-failed", resource="apache2", detail="exit 1"),
+        event(91.0, "node2", "group-started"),
+    ]
+    assert summarize(events, RUNNING) == [
+        ("failure", 20.0, 21.0, True),
+        ("restart", 25.0, 27.0, False),
+        ("stop", 30.0, 90.0, False),
+        ("failure", 90.0, 91.0, True),
+    ]
+
+
+@pytest.mark.parametrize(("resource", "since"), [("apache2", 45.0), (WEB, 30.0)])
+def test_failed_stop_counts_from_the_move_only_if_another_resource_had_stopped(resource: str, since: float) -> None:
+    events = [
+        STARTED,
+        event(30.0, "node1", "moving", to="node2", why="pinned"),
+        event(31.0, "node1", "stop-failed", resource=resource, detail="exit 1"),
+        event(45.0, "node2", "fenced", "node1"),
+        event(46.0, "node2", "group-started"),
+    ]
+    assert summarize(events, RUNNING) == [("failure", since, 46.0, resource != WEB)]
+
+
+def test_group_that_was_removed_or_got_another_address_is_not_down() -> None:
+    old = "192.168.100.99"
+    events = [
+        event(10.0, "node1", "group-started", old),
+        event(30.0, "node1", "group-stopped", old, why="group-removed"),
+        event(31.0, "node2", "group-started"),
+    ]
+    assert find_outages(events, RUNNING) == []
+    events[1] = event(20.0, "node1", "start-failed", old, resource="apache2", detail="exit 1")
+    (outage,) = find_outages(events, RUNNING)
+    assert (outage.group, outage.title, outage.until) == (old, "web", 20.0)
+
+
+def operation(at: float, node: str, task: str, resource: str, seconds: int = 0) -> ClusterEvent:
+    return event(at, node, "pcmk-done", resource, resource=resource, task=task, node=node, seconds=seconds)
+
+
+def test_pacemaker_move_lasts_until_the_last_start_has_finished() -> None:
+    events = [
+        operation(50.0, "node2", "start", WEB),  # within one second, events are in no particular order
+        operation(50.0, "node1", "stop", "apache2"),
+        operation(50.0, "node1", "stop", WEB),
+        operation(51.0, "node2", "start", "apache2", seconds=4),
+    ]
+    (outage,) = find_outages(events, status(100.0, "started", "node2", kind="group"))
+    assert (outage.source, outage.cause, outage.downtime_s, outage.is_approximate) == ("node1", "move", 5.0, True)
+
+
+@pytest.mark.parametrize("is_loss_logged", [True, False])
+def test_pacemaker_node_loss_is_a_lower_bound(is_loss_logged: bool) -> None:
+    events = [
+        operation(10.0, "node1", "start", "apache2"),
+        *([event(50.0, "node3", "peer-lost", "node1")] if is_loss_logged else []),
+        event(53.0, "node1", "pcmk-fenced", "node1", action="reboot", by="node2", state="success"),
+        operation(54.0, "node2", "start", WEB),
+        operation(54.0, "node2", "start", "apache2", seconds=1),
+    ]
+    current = status(56.0, "started", "node2", kind="group", lost=True)
+    assert summarize(events, current) == [("node-lost", 50.0 if is_loss_logged else 53.0, 55.0, True)]
