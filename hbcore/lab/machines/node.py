@@ -38,6 +38,7 @@ PROCESS_MATCHERS: Mapping[str, Callable[[bytes], bool]] = {
     "web": lambda cmdline: WEB_SERVER_CMDLINE.match(cmdline) is not None,
     "all": lambda cmdline: True,
 }
+SINGLE_PROCESS_KINDS = ("daemon", "pulse")
 
 
 class LabMachine(Struct, frozen=True):
@@ -211,7 +212,10 @@ class LabNode:
         for pid in self.container.list_pids():
             with suppress(OSError):
                 cmdline = Path(f"/proc/{pid}/cmdline").read_bytes()
-                if cmdline and PROCESS_MATCHERS[kind](cmdline):  # a zombie's command line is empty
+                if not cmdline or not PROCESS_MATCHERS[kind](cmdline):  # a zombie's command line is empty
+                    continue
+                # Between fork and exec, an agent or helper still has the command line of the process that starts it.
+                if kind not in SINGLE_PROCESS_KINDS or _read_parent_cmdline(pid) != cmdline:
                     pids.append(pid)
         return pids
 
@@ -231,6 +235,12 @@ class LabNode:
         while signum == signal.SIGSTOP and not all(map(is_stopped, signaled)) and time.monotonic() < deadline:
             time.sleep(0.001)
         return sorted(signaled)
+
+
+def _read_parent_cmdline(pid: int) -> bytes:
+    """Return the command line of a process's parent. Raises OSError if either has exited."""
+    parent = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1]
+    return Path(f"/proc/{parent}/cmdline").read_bytes()
 
 
 def is_stopped(pid: int) -> bool:
