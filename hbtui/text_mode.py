@@ -15,7 +15,7 @@ from functools import partial
 import msgspec
 
 from hbcore import python_argv
-from hbcore.api.client.public import ApiClient, ControlError, add_split_brain_alarms, evaluate_health, query_node
+from hbcore.api.client.public import ApiClient, ControlError, evaluate_health, fetch_cluster_view, query_node
 from hbcore.api.schema import ClusterEvent, ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
@@ -42,8 +42,7 @@ async def _fetch_status(targets: Sequence[str]) -> tuple[ClusterStatus, list[Clu
     """
 
     async def fetch(target: str, client: ApiClient) -> tuple[ClusterStatus, list[ClusterEvent]]:
-        status, events = await client.get_status(), await client.get_events(limit=MAX_EVENTS)
-        return await add_split_brain_alarms(client, status, target, TOOL_NAME), events
+        return await fetch_cluster_view(client, target, TOOL_NAME), await client.get_events(limit=MAX_EVENTS)
 
     first_error: ControlError | None = None
     for target in targets:

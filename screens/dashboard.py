@@ -206,7 +206,7 @@ class Dashboard(Screen[None]):
         if model.history_point is None:
             self.top_bar.show([header.render_top_line(source, now, time.time(), model.glyphs, width, alarms)])
         else:
-            live_entries = model.node_views.list_alarms(model.store, model.live_source, now)
+            live_entries = model.node_views.list_alarms(model.store, model.live_source)
             health, __ = header.describe_health(model.live_source, now, [entry.alarm for entry in live_entries])
             self.top_bar.show([header.render_history_line(model.history_point.status, health, time.time(), width)])
         self._paint_tabs()

@@ -38,9 +38,7 @@ class DetailPane(TextPane):
             return
         self._update_output()
         view = model.build_view(self.text_width)
-        lines = detail.render_page(
-            model.add_peer_details(status), model.events, key, view, self.max_events, model.failovers
-        )
+        lines = detail.render_page(status, model.events, key, view, self.max_events, model.failovers)
         self.show(lines + detail.render_latest_output(self._outputs, model.short_name))
 
     def _update_output(self) -> None:

@@ -167,6 +167,7 @@ class Alarm(TextStruct, frozen=True, kw_only=True):
         code: A stable identifier of the kind of problem.
         since: Unix time at which the problem began.
         subject: The name of the affected node, group, link or other object; "" if there is none.
+        node: The node that reports it; "" if it concerns the cluster as a whole, as with Pacemaker.
     """
 
     code: str
@@ -175,6 +176,12 @@ class Alarm(TextStruct, frozen=True, kw_only=True):
     since: float
     subject: str = ""
     severity: Literal["warning", "critical"] = "warning"
+    node: str = ""
+
+    @property
+    def identity(self) -> tuple[str, str, str]:
+        """What makes the alarms of two nodes the same. The subject alone does not: each node has its own "eth0"."""
+        return self.code, self.subject, self.text
 
 
 class VersionRef(ApiStruct, frozen=True, kw_only=True):
@@ -223,15 +230,16 @@ class NodeStatus(ApiStruct, frozen=True, kw_only=True):
         version: The node's hbcore release; "" if unknown.
         reasons: Explanations of `state`, such as who put the node in standby.
         failures: On the responding node, the sum of its resources' fail counts. On a peer, the number of groups that it
-            reports as failed. With Pacemaker, the number of resources that have failed there.
+            reports as failed, or that sum in the merged view. With Pacemaker, the number of resources that have failed
+            there.
         connectivity: The worst result of the node's connectivity checks: "ok", "failed", "suspended" (ignored, because
             it fails on both nodes) or "none" (no check, or no result).
         unreachable: Why the responding node cannot fetch this node's events and resource output; otherwise null.
         config_digest: A digest of the configuration that the node has loaded. It is equal on nodes that agree.
         config_version: The committed version that the node runs, or last ran; null if unknown, and with Pacemaker.
         edited_files: The digest of the node's shared files if they were edited by hand, as in `VersionRef`; else 0.
-        alarms: A peer's alarms, as summarized in its heartbeats. The responding node's own are in
-            `ClusterStatus.alarms`.
+        alarms: A peer's alarms, as summarized in its heartbeats, or in full in the merged view. The responding node's
+            own are in `ClusterStatus.alarms`.
         unverified: The node's periodic checks that have no current result.
         addresses: The addresses from which the node's heartbeats last came; empty for the responding node. With
             Pacemaker, the addresses in corosync.conf.
@@ -329,10 +337,10 @@ class ResourceStatus(TextStruct, frozen=True, kw_only=True):
             if it is stopped and could run on one of several nodes.
         agent: The agent that manages it, with its class, or "address" for a service address.
         state: "started", "starting", "stopped", "stopping", "failed" or "unknown"; with Pacemaker also "blocked". For a
-            resource on a peer, hbcored reports the state of its group.
+            resource on a peer, hbcored reports the state of its group, except in the merged view.
         node: The node on which it runs; null if there is none.
-        failcount: Its failures on the responding node since they were last cleared. With Pacemaker, its fail count on
-            `node`, or on all nodes if it is not running.
+        failcount: Its failures on the responding node since they were last cleared; in the merged view, on all nodes.
+            With Pacemaker, its fail count on `node`, or on all nodes if it is not running.
         detail: A short description, such as "192.168.100.100/24 eth0:0" or the path of the script. May be empty.
         since: Unix time of the last state change; null if unknown.
         reasons: Explanations of `state`. Only Pacemaker explains individual resources.
@@ -531,6 +539,14 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
         """True if the group should run but does not. A group in transition or in an unknown state is not down."""
         return self.target_state == "started" and self.state in ("stopped", "failed", "blocked")
 
+    def is_active_on(self, node: str) -> bool:
+        """True if the group runs or may be running on the node. A group that is stopping is being released."""
+        if node not in self.nodes:
+            return False
+        if self.state == "maintenance":
+            return any(resource.node == node and resource.state != "stopped" for resource in self.resources)
+        return self.state in ("starting", "started", "blocked")
+
     @property
     def started_instances(self) -> int:
         """The number of instances of a clone or bundle that run completely."""
@@ -654,8 +670,27 @@ class LocalSettings(ApiStruct, frozen=True, kw_only=True):
     watchdog: str = ""
 
 
+class PartitionStatus(ApiStruct, frozen=True, kw_only=True):
+    """Nodes that are up and in contact with each other, but not with the responding node's partition.
+
+    Attributes:
+        nodes: Those of its nodes that have answered.
+        quorum: The best quorum state among them.
+        groups: The `GroupStatus.name` of each group that is active on one of them.
+        alarms: Their own alarms.
+    """
+
+    nodes: list[str]
+    quorum: Quorum
+    groups: list[str] = []
+    alarms: list[Alarm] = []
+
+
 class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     """A snapshot of the cluster, as seen by one node.
+
+    "status" returns what that node knows by itself. "full-status" returns the merged view, in which the owner of each
+    group supplies its details, and each node its own alarms, checks and replicas.
 
     Attributes:
         api: The API version, as MAJOR.MINOR.
@@ -676,10 +711,9 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
         settings: The timing and policy settings in effect.
         fence_devices: The fence devices, as the responding node has checked them; a witness checks none. With
             Pacemaker, fence devices are in `groups`.
-        checks: The health checks that the responding node runs. The method "full-status" returns those of all
-            nodes, as does `hbctl status`.
+        checks: The health checks that the responding node runs; in the merged view, those of all nodes.
         replicas: Both replicas of each DRBD resource. That of another node is as the responding node's DRBD sees it,
-            unless "full-status" has obtained that node's own report.
+            unless the merged view has that node's own report.
         counters: The number of datagrams received on the heartbeat links, by class, such as "accepted" or
             "bad-signature".
         pending: The number of accepted commands that have not finished. With Pacemaker, the number of running resource
@@ -688,6 +722,7 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
         applying: The change in progress. Null if there is none, or if it is overdue; alarms then say why.
         reconciling: The groups whose committed definition a node that is up has yet to apply.
         accepted_risks: The acceptances in the responding node's configuration.
+        other_partitions: In the merged view, the nodes that have answered although they are cut off.
     """
 
     api: str
@@ -717,6 +752,7 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     applying: ConfigProgress | None = None
     reconciling: list[str] = []
     accepted_risks: list[RiskAcceptance] = []
+    other_partitions: list[PartitionStatus] = []
 
     @property
     def display_names(self) -> dict[str, str]:
@@ -725,8 +761,11 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
 
     @property
     def all_alarms(self) -> list[Alarm]:
-        """The responding node's own `alarms`, followed by those that the other nodes report."""
-        return [*self.alarms, *(alarm for node in self.nodes for alarm in node.alarms)]
+        """The responding node's own `alarms`, followed by those that only other nodes of its partition report."""
+        alarms: dict[tuple[str, str, str], Alarm] = {}
+        for alarm in (*self.alarms, *(alarm for node in self.nodes for alarm in node.alarms)):
+            alarms.setdefault(alarm.identity, alarm)
+        return list(alarms.values())
 
     def list_group_checks(self, group: GroupStatus) -> list[CheckStatus]:
         """Return the entries of `checks` for a group, sorted by resource, name and node.
@@ -744,29 +783,6 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     def list_group_replicas(self, group: GroupStatus) -> list[ReplicaStatus]:
         """Return the entries of `replicas` for a group."""
         return [replica for replica in self.replicas if replica.group == group.name]
-
-    def merge_peer_status(self, peer: ClusterStatus, taken_at: float) -> ClusterStatus:
-        """Return this status with the health checks and DRBD replicas that only the status of `peer` has.
-
-        `taken_at` is when that status was taken, by this node's clock. The times of the checks are converted to it.
-        """
-        if not (peer.checks or peer.replicas):
-            return self
-        offset = taken_at - peer.at
-        checks = [
-            msgspec.structs.replace(
-                check,
-                since=check.since and check.since + offset,
-                checked_at=check.checked_at and check.checked_at + offset,
-            )
-            for check in peer.checks
-        ]
-        reported = {(item.node, item.group, item.resource): item for item in peer.replicas if item.reported_by}
-        replicas = []
-        for known in self.replicas:
-            new = reported.get((known.node, known.group, known.resource), known)
-            replicas.append(new if new.is_own_report or not known.reported_by else known)
-        return msgspec.structs.replace(self, checks=[*self.checks, *checks], replicas=replicas)
 
     @property
     def is_pacemaker(self) -> bool:
@@ -1650,7 +1666,7 @@ class LvsDirector(ApiStruct, frozen=True, kw_only=True):
 
 
 class FullStatusParams(ApiStruct, frozen=True, kw_only=True):
-    """Parameters of "full-status", which returns the status with the `checks` and `replicas` of all reachable nodes.
+    """Parameters of "full-status", which returns the merged view; see `ClusterStatus`.
 
     Unlike "status", it waits briefly for the other nodes to answer.
     """

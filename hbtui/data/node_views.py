@@ -9,7 +9,6 @@ does not clear it.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import NamedTuple
 
 from msgspec import Struct, field
@@ -24,7 +23,7 @@ from hbcore.api.client.public import (
     find_contradictions,
     list_recovery_options,
 )
-from hbcore.api.schema import Acknowledgment, Alarm, GroupStatus
+from hbcore.api.schema import Acknowledgment, Alarm, ClusterStatus, GroupStatus
 from hbtui.data.store import StatusSource, StatusStore, sort_alarms
 
 
@@ -104,10 +103,10 @@ class NodeViewSet(Struct):
         """Return the ways to resolve the most serious confirmed contradiction, least invasive first."""
         return list_recovery_options(list(self.by_node(store).values()), self.contradictions)
 
-    def list_alarms(self, store: StatusStore, source: StatusSource, now: float) -> list[AlarmEntry]:
-        """Return the alarms found by comparing the nodes' statuses, then the nodes' own, each most severe first.
+    def list_alarms(self, store: StatusStore, source: StatusSource) -> list[AlarmEntry]:
+        """Return the alarms found by comparing the nodes' statuses, then those of the view in `source`.
 
-        An alarm that several nodes report is listed once. In history, there is only the status in `source`.
+        Each part is sorted, most severe first.
         """
         if source.status is None:
             return []
@@ -118,39 +117,20 @@ class NodeViewSet(Struct):
             if views and self.contradictions
             else []
         )
-        alarms: dict[tuple[str, str, str], Alarm] = {}
-        reporters: dict[tuple[str, str, str], set[str]] = {}
-        for node, alarm in _iter_node_alarms(store, source, now):
-            alarms.setdefault(_identify(alarm), alarm)
-            reporters.setdefault(_identify(alarm), set()).add(node)
+        reporters = _find_reporters(source.status)
         return [
             *(AlarmEntry(alarm, find_acknowledgment(alarm, statuses), True) for alarm in comparison_alarms),
             *(
-                AlarmEntry(
-                    alarm, find_acknowledgment(alarm, statuses), False, tuple(sorted(reporters[_identify(alarm)]))
-                )
-                for alarm in sort_alarms(alarms.values())
+                AlarmEntry(alarm, find_acknowledgment(alarm, statuses), False, tuple(reporters[alarm.identity]))
+                for alarm in sort_alarms(source.status.all_alarms)
             ),
         ]
 
 
-def _identify(alarm: Alarm) -> tuple[str, str, str]:
-    """Return what makes two nodes' alarms the same. The subject alone does not: each node has its own "eth0"."""
-    return alarm.code, alarm.subject, alarm.text
-
-
-def _iter_node_alarms(store: StatusStore, source: StatusSource, now: float) -> Iterator[tuple[str, Alarm]]:
-    """Yield each node's alarms with its name, beginning with the node whose status is displayed (`source`).
-
-    They come from the node's own status if that is current, and otherwise from the summary in its heartbeats.
-    """
-    assert source.status is not None
-    statuses = {source.status.node: source.status}
-    for other in store.sources.values() if source.phase != "history" else ():
-        if other.status is not None and other.phase == "live" and other.age(now) < other.max_age_s:
-            statuses.setdefault(other.status.node, other.status)
-    for name, status in statuses.items():
-        yield from ((name, alarm) for alarm in status.alarms)
-    for node in source.status.nodes:
-        if node.name not in statuses:
-            yield from ((node.name, alarm) for alarm in node.alarms)
+def _find_reporters(status: ClusterStatus) -> dict[tuple[str, str, str], list[str]]:
+    """Return the nodes that report each alarm, by `Alarm.identity`."""
+    reporters: dict[tuple[str, str, str], list[str]] = {alarm.identity: [] for alarm in status.all_alarms}
+    for node in status.nodes:
+        for alarm in status.alarms if node.name == status.node else node.alarms:
+            reporters[alarm.identity].append(node.name)
+    return reporters

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
+from math import inf
 from typing import Literal
 
 from msgspec import Struct, field
 
-from hbcore.api.client.public import FailoverTracker
+from hbcore.api.client.public import FailoverTracker, PeerStatus, merge_statuses
 from hbcore.api.schema import Alarm, BackendCapabilities, ClusterEvent, ClusterStatus, Role
 from hbtui.data.latency_history import LatencyHistory
 
@@ -74,6 +75,10 @@ class StatusSource(Struct):
         return self.phase == "history" or (
             self.status is not None and self.phase == "live" and not self.outdated and self.age(now) < STALE_AFTER_S
         )
+
+    def is_current(self, now: float) -> bool:
+        """True if the status is live, not outdated and not overdue, given how often the node is polled."""
+        return self.phase == "live" and not self.outdated and self.age(now) < self.max_age_s
 
     @property
     def max_age_s(self) -> float:
@@ -138,6 +143,14 @@ def _event_sort_key(event: ClusterEvent) -> tuple[float, str, int]:
     return event.at, event.node, event.id
 
 
+class _MergedView(Struct, frozen=True):
+    """The result of merging `own` with the other statuses. `expires_at` is when the first of those is overdue."""
+
+    own: ClusterStatus
+    merged: ClusterStatus
+    expires_at: float
+
+
 class StatusStore(Struct):
     """The latest status from each connection (`StatusSource`), with the events and latencies from all of them."""
 
@@ -147,6 +160,7 @@ class StatusStore(Struct):
     latencies: LatencyHistory = field(default_factory=LatencyHistory)
     failovers: FailoverTracker = field(default_factory=FailoverTracker)
     _current_target: str = ""
+    _view: _MergedView | None = None
 
     def add_source(self, target: str) -> StatusSource:
         return self.sources.setdefault(target, StatusSource(target))
@@ -160,6 +174,22 @@ class StatusStore(Struct):
             if source.contacts.get(other.node) in ("lost", "left") and other.contacts.get(source.node) == "two-way":
                 other.outdated = True
         self.latencies.record(status, now)
+        self._view = None
+
+    def merge_view(self, source: StatusSource, now: float) -> ClusterStatus | None:
+        """Return the status of `source`, merged with those of the other nodes that are not overdue."""
+        if source.status is None:
+            return None
+        if self._view is None or self._view.own is not source.status or now >= self._view.expires_at:
+            peers = []
+            expires_at = inf
+            for other in self.sources.values():
+                if other is source or other.status is None or not other.is_current(now):
+                    continue
+                peers.append(PeerStatus(other.status, source.status.at + other.received_at - source.received_at))
+                expires_at = min(expires_at, other.received_at + other.max_age_s)
+            self._view = _MergedView(source.status, merge_statuses(source.status, peers), expires_at)
+        return self._view.merged
 
     def add_events(self, events: Sequence[ClusterEvent]) -> int:
         """Merge events in chronological order, skipping duplicates, and return how many were new.

@@ -180,7 +180,7 @@ class StatusFeed:
             case StatusUpdate():
                 source.phase = "live"
                 model.store.publish(source.target, update.status, update.received_at)
-                is_displayed = source is model.live_source
+                is_displayed = source.target == model.live_source.target
                 model.store.failovers.observe(update.status, primary=is_displayed)
                 if is_displayed and self._discovers:
                     self._discover_nodes(update.status.nodes)
@@ -232,7 +232,7 @@ class StatusFeed:
         for source in discovered:
             session = self._sessions[source.target]
             assert isinstance(session, PeerSession)
-            is_preferred = source is displayed or any(source is standby for standby in standbys)
+            is_preferred = source.target == displayed.target or any(source is standby for standby in standbys)
             if is_preferred or session.target.is_local:  # the tunnel carries only the node's own events
                 session.subscribe()
             factor = 1.0 if is_preferred else max(1.0, len(discovered) / MAX_FULL_RATE_NODES)

@@ -102,7 +102,7 @@ class AppModel(Struct):
 
     @property
     def source(self) -> StatusSource:
-        """The connection whose status is on screen. In the history view, it holds the past status being shown."""
+        """The connection that is on screen, with the merged view or, in the history view, the past status."""
         if self.history_point is None:
             return self.live_source
         return msgspec.structs.replace(
@@ -111,10 +111,11 @@ class AppModel(Struct):
 
     @property
     def live_source(self) -> StatusSource:
-        """The connection whose status is on screen, with its current status even in the history view."""
-        source = self.store.select_source(self.clock())
+        """A copy of the connection that is on screen, with the current merged view even in the history view."""
+        now = self.clock()
+        source = self.store.select_source(now)
         assert source is not None, "the model always has a target"
-        return source
+        return msgspec.structs.replace(source, status=self.store.merge_view(source, now))
 
     @property
     def _reported_events(self) -> Sequence[ClusterEvent]:
@@ -170,28 +171,6 @@ class AppModel(Struct):
         now, sources = self.clock(), self.store.sources.values()
         return [source.node for source in sources if source.status is not None and source.age(now) < source.max_age_s]
 
-    def add_peer_details(self, status: ClusterStatus) -> ClusterStatus:
-        """Return the displayed status with what only the other nodes' own statuses have, if those are fresh.
-
-        These are their health checks and DRBD replicas, and the resources of a group that they hold in maintenance.
-        """
-        if self.history_point is not None:
-            return status
-        now, received_at = self.clock(), self.source.received_at
-        views = self.node_views.by_node(self.store).values()
-        peers = {view.node: view for view in views if view.node != status.node and not view.is_stale(now)}
-        for view in peers.values():
-            status = status.merge_peer_status(view.status, status.at + view.received_at - received_at)
-
-        def use_owner_resources(group: GroupStatus) -> GroupStatus:
-            owner = peers.get(group.node or "") if group.state == "maintenance" else None
-            own = next((item for item in owner.status.groups if item.name == group.name), None) if owner else None
-            return group if own is None else msgspec.structs.replace(group, resources=own.resources)
-
-        if any(group.state == "maintenance" for group in status.groups):
-            status = msgspec.structs.replace(status, groups=list(map(use_owner_resources, status.groups)))
-        return status
-
     def build_view(self, width: int = 76) -> ViewContext:
         """Return the context for rendering rows that are `width` cells wide."""
         now = self.clock()
@@ -233,7 +212,7 @@ class AppModel(Struct):
 
     def list_alarms(self) -> list[AlarmEntry]:
         """Return all alarms, most severe first."""
-        return self.node_views.list_alarms(self.store, self.source, self.clock())
+        return self.node_views.list_alarms(self.store, self.source)
 
     def is_responding(self, node: str) -> bool:
         """True if the TUI has a fresh status from the node itself, even if its peers consider it lost."""
@@ -255,7 +234,7 @@ class AppModel(Struct):
         views = list(self.node_views.by_node(self.store).values())
         now = status.at + max(0.0, source.age(self.clock()))
         return split_brain_banner.render_active(
-            self.node_views.list_alarms(self.store, source, self.clock()),
+            self.node_views.list_alarms(self.store, source),
             self.node_views.contradictions,
             views,
             self.glyphs,

@@ -179,7 +179,7 @@ class OverviewTab(View):
             self.groups.display = self.events.display = False
             self._events_key = None
         else:
-            self._update_tables(self.model.add_peer_details(status), width - detail_width * self.detail.display)
+            self._update_tables(status, width - detail_width * self.detail.display)
         listed = [table for table in (self.nodes, self.groups, self.events) if table.display and table.cursor_key]
         if self.active_table not in listed or (self.model.filter_text and self.active_table is self.events):
             first = next((table for table in listed if table is not self.events), self.nodes)

@@ -29,6 +29,7 @@ from tests.support.tui.memory_cluster import (
     NODE2,
     FakeCluster,
     degraded_status,
+    get_connection,
     healthy_status,
     large_status,
     serving,
@@ -426,7 +427,7 @@ async def test_no_key_is_ambiguous_for_any_view_and_kind_of_row() -> None:
             is_same_row = set(first.kinds) & set(second.kinds) or not (first.kinds or second.kinds)
             if len(views) < 2 and is_same_row and not (first.when or second.when):
                 assert not set(app.get_keys(first)) & set(app.get_keys(second)), (first.id, second.id)
-        app.model.source.capabilities = None  # offers the actions of both backends
+        get_connection(app.model).capabilities = None  # offers the actions of both backends
         for view_key in (*map(str, range(1, len(TABS) + 1)), "r", "comma", "exclamation_mark"):
             await tui.press(view_key)
             await tui.until(lambda: app.view.is_mounted)
@@ -492,10 +493,10 @@ async def test_only_the_actions_of_the_backend_are_offered() -> None:
         pacemaker_only = {"group.ban", "group.promote", "group.unmanage"}
         assert "ui.output" in offered_ids(tui) and not pacemaker_only & offered_ids(tui)
         assert [name for name, *_ in iter_commands(tui.app, "move") if name.startswith(f"move {GROUP} {NODE2}")]
-        tui.app.model.source.capabilities = PACEMAKER_ABILITIES
+        get_connection(tui.app.model).capabilities = PACEMAKER_ABILITIES
         assert "ui.output" not in offered_ids(tui) and pacemaker_only <= offered_ids(tui)
         await tui.press("B")
         assert (await tui.wait_for_preview()).operation.command == Action(verb="group-ban", group=GROUP, node=NODE1)
         await tui.press("escape")
-        tui.app.model.source.capabilities = BackendCapabilities(engine="other", verbs=["standby", "online"])
+        get_connection(tui.app.model).capabilities = BackendCapabilities(engine="other", verbs=["standby", "online"])
         assert not [name for name, *_ in iter_commands(tui.app, "move") if name.startswith(("takeover", "move"))]

@@ -13,7 +13,7 @@ from hbcore.cli.render import Colorizer
 from hbcore.cli.status_text import format_status
 from hbtui.state.model import AppModel
 from hbtui.views.detail import render_detail
-from tests.support.tui.memory_cluster import NODE1, NODE2, healthy_status
+from tests.support.tui.memory_cluster import NODE1, NODE2, get_view, healthy_status
 
 
 def status_of(node: str, at: float, state: CheckState, output: str) -> ClusterStatus:
@@ -33,7 +33,7 @@ def test_group_detail_shows_a_peers_result_while_it_is_fresh_even_if_its_clock_d
         model.store.publish(target, status, now[0])
 
     def render() -> str:
-        lines = render_detail(model.add_peer_details(own), [], f"group:{own.groups[0].name}", model.build_view())
+        lines = render_detail(get_view(model), [], f"group:{own.groups[0].name}", model.build_view())
         (line,) = (text for line in lines if "failing" in (text := "".join(run for run, _ in line)))
         return line
 
@@ -46,18 +46,17 @@ def test_group_detail_shows_a_peers_result_while_it_is_fresh_even_if_its_clock_d
 def test_resources_of_a_group_in_maintenance_come_from_the_owners_status() -> None:
     model = AppModel(clock=lambda: 100.0)
 
-    def publish(node: str, resource_state: str) -> ClusterStatus:
+    def publish(node: str, resource_state: str) -> None:
         status = healthy_status(5000.0)
-        resources = [replace(resource, state=resource_state) for resource in status.groups[0].resources]
+        resources = [replace(resource, state=resource_state, node=NODE2) for resource in status.groups[0].resources]
         group = replace(status.groups[0], state="maintenance", node=NODE2, resources=resources)
         status = replace(status, node=node, groups=[group])
         model.store.add_source(node).phase = "live"
         model.store.publish(node, status, 100.0)
-        return status
 
-    own = publish(NODE1, "unknown")
+    publish(NODE1, "unknown")
     publish(NODE2, "stopped")
-    assert {resource.state for resource in model.add_peer_details(own).groups[0].resources} == {"stopped"}
+    assert {resource.state for resource in get_view(model).groups[0].resources} == {"stopped"}
 
 
 def test_hbctl_status_falls_back_to_the_heartbeat_for_a_node_without_details() -> None:

@@ -24,7 +24,15 @@ from screens.pages.alarms import AlarmsPage
 from screens.pages.detail import DetailPage
 from screens.tabs.events import EventsTab
 from screens.tabs.overview import OverviewTab
-from tests.support.tui.memory_cluster import NODE2, FakeCluster, degraded_status, healthy_status, large_status, serving
+from tests.support.tui.memory_cluster import (
+    NODE2,
+    FakeCluster,
+    degraded_status,
+    get_connection,
+    healthy_status,
+    large_status,
+    serving,
+)
 from tests.support.tui.pilot import NARROW, WIDE, TuiDriver, running_tui
 from tests.support.tui.shop import lose_first_node, shop_status
 
@@ -197,7 +205,7 @@ async def test_header_shows_data_age_and_turns_stale_without_updates() -> None:
                     Only the TUI's own timer triggers the repaint.
                     """
                     now = real_clock()
-                    model.clock, model.source.received_at = lambda: now, now - age_s
+                    model.clock, get_connection(model).received_at = lambda: now, now - age_s
                     return tui.lines[0]
 
                 await tui.until(lambda: "live 1.5 s" in header_at_age(1.5))

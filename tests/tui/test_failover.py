@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from hbcore.api.schema import ClusterEvent, Message
 from hbcore.messages.coded_text import coded
+from tests.support.tui.memory_cluster import get_connection
 from tests.support.tui.pilot import NARROW, running_tui
 from tests.support.tui.shop import lose_first_node, shop_status
 
@@ -49,7 +50,9 @@ async def test_only_the_selected_alarm_is_acknowledged() -> None:
     nodes = [*status.nodes[:2], replace(status.nodes[2], alarms=[other])]
     async with running_tui(NARROW, replace(status, nodes=nodes)) as tui:
         if (capabilities := tui.app.model.source.capabilities) is not None:
-            tui.app.model.source.capabilities = replace(capabilities, verbs=[*capabilities.verbs, "acknowledge"])
+            get_connection(tui.app.model).capabilities = replace(
+                capabilities, verbs=[*capabilities.verbs, "acknowledge"]
+            )
         await tui.press("!")
         await tui.click("disk is full")
         assert any("disk is full" in line and "node3" in line for line in tui.lines), tui.text

@@ -12,7 +12,7 @@ from hbtui.views import fencing, links
 from hbtui.views.glyphs import UNICODE
 from hbtui.views.rows import ViewContext
 from screens.dialogs.link import build_remove_request
-from tests.support.tui.memory_cluster import NODE1, NODE2, healthy_status
+from tests.support.tui.memory_cluster import NODE1, NODE2, get_connection, healthy_status
 from tests.support.tui.pilot import NARROW, TuiDriver, running_tui
 
 DEVICE = FenceDeviceInfo(node=NODE2, level=1, agent="fence_apc", params={"ip": "10.0.0.9"})
@@ -76,7 +76,7 @@ async def test_pacemaker_devices_are_shown_as_resources() -> None:
     status = healthy_status()
     status = replace(status, groups=[replace(status.groups[0], name="power", kind="fencing")])
     async with running_tui(NARROW, status) as tui:
-        tui.app.model.live_source.capabilities = PACEMAKER_ABILITIES
+        get_connection(tui.app.model).capabilities = PACEMAKER_ABILITIES
         await tui.press("4")
         await tui.select("group:power")
         await tui.select(f"fence:{NODE2}/0")

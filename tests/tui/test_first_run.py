@@ -22,7 +22,7 @@ from screens.setup.connect import ConnectFlow
 from screens.setup.keepalived import ImportFlow
 from screens.welcome import WelcomeScreen
 from tests.support.tui.first_run import nowhere
-from tests.support.tui.memory_cluster import NODE2, FakeCluster, healthy_status
+from tests.support.tui.memory_cluster import NODE2, FakeCluster, get_connection, healthy_status
 from tests.support.tui.pilot import NARROW, TuiDriver, running_tui
 
 __all__ = ["nowhere"]  # fixtures
@@ -126,5 +126,5 @@ async def test_unicast_removal_asks_for_addresses_and_other_backends_refuse(monk
         with monkeypatch.context() as patch:
             patch.setattr(HbApp, "shown_demo", object())
             assert actions["node.add"].find_blocker(app) and not actions["node.cancel"].find_blocker(app)
-        app.model.source.capabilities = replace(ABILITIES, engine="pacemaker")
+        get_connection(app.model).capabilities = replace(ABILITIES, engine="pacemaker")
         assert all(action.find_blocker(app) for action in actions.values())

@@ -24,6 +24,7 @@ from screens import group_wizard
 from screens.dialogs.search import SearchEntry, rank_entries
 from screens.group_wizard import GroupWizard
 from tests.support.config.invalid_configs import BASE, write_config
+from tests.support.tui.memory_cluster import get_connection
 from tests.support.tui.pilot import NARROW, TuiDriver, running_tui
 
 VIP = "192.168.100.100"
@@ -63,7 +64,7 @@ async def running_wizard(
     async with running_tui(NARROW, glyphs=glyphs) as tui:
         monkeypatch.setattr(tui.cluster, "handle_config_request", answer)
         monkeypatch.setattr(tui.cluster, "describe_agent", offline_agents.describe_agent)
-        tui.app.model.source.capabilities = ABILITIES
+        get_connection(tui.app.model).capabilities = ABILITIES
         yield tui
 
 

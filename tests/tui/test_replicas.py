@@ -17,7 +17,7 @@ from hbcore.cli.status_text import format_status
 from hbtui.state.model import AppModel
 from hbtui.views.detail import render_detail
 from hbtui.views.overview import GroupTable
-from tests.support.tui.memory_cluster import NODE1, NODE2, healthy_status
+from tests.support.tui.memory_cluster import NODE1, NODE2, get_view, healthy_status
 
 
 def status_of(node: str, percent: float = 42.9, **target: Any) -> ClusterStatus:
@@ -50,17 +50,17 @@ def test_tui_shows_a_peers_own_report_only_while_it_is_fresh() -> None:
     group = own.groups[0]
 
     def render(key: str) -> str:
-        lines = render_detail(model.add_peer_details(own), [], key, model.build_view())
+        lines = render_detail(get_view(model), [], key, model.build_view())
         return "\n".join("".join(run for run, _ in line) for line in lines)
 
     def render_note() -> str:
-        _, (row,) = GroupTable().build(model.add_peer_details(own), model.build_view(), {group.name: []}, ())
+        _, (row,) = GroupTable().build(get_view(model), model.build_view(), {group.name: []}, ())
         return row.cells[-1][0][0]
 
     for key in (f"group:{group.name}", f"resource:{group.name}/{group.resources[-1].name}", f"node:{NODE2}"):
         assert "split-brain" in render(key) and "Secondary  Inconsistent  SyncTarget" in render(key)
     assert "r0" not in render(f"resource:{group.name}/{group.resources[0].name}")
-    assert "%" not in render_note() and evaluate_health(model.add_peer_details(own)).state == "critical"
+    assert "%" not in render_note() and evaluate_health(get_view(model)).state == "critical"
     now[0] += 60
     model.store.publish("a", own, now[0])
     assert "split-brain" not in render(f"group:{group.name}") and render_note().endswith("42%")

@@ -18,7 +18,7 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.api.schema import ClusterStatus, GroupStatus
+from hbcore.api.schema import ClusterStatus
 
 # "owners": both nodes run the same group. "cut": neither receives the other's heartbeats. "one-way": the second
 # receives the first's, but not vice versa. "placement": they are in contact, but disagree about where a group runs.
@@ -28,7 +28,6 @@ CONFIRM_GRACE_S = 0.5
 PLACEMENT_GRACE_S = 0.6  # a node's report of a remote group can be a second old, so wait for a later one
 ONE_WAY_EXPIRY_INTERVALS = 5  # without a newer status, nothing shows that one direction still works
 STALE_AFTER_INTERVALS = 1.5  # in multiples of `NodeView.interval_s`
-ACTIVE_STATES = ("starting", "started", "blocked")  # running or possibly running; a stopping group is being released
 IN_CONTACT_STATES = ("one-way", "two-way")
 
 
@@ -103,7 +102,7 @@ def build_node_view(status: ClusterStatus, received_at: float, interval_s: float
     for group in status.groups:
         for node in group.nodes:
             groups_by_node.setdefault(node, set()).add(group.name)
-            if node == status.node and _is_active(group, node) and not group.placements:  # not for clones
+            if node == status.node and group.is_active_on(node) and not group.placements:  # not for clones
                 active_since[group.name] = received_at - max(0.0, status.at - (group.since or status.at))
     return NodeView(
         status,
@@ -114,13 +113,6 @@ def build_node_view(status: ClusterStatus, received_at: float, interval_s: float
         frozenset(node.name for node in status.nodes if any(reason.code == "declared-off" for reason in node.reasons)),
         interval_s,
     )
-
-
-def _is_active(group: GroupStatus, node: str) -> bool:
-    """True if the group may be running on the node. In maintenance mode, this is derived from its resources."""
-    if group.state == "maintenance":
-        return any(resource.node == node and resource.state != "stopped" for resource in group.resources)
-    return group.state in ACTIVE_STATES
 
 
 def find_contradictions(

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.api.analysis.cluster_view import split_nodes
 from hbcore.api.analysis.split_brain import Contradiction, NodeView
 from hbcore.api.schema import Acknowledgment, Action, Alarm, ClusterStatus, GroupStatus
 from hbcore.messages import format_message
@@ -57,16 +58,9 @@ class RecoveryOption(Struct, frozen=True):
 def find_partitions(views: Sequence[NodeView], contradictions: Iterable[Contradiction]) -> list[ClusterPartition]:
     """Split the nodes whose status is known into network partitions, the majority first and then the largest."""
     cut_pairs = {frozenset(item.nodes) for item in contradictions if item.confirmed and item.kind == "cut"}
-    remaining = sorted(view.node for view in views)
     by_name = {view.node: view for view in views}
     partitions = []
-    while remaining:
-        partition = [remaining.pop(0)]
-        while reachable := [
-            node for node in remaining if any(frozenset((node, item)) not in cut_pairs for item in partition)
-        ]:
-            partition += reachable
-            remaining = [node for node in remaining if node not in reachable]
+    for partition in split_nodes(sorted(by_name), lambda member, node: frozenset((member, node)) not in cut_pairs):
         quorums = [quorum for node in partition if (quorum := by_name[node].status.quorum).mode != "two-node"]
         votes = max((quorum.votes for quorum in quorums), default=0)
         partitions.append(

@@ -166,7 +166,7 @@ class ApiClient:
         return await self._call("output", params, list[OperationOutput])
 
     async def get_full_status(self) -> ClusterStatus:
-        """Return the status with the health checks and DRBD replicas of all reachable nodes, if the server has them."""
+        """Return the merged view of the cluster, or the plain status if the backend needs no merging."""
         capabilities = self.hello.capabilities
         if capabilities is None or "full-status" not in capabilities.queries:
             return await self.get_status()

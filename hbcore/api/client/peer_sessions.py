@@ -1,7 +1,7 @@
 """Sessions with the nodes that the user did not name, to continue when the named one fails and to detect a split brain.
 
 A client on a cluster node reaches the others through the daemons' tunnel. Any other client uses SSH, to a node's name
-or else to the addresses from which its heartbeats come. `add_split_brain_alarms` compares the nodes' statuses once, so
+or else to the addresses from which its heartbeats come. `fetch_cluster_view` compares the nodes' statuses once, so
 that hbctl shows the same alarms as the TUI.
 """
 
@@ -16,6 +16,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from hbcore.api.analysis.cluster_view import list_duplicates
 from hbcore.api.analysis.split_brain import Contradiction, NodeView, build_node_view, find_contradictions
 from hbcore.api.analysis.split_brain_advice import build_split_brain_alarms
 from hbcore.api.client.connection import ApiClient, StatusUpdate, connect
@@ -230,19 +231,31 @@ class PeerSession(ClientSession):
         self._poll_due.set()
 
 
-async def add_split_brain_alarms(
+async def fetch_cluster_view(
+    client: ApiClient, target: ConnectionTarget | str, tool: str, *, compare: bool = True
+) -> ClusterStatus:
+    """Return the merged view of the cluster, with an alarm for each contradiction between the nodes.
+
+    Args:
+        client: The connection to a node.
+        target: The target of `client`, from which the routes to the other nodes are derived.
+        tool: The name of this program, for "hello".
+        compare: Connect to every node to look for contradictions, which may take seconds. If False, this is done only
+            to confirm that a group runs in two partitions.
+    """
+    status = await client.get_full_status()
+    if compare or list_duplicates(status):
+        return await _add_split_brain_alarms(client, status, target, tool)
+    return status
+
+
+async def _add_split_brain_alarms(
     client: ApiClient, status: ClusterStatus, target: ConnectionTarget | str, tool: str
 ) -> ClusterStatus:
     """Poll all nodes briefly, and return `status` with alarms for any contradictions between them.
 
     Statuses are taken at different moments, so an apparent contradiction must be confirmed, which takes up to
     COMPARE_TIMEOUT_S. Otherwise, this takes at most REPLY_TIMEOUT_S. A Pacemaker status is returned unchanged.
-
-    Args:
-        client: The connection that returned `status`.
-        status: The status to extend.
-        target: The target of `client`.
-        tool: The name of this program, for "hello".
     """
     if client.hello.capabilities is not None and client.hello.capabilities.engine != "hbcore":
         return status

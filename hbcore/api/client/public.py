@@ -4,6 +4,7 @@
 """
 
 from hbcore.api.action_commands import format_action
+from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
 from hbcore.api.analysis.failover import Failover, FailoverStep, FailoverTracker
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.replicas import find_worst_replica, format_progress, list_replica_notes, list_resource_replicas
@@ -44,7 +45,7 @@ from hbcore.api.client.connection import (
 from hbcore.api.client.peer_sessions import (
     POLL_INTERVAL_S,
     PeerSession,
-    add_split_brain_alarms,
+    fetch_cluster_view,
     list_ssh_routes,
     resolve_node_target,
 )
@@ -78,12 +79,12 @@ __all__ = [
     "NodeView",
     "Notification",
     "PeerSession",
+    "PeerStatus",
     "RecoveryOption",
     "Risk",
     "SessionUpdate",
     "StatusUpdate",
     "UnknownHostKey",
-    "add_split_brain_alarms",
     "apply_and_follow",
     "build_apply_params",
     "build_node_view",
@@ -95,6 +96,7 @@ __all__ = [
     "describe_acceptance",
     "describe_risk",
     "evaluate_health",
+    "fetch_cluster_view",
     "find_acknowledgment",
     "find_contradictions",
     "find_partitions",
@@ -121,6 +123,7 @@ __all__ = [
     "list_ssh_hosts",
     "list_ssh_routes",
     "mask_secrets",
+    "merge_statuses",
     "parse_host",
     "parse_target",
     "query_node",

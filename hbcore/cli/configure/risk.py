@@ -12,7 +12,7 @@ from hbcore.api.requests.risk import AcceptRisks, RevokeRiskAcceptance
 from hbcore.cli import status_text
 from hbcore.cli.changes import run_change
 from hbcore.cli.command import Invocation, argument, command, edit_options
-from hbcore.cli.operate.status import fetch_status
+from hbcore.cli.operate.status import query_status
 from hbcore.cli.output import EXIT_OK, print_json, print_lines
 from hbcore.cli.render import Colorizer
 from hbcore.messages import format_message
@@ -20,7 +20,7 @@ from hbcore.messages import format_message
 
 @command
 def list_all(invocation: Invocation) -> int:
-    risks = list_risks(invocation.query_api(fetch_status))
+    risks = list_risks(query_status(invocation))
     print_json(risks) if invocation.json else print_lines(status_text.format_risks(risks, Colorizer(sys.stdout)))
     return EXIT_OK
 

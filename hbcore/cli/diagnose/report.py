@@ -60,8 +60,7 @@ def report(invocation: Invocation, start: str, end: str | None, output: str | No
     since, until = parse_time_option(start, now), parse_time_option(end, now) if end else now
 
     async def collect(client: ApiClient) -> tuple[ClusterStatus, ClusterHistory]:
-        current = await client.get_status()
-        current = await client.get_full_status() if current.replicas else current  # with the peer's own view of DRBD
+        current = await client.get_full_status()
         return current, await collect_history(client, current, since, until)
 
     try:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hbcore.api.client.public import ApiClient, ControlError, add_split_brain_alarms, find_acknowledgment
+from hbcore.api.client.public import ApiClient, ControlError, fetch_cluster_view, find_acknowledgment
 from hbcore.api.schema import Action, Alarm
 from hbcore.cli.command import Invocation, argument, command, confirmation_options, option
 from hbcore.cli.output import EXIT_OK, print_json, print_lines
@@ -17,8 +17,7 @@ def ack(invocation: Invocation, about: str, reason: str) -> int:
     """Acknowledge the alarms whose code or subject is `about`, or all alarms. It succeeds even if none match."""
 
     async def acknowledge(client: ApiClient) -> list[Alarm]:
-        status = await client.get_status()
-        status = await add_split_brain_alarms(client, status, invocation.target or "", invocation.tool)
+        status = await fetch_cluster_view(client, invocation.target or "", invocation.tool)
         names = status.display_names
         selected = [
             alarm

@@ -14,7 +14,7 @@ from msgspec import Struct, structs
 
 from hbcore.api.analysis.health import MAX_STATUS_AGE_S
 from hbcore.api.analysis.health import evaluate_health as evaluate_cluster_health
-from hbcore.api.client.public import ApiClient, ControlError, add_split_brain_alarms
+from hbcore.api.client.public import ApiClient, ControlError, fetch_cluster_view
 from hbcore.api.schema import ClusterStatus
 from hbcore.cli.command import Invocation, command
 from hbcore.cli.hbctl import EXIT_CODES
@@ -70,11 +70,9 @@ def health(invocation: Invocation) -> int:
     """
 
     async def check_health(client: ApiClient) -> NagiosResult:
-        status = await client.get_status()
+        status = await fetch_cluster_view(client, invocation.target or "", invocation.tool)
         age_s = None if invocation.host else time.time() - status.at  # a remote host's clock may differ
-        return build_result(
-            await add_split_brain_alarms(client, status, invocation.target or "", invocation.tool), age_s
-        )
+        return build_result(status, age_s)
 
     try:
         result = invocation.run_until_interrupted(query_as_viewer(invocation, check_health))

@@ -17,14 +17,14 @@ from hbcore.api.errors import ControlError
 from hbcore.api.schema import ClusterStatus, GroupStatus, ResourceStatus
 from hbcore.cli import status_text
 from hbcore.cli.command import Invocation, argument, command, option
-from hbcore.cli.operate.status import fetch_status
+from hbcore.cli.operate.status import query_status
 from hbcore.cli.output import EXIT_OK, print_json, print_lines
 from hbcore.cli.render import Colorizer
 
 
 @command
 def list_nodes(invocation: Invocation) -> int:
-    status = invocation.query_api(fetch_status)
+    status = query_status(invocation)
     lines = status_text.format_nodes(status, status.nodes, Colorizer(sys.stdout), with_groups=True)
     return _print(invocation, status.nodes, lines)
 
@@ -32,7 +32,7 @@ def list_nodes(invocation: Invocation) -> int:
 @command
 @argument("node", required=False, help="help-one-node")
 def show_node(invocation: Invocation, node: str | None) -> int:
-    status = invocation.query_api(fetch_status)
+    status = query_status(invocation)
     name = name_matching.resolve_name("node", node or status.node, [item.name for item in status.nodes])
     selected = next(item for item in status.nodes if item.name == name)
     return _print(invocation, selected, status_text.format_node_details(status, selected, Colorizer(sys.stdout)))
@@ -40,14 +40,14 @@ def show_node(invocation: Invocation, node: str | None) -> int:
 
 @command
 def list_groups(invocation: Invocation) -> int:
-    status = invocation.query_api(fetch_status)
+    status = query_status(invocation)
     return _print(invocation, status.groups, status_text.format_groups(status, status.groups, Colorizer(sys.stdout)))
 
 
 @command
 @argument("group", help="help-group-name")
 def show_group(invocation: Invocation, group: str) -> int:
-    status = invocation.query_api(fetch_status)
+    status = query_status(invocation)
     selected = _find_group(status, name_matching.resolve_cluster_group(group, status))
     return _print(invocation, selected, status_text.format_group_details(status, selected, Colorizer(sys.stdout)))
 
@@ -55,7 +55,7 @@ def show_group(invocation: Invocation, group: str) -> int:
 @command
 @argument("group", required=False, help="help-listed-group")
 def list_resources(invocation: Invocation, group: str | None) -> int:
-    status = invocation.query_api(fetch_status)
+    status = query_status(invocation)
     groups = [_find_group(status, name_matching.resolve_cluster_group(group, status))] if group else status.groups
     resources = [_describe_resource(item, resource) for item in groups for resource in item.resources]
     return _print(invocation, resources, status_text.format_resources(status, groups, Colorizer(sys.stdout)))
@@ -65,7 +65,7 @@ def list_resources(invocation: Invocation, group: str | None) -> int:
 @argument("resource", help="help-resource-name")
 @option("--group", metavar="GROUP", help="help-resource-group")
 def show_resource(invocation: Invocation, resource: str, group: str | None) -> int:
-    status = invocation.query_api(fetch_status)
+    status = query_status(invocation)
     group, resource = name_matching.resolve_resource(resource, group, status)
     parent, colorize = _find_group(status, group), Colorizer(sys.stdout)
     selected = next((item for item in parent.resources if item.name == resource), None)

@@ -7,7 +7,7 @@ import sys
 from hbcore.admin import name_matching
 from hbcore.cli import status_text
 from hbcore.cli.command import Invocation, argument, command
-from hbcore.cli.operate.status import fetch_status
+from hbcore.cli.operate.status import query_status
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, print_json, print_lines
 from hbcore.cli.render import Colorizer
 from hbcore.messages import format_message
@@ -17,7 +17,7 @@ from hbcore.messages import format_message
 @argument("group", required=False, help="help-replicated-group")
 def status(invocation: Invocation, group: str | None) -> int:
     """Print the replicas of one group or of all, and the alarms of their groups. It fails if there is no replica."""
-    current = invocation.query_api(fetch_status)
+    current = query_status(invocation)
     name = name_matching.resolve_cluster_group(group, current) if group else ""
     replicas = [replica for replica in current.replicas if name in ("", replica.group)]
     if invocation.json:

@@ -37,13 +37,20 @@ def status(invocation: Invocation, wide: bool, watch: bool) -> int:
     if watch:
         _watch_status(invocation, wide=wide)
     else:
-        _print_status(invocation, invocation.query_api(fetch_status), wide=wide)
+        _print_status(invocation, query_status(invocation), wide=wide)
     return EXIT_OK
 
 
-async def fetch_status(client: ApiClient) -> ClusterStatus:
-    """Return the status, with the health checks and DRBD replicas of all reachable nodes."""
-    return await client.get_full_status()
+def query_status(invocation: Invocation) -> ClusterStatus:
+    """Return the merged view of the cluster."""
+    return invocation.query_api(lambda client: fetch_status(invocation, client))
+
+
+async def fetch_status(invocation: Invocation, client: ApiClient) -> ClusterStatus:
+    """Like `query_status`, on an open connection."""
+    from hbcore.api.client.peer_sessions import fetch_cluster_view
+
+    return await fetch_cluster_view(client, invocation.target or "", invocation.tool, compare=False)
 
 
 def _print_status(invocation: Invocation, current: ClusterStatus, *, wide: bool) -> None:
@@ -81,7 +88,7 @@ def _watch_status(invocation: Invocation, *, wide: bool) -> None:
 
     async def refresh(client: ApiClient) -> None:
         while True:
-            current = await fetch_status(client)
+            current = await fetch_status(invocation, client)
             details = [item.state for item in current.checks], [item.state for item in current.replicas]
             if begin_frame((_collect_states(current, {}), current.quorum, current.location_overrides, details)):
                 _print_status(invocation, current, wide=wide)

@@ -19,6 +19,7 @@ from hbcore.agents.catalog import AgentCatalog
 from hbcore.agents.output import OutputStore
 from hbcore.api import schema
 from hbcore.api.action_commands import add_commands
+from hbcore.api.analysis.cluster_view import merge_statuses
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema import Action, ActionResponse, ActorInfo, ClusterEvent, ClusterStatus, Message, SettleResult
 from hbcore.daemon.api.agent_info import to_api_agent
@@ -44,6 +45,7 @@ if TYPE_CHECKING:
     from hbcore.daemon.drivers.drbd import DrbdDriver
 
 POLL_INTERVAL_S = 0.05
+LOST_PEER_TIMEOUT_S = 0.25  # for the status of a lost peer, which is usually off and would delay every answer
 FULL_RATE_WAITERS = 20  # up to this many waiting clients poll every POLL_INTERVAL_S; more poll less often
 MAX_LINE_CHARS = 1000  # longer output lines are split, to stay below hbcore.api.sanitize.MAX_TEXT_BYTES
 ACKNOWLEDGE = "acknowledge"  # an Action verb that bypasses the engine, because it changes nothing in the cluster
@@ -130,12 +132,12 @@ class DaemonBackend:
 
     async def get_full_status(self) -> ClusterStatus:
         state = self._engine.state
-        has_details = any(group.all_checks or group.drbd_resources for group in state.config.groups)
-        peers = await self._peers.fetch_statuses(state.live_peers(clock.now_ns())) if has_details else []
-        status = self._build_status()
-        for peer, received_at in peers:
-            status = status.merge_peer_status(peer, received_at)
-        return status
+        live = state.live_peers(clock.now_ns())
+        in_contact, cut_off = await asyncio.gather(
+            self._peers.fetch_statuses(live),
+            self._peers.fetch_statuses(state.peers.keys() - live, LOST_PEER_TIMEOUT_S),
+        )
+        return merge_statuses(self._build_status(), [*in_contact, *cut_off])
 
     async def get_directors(self, *, local_only: bool) -> list[schema.LvsDirector]:
         local = [
@@ -170,11 +172,11 @@ class DaemonBackend:
         command = self._to_command(action) if action.verb in planner.NOTHING_TO_CLEAR else None
         if not isinstance(command, Command):
             return {}
-        statuses = await self._peers.fetch_statuses(self._engine.state.live_peers(clock.now_ns()))
+        peers = await self._peers.fetch_statuses(self._engine.state.live_peers(clock.now_ns()))
         return {
             status.node: any(alarm.subject == command.group for alarm in status.alarms)
             or any(item.failcount for group in status.groups if group.name == command.group for item in group.resources)
-            for status, _ in statuses
+            for status in (peer.status for peer in peers)
         }
 
     def _make_plan(

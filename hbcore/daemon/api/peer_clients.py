@@ -18,6 +18,7 @@ from typing import TypeVar
 import msgspec
 
 from hbcore import python_argv
+from hbcore.api.analysis.cluster_view import PeerStatus
 from hbcore.api.client.public import (
     ApiClient,
     ClientSession,
@@ -30,7 +31,6 @@ from hbcore.api.client.public import (
 from hbcore.api.errors import make_message
 from hbcore.api.schema import (
     ClusterEvent,
-    ClusterStatus,
     HistoryParams,
     LvsDirector,
     Message,
@@ -176,12 +176,16 @@ class PeerClients:
 
         return dict(await self._query_all(request))
 
-    async def fetch_statuses(self, nodes: Container[str]) -> list[tuple[ClusterStatus, float]]:
-        """Return the status of each of `nodes` that responds, with the Unix time at which it arrived."""
+    async def fetch_statuses(self, nodes: Container[str], timeout_s: float = STATUS_TIMEOUT_S) -> list[PeerStatus]:
+        """Return the status of each of `nodes` that responds in time."""
+        names = {session.client: node for node, session in self._sessions.items()}
 
-        async def request(client: ApiClient) -> list[tuple[ClusterStatus, float]]:
-            async with asyncio.timeout(STATUS_TIMEOUT_S):
-                return [(await client.get_status(), time.time())]
+        async def request(client: ApiClient) -> list[PeerStatus]:
+            async with asyncio.timeout(timeout_s):
+                status = await client.get_status()
+            if status.node != names.get(client):  # a node speaks only for itself
+                return []
+            return [PeerStatus(status, time.time())]
 
         return await self._query_all(request, nodes)
 

@@ -53,6 +53,8 @@ from hbcore.api.schema import (
 )
 from hbcore.api.server.server import ApiServer
 from hbcore.daemon.api.backend import ABILITIES
+from hbtui.data.store import StatusSource
+from hbtui.state.model import AppModel
 
 NODE1, NODE2 = "node1.xiaofei.com", "node2.xiaofei.com"
 PROTECTION_GAPS = [
@@ -134,6 +136,17 @@ def healthy_status(at: float | None = None) -> ClusterStatus:
             EffectiveSetting(option="mcast", value="eth0 225.100.0.1:694", source="file"),
         ],
     )
+
+
+def get_view(model: AppModel) -> ClusterStatus:
+    """Return the merged view that the TUI displays."""
+    assert model.status is not None
+    return model.status
+
+
+def get_connection(model: AppModel) -> StatusSource:
+    """Return the displayed connection as it is stored, so that a test can change it."""
+    return model.store.sources[model.source.target]
 
 
 def large_status(nodes: int, groups: int, per_group: int) -> ClusterStatus:

@@ -8,6 +8,7 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
+from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.risks import list_risks
 from hbcore.api.schema import Action, ActionPlan, ClusterStatus
@@ -189,8 +190,8 @@ def test_peer_is_shown_as_the_local_drbd_sees_it_until_its_own_report_is_merged(
     first, second, witness = cluster.statuses().values()
     assert describe_rows(second)[0] == ("node2", "unknown", "Unknown", "DUnknown")
     both = [("node1", "disconnected", "Primary", "UpToDate"), ("node2", "disconnected", "Secondary", "Outdated")]
-    assert describe_rows(first.merge_peer_status(second, 0).merge_peer_status(witness, 0)) == both
-    assert describe_rows(witness.merge_peer_status(first, 0).merge_peer_status(second, 0)) == both
+    assert describe_rows(merge_statuses(first, [PeerStatus(second, 0), PeerStatus(witness, 0)])) == both
+    assert describe_rows(merge_statuses(witness, [PeerStatus(first, 0), PeerStatus(second, 0)])) == both
 
 
 @WITNESSES

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from hbcore.api.client.public import ConnectionTarget, ControlError, list_ssh_routes, resolve_node_target
 from hbcore.api.schema import Alarm, ClusterEvent, NodeStatus
 from hbtui.data.merged_events import merge_events
-from hbtui.data.node_views import NodeViewSet
 from hbtui.data.store import MAX_EVENTS, STALE_AFTER_S, StatusSource, StatusStore
+from hbtui.state.model import AppModel
 from tests.support.tui.memory_cluster import NODE1, NODE2, healthy_status, large_status
 from tests.support.tui.shop import shop_status
 
@@ -84,14 +84,18 @@ def test_server_is_preferred_to_a_witness() -> None:
 
 
 def test_alarm_of_several_nodes_is_listed_once_with_its_current_reporters() -> None:
-    store = StatusStore()
-    node1 = connect(store, "node1", 50.0)
+    now = [100.0]
+    model = AppModel(clock=lambda: now[0])
+    connect(model.store, "node1", 50.0)
     for node in ("node2", "node3"):
-        connect(store, node, 100.0, "node1")
-    (entry,) = NodeViewSet().list_alarms(store, node1, 100.3)
+        connect(model.store, node, 100.0, "node1")
+    (entry,) = model.list_alarms()
     assert (entry.alarm.subject, entry.nodes) == ("node1", ("node2", "node3"))
-    store.sources["node3"].phase = "lost"
-    assert [entry.nodes for entry in NodeViewSet().list_alarms(store, node1, 100.3)] == [("node2",)]
+    now[0] += 2
+    connect(model.store, "node2", now[0], "node1")
+    assert [entry.nodes for entry in model.list_alarms()] == [("node2", "node3")]
+    now[0] += 2  # node3's status is overdue
+    assert [entry.nodes for entry in model.list_alarms()] == [("node2",)]
 
 
 def test_equal_reports_are_merged_unless_each_node_acted() -> None:

@@ -1,0 +1,301 @@
+"""Merge the statuses of several nodes into one view of the cluster.
+
+Heartbeats tell a node where each group runs and whether its peers have a problem, but no details. The merged view is
+one node's status, completed from the statuses of the others. The daemon builds it for "full-status", and the TUI from
+its own connections. The rules are:
+
+- The node that is asked speaks for membership. A client that can choose asks a node with quorum.
+- The owner speaks for its group, and each node for its own alarms, checks and replicas.
+- Nodes that are cut off are listed as other partitions, with the groups that they run. Their alarms describe the
+  cluster from outside, so they stay with their partition.
+- Heartbeats are newer than any other node's status. Where the two disagree, the heartbeats are kept.
+
+The functions are pure. The caller leaves out statuses that are too old.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from hbcore.api.schema import (
+    Alarm,
+    CheckStatus,
+    ClusterStatus,
+    FenceDeviceStatus,
+    GroupStatus,
+    Message,
+    NodeStatus,
+    PartitionStatus,
+    ReplicaStatus,
+    ResourceStatus,
+)
+
+MIN_CLOCK_OFFSET_S = 0.5  # a smaller offset cannot be told from the delay of the reply
+
+
+class PeerStatus(Struct, frozen=True):
+    """Another node's own status. `received_at` is its arrival in Unix time, by the clock of the view's node."""
+
+    status: ClusterStatus
+    received_at: float
+
+    def to_local_time(self, at: float) -> float:
+        """Convert a Unix time from the peer's clock."""
+        offset_s = self.received_at - self.status.at
+        return at if abs(offset_s) < MIN_CLOCK_OFFSET_S else at + offset_s
+
+    def to_optional_local_time(self, at: float | None) -> float | None:
+        return self.to_local_time(at) if at else None
+
+    def list_alarms(self) -> list[Alarm]:
+        """Return the peer's own alarms, with local times."""
+        return [
+            replace(alarm, node=self.status.node, since=self.to_local_time(alarm.since)) for alarm in self.status.alarms
+        ]
+
+
+def merge_statuses(status: ClusterStatus, peers: Iterable[PeerStatus]) -> ClusterStatus:
+    """Return `status`, completed from the current statuses of other nodes.
+
+    Pacemaker's status describes the whole partition already, so it only gains `other_partitions`.
+    """
+    current = _select_peers(status, peers)
+    if not current:
+        return status
+    statuses = {status.node: status} | {name: peer.status for name, peer in current.items()}
+    own_side, *other_sides = _split_by_contact(statuses)
+    status = replace(status, other_partitions=[_describe_partition(side, current) for side in other_sides])
+    if status.is_pacemaker:
+        return status
+    members = {name: peer for name, peer in current.items() if name in own_side}
+    # In the order of the configuration, so that the result does not depend on which node is asked.
+    side = [statuses[node.name] for node in status.nodes if node.name in own_side]
+    return replace(
+        status,
+        nodes=[_merge_node(node, members[node.name]) if node.name in members else node for node in status.nodes],
+        groups=_GroupMerger(status, members, side).merge_groups(),
+        fence_devices=_select_fence_devices(status, members),
+        checks=[*status.checks, *(check for peer in current.values() for check in _list_checks(peer))],
+        replicas=_merge_replicas(status.replicas, current.values()),
+    )
+
+
+def list_duplicates(status: ClusterStatus) -> list[str]:
+    """Return the groups that seem to be active in several partitions of a merged view.
+
+    The statuses were taken at different moments. `hbcore.api.analysis.split_brain` confirms such a duplicate.
+    """
+    if not status.other_partitions:
+        return []
+    in_contact = {status.node, *_list_contacts(status)}
+    counts = Counter(group.name for group in status.groups if any(map(group.is_active_on, in_contact)))
+    for partition in status.other_partitions:
+        counts.update(partition.groups)
+    clones = {group.name for group in status.groups if group.instances}
+    return [name for name, count in counts.items() if count > 1 and name not in clones]
+
+
+def split_nodes(nodes: Iterable[str], is_linked: Callable[[str, str], bool]) -> list[list[str]]:
+    """Split nodes into partitions, beginning with that of the first node.
+
+    A node belongs to a partition if `is_linked(member, node)` holds for any member.
+    """
+    remaining = list(nodes)
+    partitions = []
+    while remaining:
+        partition = [remaining.pop(0)]
+        for member in partition:  # grows during the loop
+            linked = [node for node in remaining if is_linked(member, node)]
+            partition += linked
+            remaining = [node for node in remaining if node not in linked]
+        partitions.append(partition)
+    return partitions
+
+
+# -- Membership --------------------------------------------------------------------------------------------------------
+
+
+def _list_contacts(status: ClusterStatus) -> set[str]:
+    return {node.name for node in status.nodes if node.contact == "two-way"}
+
+
+def _select_peers(status: ClusterStatus, peers: Iterable[PeerStatus]) -> dict[str, PeerStatus]:
+    """Return the usable statuses by node, in the order of the configuration.
+
+    A status that claims contact with a node that has lost its sender was taken before that loss.
+    """
+    by_node = {peer.status.node: peer for peer in peers}
+    selected = {}
+    for node in status.nodes:
+        peer = by_node.get(node.name)
+        if peer is None or node.name == status.node:
+            continue
+        is_outdated = node.contact in ("lost", "left") and status.node in _list_contacts(peer.status)
+        if not is_outdated:
+            selected[node.name] = peer
+    return selected
+
+
+def _split_by_contact(statuses: Mapping[str, ClusterStatus]) -> list[list[str]]:
+    contacts = {name: _list_contacts(status) for name, status in statuses.items()}
+    return split_nodes(statuses, lambda member, node: node in contacts[member])
+
+
+def _describe_partition(side: Collection[str], peers: Mapping[str, PeerStatus]) -> PartitionStatus:
+    members = [peer for name, peer in peers.items() if name in side]
+    active = (group.name for peer in members for group in peer.status.groups if group.is_active_on(peer.status.node))
+    quorums = (peer.status.quorum for peer in members)
+    return PartitionStatus(
+        nodes=[peer.status.node for peer in members],
+        quorum=max(quorums, key=lambda quorum: (quorum.quorate, quorum.votes)),
+        groups=list(dict.fromkeys(active)),
+        alarms=[alarm for peer in members for alarm in peer.list_alarms()],
+    )
+
+
+def _find_own_entry(status: ClusterStatus) -> NodeStatus | None:
+    return next((node for node in status.nodes if node.name == status.node), None)
+
+
+def _merge_node(node: NodeStatus, peer: PeerStatus) -> NodeStatus:
+    """Return a node with its own details. A problem that so far only its heartbeats report is kept."""
+    own = _find_own_entry(peer.status) or node
+    return replace(
+        node,
+        alarms=peer.list_alarms() or node.alarms,
+        unverified=own.unverified or node.unverified,
+        failures=own.failures or node.failures,
+    )
+
+
+# -- Groups ------------------------------------------------------------------------------------------------------------
+
+
+class _GroupMerger:
+    """Completes each group from the statuses of the nodes in one partition."""
+
+    def __init__(self, status: ClusterStatus, peers: Mapping[str, PeerStatus], side: Sequence[ClusterStatus]) -> None:
+        self._status = status
+        self._peers = peers
+        self._side = side
+        self._groups: dict[str, dict[str, GroupStatus]] = {}  # by node and name; filled on demand
+        self._failcounts = _sum_failcounts(side)
+
+    def merge_groups(self) -> list[GroupStatus]:
+        return [self._add_failcounts(self._merge_group(group)) for group in self._status.groups]
+
+    def _find_group(self, status: ClusterStatus, name: str) -> GroupStatus | None:
+        if status.node not in self._groups:
+            self._groups[status.node] = {group.name: group for group in status.groups}
+        return self._groups[status.node].get(name)
+
+    def _merge_group(self, group: GroupStatus) -> GroupStatus:
+        if group.node is None:
+            return replace(group, reasons=self._collect_reasons(group))
+        owner = self._peers.get(group.node)
+        if owner is None:
+            return group
+        own = self._find_group(owner.status, group.name)
+        if own is None or not _is_same_state(own, group):
+            return group
+        return replace(
+            group,
+            resources=[
+                self._merge_resource(known, reported, owner)
+                for known, reported in zip(group.resources, own.resources, strict=True)
+            ],
+            reasons=own.reasons,
+            since=owner.to_optional_local_time(own.since),
+            failback=own.failback,
+            failover_blocker=own.failover_blocker or group.failover_blocker,
+        )
+
+    def _merge_resource(self, known: ResourceStatus, reported: ResourceStatus, owner: PeerStatus) -> ResourceStatus:
+        if known.node == self._status.node:  # a second copy, of which the owner knows nothing
+            return known
+        since = owner.to_optional_local_time(reported.since)
+        return reported if since == reported.since else replace(reported, since=since)
+
+    def _collect_reasons(self, group: GroupStatus) -> list[Message]:
+        """Return why a group runs nowhere. Each node knows only what keeps it from starting the group itself."""
+        reasons: dict[str, Message] = {}
+        witnesses = {node.name for node in self._status.nodes if node.witness}
+        for status in self._side:
+            own = self._find_group(status, group.name)
+            if own is not None and status.node not in witnesses and _is_same_state(own, group):
+                for reason in own.reasons:
+                    reasons.setdefault(reason.code, reason)
+        return list(reasons.values()) or group.reasons
+
+    def _add_failcounts(self, group: GroupStatus) -> GroupStatus:
+        if not (counts := self._failcounts.get(group.name)):
+            return group
+        return replace(group, resources=[replace(item, failcount=counts[item.name]) for item in group.resources])
+
+
+def _is_same_state(first: GroupStatus, second: GroupStatus) -> bool:
+    """True if two nodes agree on where a group is, on its state and on its resources."""
+    if (first.node, first.state, first.target_state) != (second.node, second.state, second.target_state):
+        return False
+    return [item.name for item in first.resources] == [item.name for item in second.resources]
+
+
+def _sum_failcounts(statuses: Iterable[ClusterStatus]) -> dict[str, Counter[str]]:
+    """Return the failures on all nodes by group and resource, for the groups that have any."""
+    counts: dict[str, Counter[str]] = {}
+    for status in statuses:
+        own = _find_own_entry(status)
+        if own is None or not own.failures:
+            continue
+        for group in status.groups:
+            for resource in group.resources:
+                if resource.failcount:
+                    counts.setdefault(group.name, Counter())[resource.name] += resource.failcount
+    return counts
+
+
+# -- Fence devices, checks and replicas --------------------------------------------------------------------------------
+
+
+def _select_fence_devices(status: ClusterStatus, peers: Mapping[str, PeerStatus]) -> list[FenceDeviceStatus]:
+    """Return the results of the node that found the most failures, since any node may have to fence."""
+
+    def rank(devices: Sequence[FenceDeviceStatus]) -> tuple[int, bool]:
+        return sum(bool(device.error) for device in devices), bool(devices)  # a witness checks none
+
+    worst = max(peers.values(), key=lambda peer: rank(peer.status.fence_devices), default=None)
+    if worst is None or rank(worst.status.fence_devices) <= rank(status.fence_devices):
+        return status.fence_devices
+    return [
+        replace(device, checked_at=worst.to_optional_local_time(device.checked_at))
+        for device in worst.status.fence_devices
+    ]
+
+
+def _list_checks(peer: PeerStatus) -> list[CheckStatus]:
+    return [
+        replace(
+            check,
+            since=peer.to_optional_local_time(check.since),
+            checked_at=peer.to_optional_local_time(check.checked_at),
+        )
+        for check in peer.status.checks
+        if check.node == peer.status.node
+    ]
+
+
+def _merge_replicas(known: Sequence[ReplicaStatus], peers: Iterable[PeerStatus]) -> list[ReplicaStatus]:
+    """Return each replica as its own node reports it, or else as the first node that can see it does."""
+    replicas = {(item.node, item.group, item.resource): item for item in known}
+    for peer in peers:
+        for item in peer.status.replicas:
+            key = item.node, item.group, item.resource
+            if key not in replicas or item.reported_by != peer.status.node:
+                continue
+            if item.is_own_report or not replicas[key].reported_by:
+                replicas[key] = item
+    return list(replicas.values())
