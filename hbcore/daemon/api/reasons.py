@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from typing import Literal
 
 from hbcore.api.errors import make_message
-from hbcore.api.schema import Message
+from hbcore.api.schema import GroupState, Message
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.engine import controller, reconcile
 from hbcore.engine.groups.blockers import Blocker
@@ -23,12 +24,21 @@ from hbcore.messages.time_format import format_duration, format_time
 from hbcore.model.config import RELATIONS, SECOND
 from hbcore.model.heartbeat import GroupRunState
 
+GROUP_STATES: dict[GroupRunState, GroupState] = {
+    GroupRunState.STOPPED: "stopped",
+    GroupRunState.STARTING: "starting",
+    GroupRunState.STARTED: "started",
+    GroupRunState.STOPPING: "stopping",
+    GroupRunState.FAILED: "failed",
+    GroupRunState.BLOCKED: "blocked",
+    GroupRunState.UNKNOWN: "unknown",
+}
 STILL_SERVED_CODES = ("vip-answers", Blocker.STILL_ANSWERS)  # the group's owner is lost, but has not stopped it
 # These announce a takeover or a start, which does not happen while no node may promote its DRBD replica.
 TAKEOVER_PROGRESS_CODES = ("why-fencing", "why-grace-period", "why-initdead", "why-vote-pending", "why-probing")
 
 
-def get_maintenance_stage(state: EngineState, group: Group, now_ns: int) -> str:
+def get_maintenance_stage(state: EngineState, group: Group, now_ns: int) -> Literal["", "pending", "on", "ending"]:
     """Return the value for `GroupStatus.maintenance`, or "" if the group is not in maintenance."""
     override = state.maintenance_of(group.name)
     if override is None:
@@ -67,19 +77,19 @@ def describe_maintenance(state: EngineState, group: Group, now_ns: int) -> tuple
     return "maintenance-partly-running" if instances else "maintenance-not-running", "warning", args
 
 
-def get_group_run_state(state: EngineState, group: Group, holder: str, now_ns: int) -> str:
+def get_group_run_state(state: EngineState, group: Group, holder: str, now_ns: int) -> GroupState:
     reports = state.peer_reports(group)
     peer_unknown = group.lifecycle.run_state is GroupRunState.STOPPED and any(
         r.state is GroupRunState.UNKNOWN for r in reports.values()
     )
     if holder == state.node_name or (not holder and not peer_unknown):
-        return group.lifecycle.run_state.name.lower()
+        return GROUP_STATES[group.lifecycle.run_state]
     if not holder:
         return "unknown"
     report = reports.get(holder)
     if report is None or state.peers[holder].state(now_ns) in (PeerState.LOST, PeerState.NEVER_SEEN):
         return "unknown"  # it may still be running on the silent node
-    return report.state.name.lower()
+    return GROUP_STATES[report.state]
 
 
 def build_reason_args(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int) -> dict[str, str]:

@@ -10,14 +10,13 @@ import datetime as dt
 import time
 from collections.abc import Iterator
 
-import msgspec
 from msgspec.structs import replace
 
 from hbcore import __version__
 from hbcore.api import schema
 from hbcore.api.errors import make_message
 from hbcore.api.local_settings import build_local_settings
-from hbcore.api.schema import API_VERSION, ClusterEvent, Message, Protection
+from hbcore.api.schema import API_VERSION, Alarm, ClusterEvent, Message, Protection
 from hbcore.daemon.api import alarm_summary, replicas
 from hbcore.daemon.api.alarms import collect_alarms, expand_peer_alarms
 from hbcore.daemon.api.reasons import (
@@ -47,7 +46,7 @@ from hbcore.engine.policy.protection_gaps import find_protection_gaps, protectio
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState, definition_differs
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, Resource
+from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, AcceptedRisk, Resource
 from hbcore.model.heartbeat import AlarmFlag, Connectivity, NodeMode
 
 CONNECTIVITY_LABELS = {
@@ -56,63 +55,60 @@ CONNECTIVITY_LABELS = {
     Connectivity.FAILED: "failed",
     Connectivity.SUSPENDED: "suspended",
 }
-PROTECTION_LEVELS = ("none", "two-node", "address", "full")
+PROTECTION_LEVELS: tuple[schema.ProtectionLevel, ...] = ("none", "two-node", "address", "full")
 
 
 def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.ClusterStatus:
     """Return an immutable snapshot of the cluster as this node sees it."""
     state = engine.state
     protections = {g.name: _build_protection(state, g, inputs, now_ns) for g in state.groups.values()}
-    worst = min((protection.level for protection in protections.values()), key=PROTECTION_LEVELS.index, default="none")
+    levels = {protection.level for protection in protections.values()}
+    worst = next((level for level in PROTECTION_LEVELS if level in levels), PROTECTION_LEVELS[0])
     gaps = {gap.code: gap for protection in protections.values() for gap in protection.gaps}
     votes = quorum.count_voters(state, now_ns)
     alarms = collect_alarms(state, inputs, now_ns)
     peer_alarms = expand_peer_alarms(state, alarms, inputs, now_ns)
     unrelated = {name: find_unrelated_links(state, peer, inputs.own_links) for name, peer in state.peers.items()}
-    fields = {
-        "api": API_VERSION,
-        "cluster": state.config.cluster,
-        "node": state.node_name,
-        "coordinator": None,
-        "generation": engine.generation,
-        "quorum": {
-            "quorate": quorum.is_quorate(state, quorum.two_way_peers(state, now_ns)),
-            "forced": state.quorum_forced,
-            "votes": votes,
-            "expected": len(state.config.nodes),
-            "mode": "majority" if state.uses_majority else "two-node",
-        },
-        "protection": {"level": worst, "gaps": list(gaps.values())},
-        "nodes": [
-            {**_build_node(state, name, inputs, now_ns), "alarms": peer_alarms.get(name, [])}
-            for name in state.config.nodes
-        ],
-        "links": [
+    return schema.ClusterStatus(
+        api=API_VERSION,
+        cluster=state.config.cluster,
+        node=state.node_name,
+        coordinator=None,
+        generation=engine.generation,
+        quorum=schema.Quorum(
+            quorate=quorum.is_quorate(state, quorum.two_way_peers(state, now_ns)),
+            forced=state.quorum_forced,
+            votes=votes,
+            expected=len(state.config.nodes),
+            mode="majority" if state.uses_majority else "two-node",
+        ),
+        protection=Protection(level=worst, gaps=list(gaps.values())),
+        nodes=[_build_node(state, name, peer_alarms.get(name, []), inputs, now_ns) for name in state.config.nodes],
+        links=[
             _build_link(state, peer, name, inputs, now_ns)
             for peer in state.peers.values()
             for name in peer.links
             if name not in unrelated[peer.name]
         ],
-        "groups": [_build_group(state, g, protections[g.name], inputs, now_ns) for g in state.groups.values()],
-        "location_overrides": [r for g in state.groups.values() if (r := _build_pin(state, g, now_ns))],
-        "state_overrides": [*_build_overrides(state)],
-        "at": time.time(),
-        "version": __version__,
-        "pings": [_build_ping(state, name, now_ns) for name in list_ping_targets(state)],
-        "alarms": alarms,
-        "acknowledged": [_build_ack(event) for event in inputs.acks.values()],
-        "settings": _build_settings(state),
-        "fence_devices": _build_fence_devices(inputs),
-        "checks": inputs.checks,
-        "replicas": list(replicas.build_replicas(state, inputs.replicas)),
-        "counters": dict(inputs.counters),
-        "pending": sum(1 for t in engine.pending_commands.values() if not t.finished_ns),
-        "local_settings": build_local_settings(replace(state.config, accepted_risks=inputs.accepted_risks)),
-        "applying": inputs.config.progress.current,
-        "reconciling": list_reconciling(state, now_ns),
-        "accepted_risks": msgspec.to_builtins(inputs.accepted_risks),
-    }
-    return msgspec.convert(fields, schema.ClusterStatus)
+        groups=[_build_group(state, g, protections[g.name], inputs, now_ns) for g in state.groups.values()],
+        location_overrides=[r for g in state.groups.values() if (r := _build_pin(state, g, now_ns))],
+        state_overrides=[*_build_overrides(state)],
+        at=time.time(),
+        version=__version__,
+        pings=[_build_ping(state, name, now_ns) for name in list_ping_targets(state)],
+        alarms=alarms,
+        acknowledged=[_build_ack(event) for event in inputs.acks.values()],
+        settings=_build_settings(state),
+        fence_devices=_build_fence_devices(inputs),
+        checks=inputs.checks,
+        replicas=list(replicas.build_replicas(state, inputs.replicas)),
+        counters=dict(inputs.counters),
+        pending=sum(1 for t in engine.pending_commands.values() if not t.finished_ns),
+        local_settings=build_local_settings(replace(state.config, accepted_risks=inputs.accepted_risks)),
+        applying=inputs.config.progress.current,
+        reconciling=list_reconciling(state, now_ns),
+        accepted_risks=[_build_acceptance(risk) for risk in inputs.accepted_risks],
+    )
 
 
 def compute_alarm_flags(state: EngineState, inputs: StatusInputs, now_ns: int) -> AlarmFlag:
@@ -124,20 +120,12 @@ def compute_alarm_flags(state: EngineState, inputs: StatusInputs, now_ns: int) -
 # -- Nodes and links ---------------------------------------------------------------------------------------------------
 
 
-def _build_node(state: EngineState, name: str, inputs: StatusInputs, now_ns: int) -> dict[str, object]:
+def _build_node(
+    state: EngineState, name: str, alarms: list[Alarm], inputs: StatusInputs, now_ns: int
+) -> schema.NodeStatus:
     peer = state.peers.get(name)
     contact = peer.state(now_ns) if peer is not None else PeerState.TWO_WAY
-    mode = peer.report.mode if peer is not None else state.mode()
-    if contact in (PeerState.LOST, PeerState.LEFT, PeerState.NEVER_SEEN):
-        node_state = "joining" if contact is PeerState.NEVER_SEEN else "offline"
-    elif mode is NodeMode.UNMANAGED:
-        node_state = "unclean"
-    elif mode in (NodeMode.JOINING, NodeMode.REFUSED):
-        node_state = "joining"
-    elif state.is_in_maintenance(name):
-        node_state = "maintenance"
-    else:
-        node_state = "standby" if state.is_standby(name) or mode is NodeMode.STANDBY else "online"
+    node_state = _get_node_state(state, name, contact)
     if peer is None:
         connectivities = [state.group_connectivity(g, now_ns) for g in state.groups.values()]
         failures = sum(m.failures for g in state.groups.values() for m in g.lifecycle.resources)
@@ -162,23 +150,37 @@ def _build_node(state: EngineState, name: str, inputs: StatusInputs, now_ns: int
         unverified = [make_message(code, node=name)] if AlarmFlag.UNVERIFIED in get_peer_flags(peer, now_ns) else []
     version = state.config.version if peer is None else peer.report.config_version
     proposal = state.config_sync.proposal if peer is None else peer.report.proposal
-    return {
-        "name": name,
-        "state": node_state,
-        "unverified": unverified,
-        "contact": "self" if peer is None else contact.value,
-        "incarnation": inputs.incarnation if peer is None else peer.incarnation,
-        "version": __version__ if peer is None else peer.report.release,
-        "reasons": reasons,
-        "failures": failures,
-        "connectivity": CONNECTIVITY_LABELS[worst],
-        "unreachable": inputs.unreachable.get(name),
-        "addresses": inputs.addresses.get(name, []),
-        "config_digest": f"{state.config.digest() if peer is None else peer.report.config_digest:08x}",
-        "config_version": msgspec.structs.asdict(version) if version.number else None,
-        "edited_files": proposal.digest,
-        "witness": name in state.config.witnesses,
-    }
+    return schema.NodeStatus(
+        name=name,
+        state=node_state,
+        alarms=alarms,
+        unverified=unverified,
+        contact="self" if peer is None else contact.value,
+        incarnation=inputs.incarnation if peer is None else peer.incarnation,
+        version=__version__ if peer is None else peer.report.release,
+        reasons=reasons,
+        failures=failures,
+        connectivity=CONNECTIVITY_LABELS[worst],
+        unreachable=inputs.unreachable.get(name),
+        addresses=inputs.addresses.get(name, []),
+        config_digest=f"{state.config.digest() if peer is None else peer.report.config_digest:08x}",
+        config_version=schema.VersionRef(number=version.number, digest=version.digest) if version.number else None,
+        edited_files=proposal.digest,
+        witness=name in state.config.witnesses,
+    )
+
+
+def _get_node_state(state: EngineState, name: str, contact: PeerState) -> schema.NodeState:
+    mode = state.peers[name].report.mode if name in state.peers else state.mode()
+    if contact in (PeerState.LOST, PeerState.LEFT):
+        return "offline"
+    if contact is PeerState.NEVER_SEEN or mode in (NodeMode.JOINING, NodeMode.REFUSED):
+        return "joining"
+    if mode is NodeMode.UNMANAGED:
+        return "unclean"
+    if state.is_in_maintenance(name):
+        return "maintenance"
+    return "standby" if state.is_standby(name) or mode is NodeMode.STANDBY else "online"
 
 
 def _unverified_checks(state: EngineState, inputs: StatusInputs, now_ns: int) -> Iterator[Message]:
@@ -227,7 +229,7 @@ def _list_overdue_monitors(group: Group, now_ns: int) -> list[str]:
     return [entry.resource.name for entry in group.lifecycle.running if entry.is_monitor_overdue(now_ns)]
 
 
-def _build_link(state: EngineState, peer: PeerView, name: str, inputs: StatusInputs, now_ns: int) -> dict[str, object]:
+def _build_link(state: EngineState, peer: PeerView, name: str, inputs: StatusInputs, now_ns: int) -> schema.LinkStatus:
     link = peer.links[name]
     code, args = inputs.link_errors.get(name, ("", {}))
     link_state = link.state(now_ns, state.config.timing, state.lease)
@@ -235,28 +237,29 @@ def _build_link(state: EngineState, peer: PeerView, name: str, inputs: StatusInp
         code, args = inputs.link_causes[name]
     if peer.left:
         code, args = "link-node-stopped", {}
-    reason = coded(code, **args) if code else coded(f"link-is-{link_state}") if link_state != "up" else None
-    return {
-        "name": name,
-        "peer": peer.name,
-        "state": link_state,
-        "rtt_ms": link.rtt_ns / MS if link.two_way_ns and link_state in ("up", "late") else None,
-        "reason": reason,
-        "media": link.media,
-        "age_ms": (now_ns - link.heard_ns) / MS if link.heard_ns else None,
-        "late": link.count_recent_late(now_ns),
-    }
+    if not code and link_state != "up":
+        code, args = f"link-is-{link_state}", {}
+    return schema.LinkStatus(
+        name=name,
+        peer=peer.name,
+        state=link_state,
+        rtt_ms=link.rtt_ns / MS if link.two_way_ns and link_state in ("up", "late") else None,
+        reason=coded(code, **args) if code else None,
+        media=link.media,
+        age_ms=(now_ns - link.heard_ns) / MS if link.heard_ns else None,
+        late=link.count_recent_late(now_ns),
+    )
 
 
-def _build_ping(state: EngineState, name: str, now_ns: int) -> dict[str, object]:
+def _build_ping(state: EngineState, name: str, now_ns: int) -> schema.PingNodeStatus:
     check = state.connectivity[name]
     ok = is_ping_up(state, name, now_ns)
-    return {
-        "name": name,
-        "state": "up" if ok else "down",
-        "rtt_ms": check.rtt_ns / MS if ok else None,
-        "age_ms": (now_ns - check.last_success_ns) / MS if check.last_success_ns else None,
-    }
+    return schema.PingNodeStatus(
+        name=name,
+        state="up" if ok else "down",
+        rtt_ms=check.rtt_ns / MS if ok else None,
+        age_ms=(now_ns - check.last_success_ns) / MS if check.last_success_ns else None,
+    )
 
 
 # -- Groups ------------------------------------------------------------------------------------------------------------
@@ -265,14 +268,12 @@ def _build_ping(state: EngineState, name: str, now_ns: int) -> dict[str, object]
 def _build_protection(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int) -> Protection:
     gaps = find_protection_gaps(state, group, inputs.key_bits, now_ns)
     messages = [Message(code=code, text=coded(f"gap-{code}", **dict(args))) for code, args in gaps]
-    return msgspec.convert(
-        {"level": protection_level(gaps, group, uses_majority=state.uses_majority), "gaps": messages}, Protection
-    )
+    return Protection(level=protection_level(gaps, group, uses_majority=state.uses_majority), gaps=messages)
 
 
 def _build_group(
     state: EngineState, group: Group, protection: Protection, inputs: StatusInputs, now_ns: int
-) -> dict[str, object]:
+) -> schema.GroupStatus:
     definition = group.definition
     holder = locate_group(state, group, now_ns) or _find_possible_holder(state, group, now_ns)
     if group.frozen:
@@ -286,9 +287,9 @@ def _build_group(
         if (run_state, holder) == ("started", state.node_name) or group.stays_up:
             since = uptime.since or since
         # A resource keeps its uptime while another one of the group is down.
-        for member, resource in zip(group.lifecycle.resources, resources, strict=True):
-            if (resource["state"], resource["node"]) == ("started", state.node_name):
-                resource["since"] = uptime.resources.get(member.resource.name, resource["since"])
+        for index, resource in enumerate(resources):
+            if (resource.state, resource.node) == ("started", state.node_name) and resource.name in uptime.resources:
+                resources[index] = replace(resource, since=uptime.resources[resource.name])
     is_doubtful = holder in state.peers and definition_differs(state.peers[holder], group)
     active_names = {resource.name for resource in definition.resources}
     resources += (
@@ -296,35 +297,35 @@ def _build_group(
         for item in definition.disabled
         if item.name not in active_names
     )
-    fields: dict[str, object] = {
-        "name": group.name,
-        "title": definition.title,
-        "state": run_state,
-        "node": (holder or None) if run_state != "stopped" else None,
-        "prefer": list(definition.prefer),
-        "protection": protection,
-        "reasons": [*list_reasons(state, group, holder, inputs, now_ns), *explain_leader_checks(group)],
-        "resources": resources,
-        "exclusive": definition.exclusive,
-        "exclusive_reason": make_message(definition.exclusive_reason, source=definition.exclusive_source),
-        "epoch": group.ownership.epoch,
-        "since": since,
-        "target_state": "started" if state.is_enabled(group.name) else "stopped",
-        "failback": "auto" if state.config.has_auto_failback(definition) and not group.failback.manual else "manual",
-        "takeover": "manual" if _needs_operator(state, group, holder) else "auto",
-        "failover_blocker": _find_failover_blocker(state, group, holder, now_ns) if run_state == "started" else None,
-        "health": _build_health(state, group, now_ns) if definition.checks else {},
-    }
+    status = schema.GroupStatus(
+        name=group.name,
+        title=definition.title,
+        state=run_state,
+        node=(holder or None) if run_state != "stopped" else None,
+        prefer=list(definition.prefer),
+        protection=protection,
+        reasons=[*list_reasons(state, group, holder, inputs, now_ns), *explain_leader_checks(group)],
+        resources=resources,
+        exclusive=definition.exclusive,
+        exclusive_reason=make_message(definition.exclusive_reason, source=definition.exclusive_source),
+        epoch=group.ownership.epoch,
+        since=since,
+        target_state="started" if state.is_enabled(group.name) else "stopped",
+        failback="auto" if state.config.has_auto_failback(definition) and not group.failback.manual else "manual",
+        takeover="manual" if _needs_operator(state, group, holder) else "auto",
+        failover_blocker=_find_failover_blocker(state, group, holder, now_ns) if run_state == "started" else None,
+        health=_build_health(state, group, now_ns) if definition.checks else {},
+    )
     if stage := get_maintenance_stage(state, group, now_ns):
         code, _, args = describe_maintenance(state, group, now_ns)
         reasons = [make_message(code, **args), *explain_pending_change(state, group, now_ns)]
-        fields |= {"maintenance": stage, "reasons": reasons, "failover_blocker": None}
+        status = replace(status, maintenance=stage, reasons=reasons, failover_blocker=None)
         if group.frozen and stage != "pending":
-            fields |= {"state": "maintenance", "node": holder or None}
-    return fields
+            status = replace(status, state="maintenance", node=holder or None)
+    return status
 
 
-def _build_health(state: EngineState, group: Group, now_ns: int) -> dict[str, str]:
+def _build_health(state: EngineState, group: Group, now_ns: int) -> dict[str, schema.CheckState]:
     """Return the combined result of the group's checks by node. What a lost node last reported is no longer known."""
     live = health.list_live_nodes(state, group, now_ns)
     return {
@@ -375,12 +376,14 @@ def _find_failover_blocker(state: EngineState, group: Group, owner: str, now_ns:
 
 def _build_resource(
     state: EngineState, group: Group, member: ResourceState, holder: str, since: float | None, now_ns: int
-) -> dict[str, object]:
+) -> schema.ResourceStatus:
     """Return the status of a resource. For one on another node, its group's state and `since` are reported."""
     is_local = holder == state.node_name or member.state not in (ResourcePhase.STOPPED,)
-    resource_state, node = member.state.value, state.node_name
+    resource_state: str = member.state.value
+    node = state.node_name
     if not is_local:
-        resource_state, node = get_group_run_state(state, group, holder, now_ns) if holder else "stopped", holder
+        resource_state = get_group_run_state(state, group, holder, now_ns) if holder else "stopped"
+        node = holder
         if group.frozen and resource_state == "starting":  # nothing starts it: it runs partly, and heartbeats omit how
             resource_state = "unknown"
     elif member.state is ResourcePhase.STOPPED:
@@ -389,51 +392,51 @@ def _build_resource(
         resource_state = "starting"
     elif member.finding is MonitorFinding.FAILED:
         resource_state = "failed"
-    return {
-        "name": member.resource.name,
-        "agent": _format_agent(member.resource),
-        "state": resource_state,
-        "node": node or None,
-        "failcount": member.failures,
-        "detail": member.detail if is_local else "",
-        "since": to_unix_time(member.since_ns, now_ns) if is_local else since,
-        "reasons": [],
-    }
+    return schema.ResourceStatus(
+        name=member.resource.name,
+        agent=_format_agent(member.resource),
+        state=resource_state,
+        node=node or None,
+        failcount=member.failures,
+        detail=member.detail if is_local else "",
+        since=to_unix_time(member.since_ns, now_ns) if is_local else since,
+        reasons=[],
+    )
 
 
-def _build_disabled_resource(resource: Resource, run_state: str) -> dict[str, object]:
-    return {
-        "name": resource.name,
-        "agent": _format_agent(resource),
-        "state": run_state,
-        "node": None,
-        "failcount": 0,
-        "reasons": [make_message("why-resource-disabled", resource=resource.name)],
-        "disabled": True,
-    }
+def _build_disabled_resource(resource: Resource, run_state: str) -> schema.ResourceStatus:
+    return schema.ResourceStatus(
+        name=resource.name,
+        agent=_format_agent(resource),
+        state=run_state,
+        node=None,
+        failcount=0,
+        reasons=[make_message("why-resource-disabled", resource=resource.name)],
+        disabled=True,
+    )
 
 
 def _format_agent(resource: Resource) -> str:
     return "address" if resource.address else f"{resource.agent}:{resource.kind}"
 
 
-def _build_pin(state: EngineState, group: Group, now_ns: int) -> dict[str, object] | None:
+def _build_pin(state: EngineState, group: Group, now_ns: int) -> schema.LocationOverride | None:
     node = state.pinned_node(group.name)
     override = state.overrides.get("pin", group.name)
     if not node or override is None:
         return None
-    return {
-        "group": group.name,
-        "node": node,
-        "kind": "pin",
-        "by": override.by,
-        "at": _format_iso_time(override.at_s),
-        "expires": _format_iso_time(override.expires_s) if override.expires_s else None,
-        "reason": override.reason or None,
-    }
+    return schema.LocationOverride(
+        group=group.name,
+        node=node,
+        kind="pin",
+        by=override.by,
+        at=_format_iso_time(override.at_s),
+        expires=_format_iso_time(override.expires_s) if override.expires_s else None,
+        reason=override.reason or None,
+    )
 
 
-def _build_overrides(state: EngineState) -> Iterator[dict[str, object]]:
+def _build_overrides(state: EngineState) -> Iterator[schema.StateOverride]:
     """Yield the standby, stop and maintenance overrides whose node or group is still in the configuration."""
     subjects = {"standby": tuple(state.config.nodes), "stopped": tuple(state.groups)}
     subjects |= {"maintenance": subjects["standby"], "group-maintenance": subjects["stopped"]}
@@ -441,13 +444,13 @@ def _build_overrides(state: EngineState) -> Iterator[dict[str, object]]:
     for override in state.overrides.all():
         kind = override.value and kinds.get(override.kind, override.value)
         if override.subject in subjects.get(kind, ()):
-            yield {
-                "kind": kind,
-                "subject": override.subject,
-                "by": override.by,
-                "at": _format_iso_time(override.at_s),
-                "reason": override.reason,
-            }
+            yield schema.StateOverride(
+                kind=kind,
+                subject=override.subject,
+                by=override.by,
+                at=_format_iso_time(override.at_s),
+                reason=override.reason,
+            )
 
 
 def _format_iso_time(unix_s: int) -> str:
@@ -457,31 +460,37 @@ def _format_iso_time(unix_s: int) -> str:
 # -- Acknowledgments, fence devices and settings -----------------------------------------------------------------------
 
 
-def _build_ack(event: ClusterEvent) -> dict[str, object]:
+def _build_ack(event: ClusterEvent) -> schema.Acknowledgment:
     code, _, about = event.subject.partition(" ")
     actor = event.actor
     by = (actor.name or str(actor.uid)) if actor is not None else "-"
-    return {
-        "code": code,
-        "subject": about,
-        "by": by,
-        "at": event.at,
-        "reason": actor.reason if actor is not None else "",
-    }
+    return schema.Acknowledgment(
+        code=code,
+        subject=about,
+        by=by,
+        at=event.at,
+        reason=actor.reason if actor is not None else "",
+    )
 
 
 def _format_duration(value_ns: int) -> str:
     return f"{value_ns / SECOND:g} s" if value_ns >= SECOND else f"{value_ns / MS:g} ms"
 
 
-def _build_fence_devices(inputs: StatusInputs) -> list[dict[str, object]]:
+def _build_acceptance(risk: AcceptedRisk) -> schema.RiskAcceptance:
+    return schema.RiskAcceptance(
+        risk=risk.risk, reason=risk.reason, nodes=list(risk.nodes), groups=list(risk.groups), by=risk.by, date=risk.date
+    )
+
+
+def _build_fence_devices(inputs: StatusInputs) -> list[schema.FenceDeviceStatus]:
     return [
-        {"node": device.node, "agent": device.agent, "checked_at": result.at or None, "error": result.error}
+        schema.FenceDeviceStatus(node=device.node, agent=device.agent, checked_at=result.at or None, error=result.error)
         for device, result in inputs.fence_results.items()
     ]
 
 
-def _build_settings(state: EngineState) -> list[dict[str, object]]:
+def _build_settings(state: EngineState) -> list[schema.EffectiveSetting]:
     defaults = {d.option: d for d in state.config.applied_defaults}
     timing = state.config.timing
     effective = {
@@ -492,9 +501,12 @@ def _build_settings(state: EngineState) -> list[dict[str, object]]:
         "deadping": _format_duration(timing.deadping_ns),
         "auto_failback": "on" if state.config.auto_failback else "off",
     }
-    settings: list[dict[str, object]] = []
+    settings = []
     for option, value in effective.items():
-        default = defaults.get(option)
-        from_profile = {"heartbeat_default": default.heartbeat_default, "profile": default.profile} if default else {}
-        settings.append({"option": option, "value": value, "source": "default" if default else "file", **from_profile})
+        setting = schema.EffectiveSetting(option=option, value=value, source="file")
+        if default := defaults.get(option):
+            setting = replace(
+                setting, source="default", heartbeat_default=default.heartbeat_default, profile=default.profile
+            )
+        settings.append(setting)
     return settings

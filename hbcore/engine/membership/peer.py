@@ -6,6 +6,8 @@ during which this node was running, and never before initdead has passed since b
 
 from __future__ import annotations
 
+from typing import Literal
+
 from msgspec import Struct, field
 
 from hbcore.engine.membership.connectivity import ConnectivityCheck
@@ -90,7 +92,7 @@ class PeerLink(Struct):
     rtt_ns: int = 0
     late_times_ns: list[int] = field(default_factory=list)  # arrivals after a gap longer than warntime
 
-    def state(self, now_ns: int, timing: Timing, lease: LeaseTiming) -> str:
+    def state(self, now_ns: int, timing: Timing, lease: LeaseTiming) -> Literal["up", "late", "one-way", "down"]:
         """Return the link state for the control API: "up", "late", "one-way" or "down"."""
         silent_ns = now_ns - self.heard_ns
         if not self.heard_ns or silent_ns >= timing.deadtime_ns:

@@ -8,6 +8,7 @@ cluster's level by its least protected group.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Literal
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.policy import replication
@@ -94,7 +95,9 @@ def is_probe_blind(group: Group) -> bool:
     return bool(probe.ips) and not group.is_owner and probe.expected_rounds > 1 and not probe.peer_ever_answered
 
 
-def protection_level(gaps: list[ProtectionGap], group: Group, *, uses_majority: bool = False) -> str:
+def protection_level(
+    gaps: list[ProtectionGap], group: Group, *, uses_majority: bool = False
+) -> Literal["full", "address", "two-node", "none"]:
     """Return the protection level of a group with these gaps.
 
     Returns:

@@ -127,7 +127,7 @@ def test_status_from_before_a_fault_does_not_hide_it() -> None:
 def test_fence_device_that_fails_from_one_node_fails_in_every_view() -> None:
     device = FenceDeviceStatus(node="node3", agent="fence_ipmilan", checked_at=AT)
     failing = replace(device, error="timeout")
-    results = ([device], [failing], [])
+    results: tuple[list[FenceDeviceStatus], ...] = ([device], [failing], [])
     statuses = [replace(status_of(node), fence_devices=found) for node, found in zip(NODES, results, strict=True)]
     for order in permutations(statuses):
         assert merge(*order).fence_devices == [failing]
