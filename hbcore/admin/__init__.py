@@ -11,7 +11,7 @@ prints. The other subpackages do the work:
 - `provision` turns hosts into the nodes of a new or a running cluster.
 - `install` installs the units and the other system files.
 - `doctor` diagnoses a node, or a pair of nodes.
-- `explain` describes how a configuration handles each kind of failure.
+- `drill` adapts a configuration to the simulator.
 - `keepalived` translates keepalived.conf into a configuration.
 - `export` translates a configuration for Pacemaker.
 - `migration` hands a running cluster to Pacemaker.

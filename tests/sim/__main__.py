@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import argparse
 
-from hbcore.admin.explain import drill_transcript
+from hbcore.admin.drill import transcript
 from hbcore.sim.cluster.world import SimLogEntry, SimWorld
 from hbcore.sim.run import run_plan
 from hbcore.sim.scenario import draw_plan
@@ -35,11 +35,11 @@ def main() -> int:
         f"boots {seed_plan.boot_times_ns} ppm {seed_plan.ppm} noise {seed_plan.noise} "
         f"neighbours {seed_plan.has_neighbors} capable {seed_plan.supports_guard}"
     )
-    print(*drill_transcript.format_faults(seed_plan), sep="\n")
+    print(*transcript.format_faults(seed_plan), sep="\n")
     events: list[SimLogEntry] = worlds[0].log
     if result.violations and not options.all:
         events = [event for event in events if event.at_ns <= result.violations[0].at_ns][-60:]
-    print(*drill_transcript.format_entries(events if result.violations or options.all else []), sep="\n")
+    print(*transcript.format_entries(events if result.violations or options.all else []), sep="\n")
     print(
         "BROKEN" if result.violations else "held",
         [(violation.invariant, violation.text) for violation in result.violations[:3]],

@@ -7,21 +7,14 @@ from pathlib import Path
 import msgspec
 
 from hbcore.admin.dispatch import AdminContext, answer_query
-from hbcore.api.requests.simulation import DescribeConfig, PrepareDrill, ReplayRecordings, ReplayResult
+from hbcore.api.requests.simulation import PrepareDrill, ReplayRecordings, ReplayResult
 
 # Each handler imports its own modules, because the simulator and the engine are slow to import.
 
 
 @answer_query.register
-def describe_config(request: DescribeConfig, context: AdminContext) -> bytes:
-    from hbcore.admin.explain.model import load_description
-
-    return msgspec.json.encode(load_description(context.config_dir))
-
-
-@answer_query.register
 def prepare_drill(request: PrepareDrill, context: AdminContext) -> bytes:
-    from hbcore.admin.explain.drill_scenario import load_drill_setup
+    from hbcore.admin.drill.scenario import load_drill_setup
 
     return msgspec.json.encode(load_drill_setup(context.config_dir))
 

@@ -9,10 +9,6 @@ from msgspec import Meta, Struct, field
 from hbcore.api.requests.base import QueryRequest
 
 
-class DescribeConfig(QueryRequest[bytes], frozen=True, kw_only=True):
-    """Return the parsed configuration for `hbctl simulate explain`, in a format that may change between releases."""
-
-
 class PrepareDrill(QueryRequest[bytes], frozen=True, kw_only=True):
     """Return the cluster that `hbctl simulate drill` simulates, in a format that may change between releases."""
 

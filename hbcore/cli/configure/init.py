@@ -94,7 +94,6 @@ def _write(invocation: Invocation, directory: Path, options: InitOptions) -> Non
         *([format_message("init-next-boot", units=" ".join(units))] if units else []),
         format_message("init-next-start", number=4 if units else 3, dir=directory),
         format_message("init-next-doctor"),
-        format_message("init-next-explain", dir=directory),
     ]
     if invocation.json:
         summary = {

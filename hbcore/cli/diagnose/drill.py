@@ -22,9 +22,8 @@ import click
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from hbcore.admin.explain import drill_transcript
-from hbcore.admin.explain.drill_scenario import DrillSetup
-from hbcore.admin.explain.model import decode_model
+from hbcore.admin.drill import transcript
+from hbcore.admin.drill.scenario import DrillSetup, decode_drill_setup
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.simulation import PrepareDrill
 from hbcore.cli.changes import run_query
@@ -106,7 +105,7 @@ def drill(invocation: Invocation, seeds: int) -> int:
     Raises:
         ControlError: The configuration is invalid, or a worker process died.
     """
-    setup = decode_model(run_query(invocation, PrepareDrill()), DrillSetup)
+    setup = decode_drill_setup(run_query(invocation, PrepareDrill()))
     os.nice(NICE)  # this may be a production node; the workers inherit the priority
     started = time.monotonic()
     elapsed_s = 0.0
@@ -305,7 +304,7 @@ def _format_failed_run(result: TwoNodeRunResult | MajorityRunResult, display_nam
         event for event in result.log if event.at_ns <= result.violations[0].at_ns and event.code != "rules-changed"
     ]
     recent = events[-MAX_TRANSCRIPT_LINES:]
-    yield from drill_transcript.format_entries(
+    yield from transcript.format_entries(
         [event for event in events[:-MAX_TRANSCRIPT_LINES] if event.code.startswith("fault-")] + recent, display_names
     )
 
@@ -355,9 +354,7 @@ def _to_json(
         "shortest": [
             {
                 "seed": example.seed,
-                "faults": list(drill_transcript.format_faults(example.plan))
-                if isinstance(example, TwoNodeRunResult)
-                else [],
+                "faults": list(transcript.format_faults(example.plan)) if isinstance(example, TwoNodeRunResult) else [],
             }
             for example in examples
         ],

@@ -87,16 +87,7 @@ MESSAGES: dict[str, str] = {
     "suspends I/O: move it to a local disk",
     "drbd-check-script-unused": "{path} is not used, because drbddisk is built in. If it has local changes, move them "
     "to a separate resource or a hook",
-    # hbctl simulate explain and hbctl report
-    "when-replication": "DRBD loses its connection while both nodes are up",
-    "behavior-drbd-disconnected": "{groups}: writes pause until the replica has marked itself as outdated, and then "
-    "continue. There is no failover and no move until the replica has been resynced.",
-    "behavior-drbd-requires": "This requires the fence-peer handler on both nodes, which `hbctl check` verifies. "
-    "Without it, every failover needs `hbctl drbd promote` (protection gap H8).",
-    "behavior-drbd-unfenced": "{groups}: without power fencing, nothing proves that an unreachable node is off. There "
-    "is no takeover, and a disconnected DRBD suspends writes, until it returns or you run `hbctl fence confirm NODE`.",
-    "behavior-drbd-idle": "{groups}: if that node has the DRBD replica, writes pause until it is fenced or confirmed "
-    "off.",
+    # hbctl report
     "report-drbd": "DRBD REPLICAS",
     "report-drbd-replica": "{name} on {node}: {state}",
     "report-drbd-protected": "configured with protocol C, resource-and-stonith and the fence-peer handler",

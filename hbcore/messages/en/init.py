@@ -82,7 +82,6 @@ COMMAND_OUTPUT = {
     "init-next-boot": "3. On every node that runs groups, disable the services that the cluster will manage: "
     "systemctl disable --now {units}",
     "init-next-doctor": "Compare the nodes: hbctl doctor --peer",
-    "init-next-explain": "See how this cluster handles failures: hbctl simulate explain {dir}",
 }
 
 MESSAGES: dict[str, str] = FILE_COMMENTS | COMMAND_OUTPUT

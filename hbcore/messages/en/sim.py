@@ -122,6 +122,8 @@ DRILL = {
     ),
     "drill-no-gaps": "No protection gap was triggered.",
     "drill-seed": "Seed {seed}, faults: {count}. Trace (seconds, node, event):",
+    "drill-other-release": "The node's configuration cannot be read by this release of hbctl ({error}). Run the "
+    "command on the node.",
     "drill-config-error": "{location}: {error} (fix this and try again; `hbctl check {path}` lists all errors)",
     "drill-no-group": "{location}: {error} (then try again)",
 }

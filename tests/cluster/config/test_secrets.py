@@ -111,7 +111,7 @@ def test_secret_appears_in_no_output_and_no_readable_file(c: Cluster) -> None:
     added = _edit_group(c, "CANARYtyped", "add", "leaky::password=-", "--prefer", SERVER1, "--no-exclusive")
     assert added.code == 1 and "-p****: denied" in added.err, added
     outputs = {"group add": added.out + added.err}
-    commands = ("status --json", "events --json", "report", "output leaky", "output vault", "metrics", "explain")
+    commands = ("status --json", "events --json", "report", "output leaky", "output vault", "metrics")
     for command in (*commands, "config history", "config show 3", "config diff 3"):
         result = c.hbctl(SERVER1, *command.split())
         assert result.out, result

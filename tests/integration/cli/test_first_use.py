@@ -77,7 +77,7 @@ def test_usage_error_shows_the_usage_of_the_subcommand(words: list[str], usage: 
 # -- missing or unreadable files ---------------------------------------------------------------------------------------
 
 DEVICE = next(name for _, name in socket.if_nameindex() if name != "lo")
-CONFIG_COMMANDS = (["check"], ["explain"], ["doctor", "--config"], ["firewall", "--config"], ["drill", "--config"])
+CONFIG_COMMANDS = (["check"], ["doctor", "--config"], ["firewall", "--config"], ["drill", "--config"])
 
 
 @pytest.mark.parametrize("words", CONFIG_COMMANDS, ids=" ".join)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import json
-from pathlib import Path
 from unittest.mock import Mock
 
 from msgspec.structs import replace
@@ -12,9 +10,7 @@ from hbcore.api.schema import Action
 from hbcore.daemon.api.backend import DaemonBackend
 from hbcore.engine.groups.log_buffer import GroupLog
 from hbcore.history.event_log import EventLog
-from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.engine.single_node import owner_node
-from tests.support.forking import run_module
 
 ADDRESS = "192.168.100.100"
 
@@ -40,12 +36,3 @@ async def test_explanation_and_suggested_commands_use_the_name() -> None:
         plan = await backend.plan_action(Action(verb="group-stop", group=group))
         assert (plan.command, plan.undo) == ("hbctl group stop shop", "hbctl group start shop")
         assert plan.undo_actions == [Action(verb="group-start", group="web")]
-
-
-def test_explain_uses_the_name_and_its_json_keeps_the_id(tmp_path: Path) -> None:
-    files = {**BASE, "hbcore.yaml": f"schema: 1\ngroups:\n  {ADDRESS}: {{name: shop}}\n"}
-    result = run_module("hbcore.cli.hbctl", ["explain", str(write_config(tmp_path / "ha.d", files)), "--json"])
-    report = json.loads(result.stdout)
-    assert report["groups"][0]["name"] == ADDRESS and "shop" in report["groups"][0]["description"]
-    faults = json.dumps(report["faults"])
-    assert "shop, 192.168.100.101: " in faults and ADDRESS not in faults

@@ -11,7 +11,7 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from hbcore.admin.explain import drill_transcript
+from hbcore.admin.drill import transcript
 from hbcore.model.config import MS
 from hbcore.sim import scenario_file
 
@@ -28,7 +28,7 @@ def render_story(text: str) -> str:
     scenario_text = extract_scenario(text)
     plan, seconds = scenario_file.parse_scenario(scenario_text)
     world, checker = scenario_file.run_scenario(plan, seconds)
-    lines = [line.rstrip() + "\n" for line in drill_transcript.format_entries(scenario_file.notable_events(world))]
+    lines = [line.rstrip() + "\n" for line in transcript.format_entries(scenario_file.notable_events(world))]
     overlap_lines = [
         f"two owners of {o.group} for {((o.until_ns or world.now) - o.from_ns) // MS} ms: {o.gap or 'VIOLATION'}\n"
         for o in checker.overlaps

@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 
 from hbcore.admin.check.preflight import probe_guard_error
-from hbcore.admin.explain import drill_transcript
-from hbcore.admin.explain.drill_scenario import load_drill_setup
+from hbcore.admin.drill import transcript
+from hbcore.admin.drill.scenario import load_drill_setup
 from hbcore.cli.diagnose.drill import DrillTotals, _format_report
 from hbcore.config.load import load_config
 from hbcore.model.config import MS, SECOND, ClusterConfig
@@ -130,7 +130,7 @@ def test_fault_description_names_the_affected_node(tmp_path: Path) -> None:
     plan = draw_plan(0, config)
     machines = build_world(plan, InvariantChecker()).machines
     assert plan.faults
-    for fault, description in zip(plan.faults, drill_transcript.format_faults(plan), strict=True):
+    for fault, description in zip(plan.faults, transcript.format_faults(plan), strict=True):
         assert machines[fault.node].name in description.split()
 
 
@@ -368,6 +368,6 @@ def test_invariant_violation_is_reported_concisely(tmp_path: Path) -> None:
     ]
     result = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=300, check=False)
     assert (result.returncode, result.stderr) == (1, "")
-    text, _, transcript = result.stdout.partition("\nSeed 0, faults: 0. ")
+    text, _, events = result.stdout.partition("\nSeed 0, faults: 0. ")
     assert "FAILED: 1 of 1 run " in text and "PASSED: " not in text
-    assert "VIOLATION " in transcript and len(transcript.splitlines()) < 10
+    assert "VIOLATION " in events and len(events.splitlines()) < 10

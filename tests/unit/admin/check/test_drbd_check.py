@@ -9,8 +9,7 @@ from msgspec.structs import replace
 
 from hbcore.admin.check.drbd import diagnose_groups, find_hbctl
 from hbcore.admin.check.preflight import format_problems, run_preflight
-from hbcore.admin.explain import two_node
-from hbcore.admin.explain.model import load_description
+from hbcore.admin.load_config import load_valid_config
 from hbcore.config.edit import group_edit
 from hbcore.config.load import load_config
 from hbcore.drbd.config import ConfigReport, examine_output
@@ -81,7 +80,7 @@ def test_stale_data_survives_an_edit_that_changes_the_id_of_the_group(tmp_path: 
 
 
 @pytest.mark.parametrize(
-    ("yaml", "codes", "is_explained"),
+    ("yaml", "codes", "waits"),
     [
         ("", ["drbd-no-power-fencing"], True),
         (
@@ -93,12 +92,11 @@ def test_stale_data_survives_an_edit_that_changes_the_id_of_the_group(tmp_path: 
         ("groups: {'drbddisk::r0': {stale_data: allow}}", ["drbd-stale-allowed"], False),
     ],
 )
-def test_missing_power_fencing_is_reported(tmp_path: Path, yaml: str, codes: list[str], is_explained: bool) -> None:
+def test_missing_power_fencing_is_reported(tmp_path: Path, yaml: str, codes: list[str], waits: bool) -> None:
     directory = write(tmp_path, yaml=yaml)
     assert [p.code for p in run_preflight(directory, check_host=False).problems if p.code.startswith("drbd")] == codes
-    cluster = load_description(directory)
-    behavior = {code for explain in two_node.EXPLAINERS if (fault := explain(cluster)) for code, _ in fault.behavior}
-    assert "behavior-drbd-disconnected" in behavior and ("behavior-drbd-unfenced" in behavior) is is_explained
+    config = load_valid_config(directory, "drill")[0]
+    assert any(map(config.list_unfenced_replicas, config.groups)) is waits
 
 
 def test_missing_settings_are_printed_with_their_file_and_the_path_of_hbctl(tmp_path: Path) -> None:

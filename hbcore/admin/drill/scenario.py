@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from hbcore.admin.check.preflight import probe_guard_error, run_preflight
 from hbcore.admin.load_config import load_valid_config
 from hbcore.api.errors import ControlError
+from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.host.net.procfs_net import Subnets, list_connected_subnets
 from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, GroupDef, GuardMode, Severity
@@ -41,6 +42,14 @@ class DrillSetup(Struct, frozen=True):
     guard_capable: tuple[bool, bool]
     assumptions: tuple[Assumption, ...]
     drbd_protected: bool = True
+
+
+def decode_drill_setup(data: bytes) -> DrillSetup:
+    """Decode the setup that a node has sent. Raises ControlError if its release has another format."""
+    try:
+        return decode(data, DrillSetup)
+    except MalformedMessageError as error:
+        raise ControlError("drill-other-release", error=error) from None
 
 
 def load_drill_setup(path: Path) -> DrillSetup:
