@@ -22,6 +22,7 @@ FUNCTIONS = {
     **dict.fromkeys(("format_message", "coded", "make_message", "print_message", "alarm", "_unmet"), 0),
     **dict.fromkeys(("ControlError", "CommandRefusedError", "CheckFailedError", "LabError", "LinkError"), 0),
     **dict.fromkeys(("LogEvent", "PulseLogEvent", "add", "_log", "PlacementFailure"), 0),
+    **dict.fromkeys(("make_failure", "LvsEditError"), 0),
     **dict.fromkeys(("error", "warning", "note", "make_result", "_RequestError", "_log_failure"), 1),
     "_reject_client": 2,
 }
