@@ -7,6 +7,7 @@ command itself counts as confirmation, unless the change restarts a resource or 
 from __future__ import annotations
 
 import sys
+import threading
 from collections.abc import Iterator
 from typing import TypeVar
 
@@ -21,6 +22,9 @@ from hbcore.cli import render
 from hbcore.cli.command import Invocation
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask, ask_yes_no, print_json, print_lines, print_notice
 from hbcore.messages import format_message
+from hbcore.messages.i18n import _
+
+SLOW_LOAD_S = 3.0
 
 T = TypeVar("T")
 
@@ -63,11 +67,33 @@ def review_plan(invocation: Invocation, plan: ChangePlan, *, confirm_name: str =
         print_lines(format_preview(preview))
     if preview.changed and not preview.has_errors and not invocation.dry_run:
         _require_confirmation(invocation, preview, confirm_name)
-        result = plan.apply(lambda message: None if invocation.json else print_notice(message.text))
+        result = plan.apply(lambda message: None) if invocation.json else _apply_with_progress(plan)
         if not result.changed:
             _raise_refusal(result.refusal)
     _print_outcome(invocation, preview, result)
     return EXIT_FAILURE if preview.has_errors or result.refusal else EXIT_OK
+
+
+def _apply_with_progress(plan: ChangePlan) -> ApplyResult:
+    """Apply a plan and print its progress. Loading is part of every change, so it is mentioned only if it is slow."""
+    timers: list[threading.Timer] = []
+
+    def cancel_timers() -> None:
+        while timers:
+            timers.pop().cancel()
+
+    def print_progress(message: Message) -> None:
+        cancel_timers()
+        if message.code == "review-loading":
+            timers.append(threading.Timer(SLOW_LOAD_S, print_notice, [message.text]))
+            timers[0].start()
+        else:
+            print_notice(message.text)
+
+    try:
+        return plan.apply(print_progress)
+    finally:
+        cancel_timers()
 
 
 def _require_confirmation(invocation: Invocation, preview: DraftResult, name: str) -> None:
@@ -119,7 +145,7 @@ def format_preview(preview: DraftResult) -> Iterator[str]:
     names = preview.display_names
     yield from render.format_effects(preview.effects, render.Colorizer(sys.stdout), names)
     yield from (step.text for step in preview.steps)
-    yield from (f"{item.key} {item.old or '-'} -> {item.new or '-'}" for item in preview.settings)
+    yield from (f"{item.key} {item.old or _('none')} -> {item.new or _('none')}" for item in preview.settings)
     for name, lines in preview.files.items():
         yield from (name, *lines)
     yield from format_findings(preview, ("warning", "note"))

@@ -9,9 +9,14 @@ from hbcore.messages import format_message
 from hbtui.views.glyphs import Tone
 
 FINDING_TONES: dict[str, Tone] = {"error": "bad", "warning": "warn", "note": "muted"}  # most severe first
-# These notes of `hbctl check` describe the configuration, and call for no decision about a change.
-_ROUTINE_NOTE_CODES = ("group-exclusivity", "profile-defaults")
-_ROUTINE_RESULT_CODES = ("review-written", "review-loaded", "pcmk-cib-updated", "fence-checked", "recover-in-sync")
+_ROUTINE_RESULT_CODES = (
+    "review-written",
+    "review-loaded",
+    "review-reloaded",
+    "pcmk-cib-updated",
+    "fence-checked",
+    "recover-in-sync",
+)
 
 
 def needs_review(draft: DraftResult) -> bool:
@@ -42,7 +47,7 @@ def list_messages(draft: DraftResult, display_names: Mapping[str, str]) -> list[
     for severity in FINDING_TONES:
         for node, findings in draft.findings.items():
             for finding in findings:
-                if finding.severity == severity and finding.code not in _ROUTINE_NOTE_CODES:
+                if finding.severity == severity:
                     nodes_by_message.setdefault((finding.text, FINDING_TONES[severity]), []).append(node)
     for (text, tone), nodes in nodes_by_message.items():
         messages.append((text if len(nodes) == len(draft.findings) else f"{', '.join(nodes)}: {text}", tone))

@@ -182,14 +182,12 @@ def _apply_in_two_steps(
 
 def _apply(draft: Changeset, context: AdminContext, on_progress: ProgressCallback) -> ApplyResult:
     version = draft.parent
-    messages = []
     if draft.needs_commit:
         version = draft.write(context.command, context.reason, context.user)
-        names = ", ".join(draft.changed_files) or "-"
-        messages.append(make_message("review-written", version=version.number, names=names))
     if (rollout := draft.rollout) is None:
-        return _load_locally(draft, version, messages, on_progress, wait=context.wait)
+        return _load_locally(draft, version, on_progress, wait=context.wait)
     refusal = None
+    loaded_on: list[str] = []
     try:
         on_progress(make_message("review-loading"))
         if not draft.needs_commit and draft.transition is not None:
@@ -197,12 +195,12 @@ def _apply(draft: Changeset, context: AdminContext, on_progress: ProgressCallbac
             for node in reversed(draft.transition.stale_nodes):  # this node last, as its tunnel may restart
                 rollout.request_load(node)
         draft.await_loaded(version)
-        nodes = (*rollout.peers, *rollout.detached, rollout.local_node)
-        messages.append(make_message("review-loaded", nodes=", ".join(nodes)))
+        loaded_on = [*rollout.peers, *rollout.detached, rollout.local_node]
         if context.wait:
             draft.verify(lambda text: on_progress(Message(code="waiting", text=text)))
     except ControlError as error:
         refusal = error.message
+    messages = _describe_result(draft, version, loaded_on)
     # The preview listed the nodes that were already down; these went down after validating the change.
     messages += [make_message("review-down", node=node) for node in draft.down_nodes if node in draft.validations]
     digest = draft.validations[rollout.local_node].config_digest
@@ -210,14 +208,25 @@ def _apply(draft: Changeset, context: AdminContext, on_progress: ProgressCallbac
     return ApplyResult(changed=True, refusal=refusal, version=number, config_digest=digest, messages=messages)
 
 
+def _describe_result(draft: Changeset, version: ConfigVersion, loaded_on: list[str]) -> list[Message]:
+    """Return one message that says how far the change got, or none if it neither saved nor loaded anything."""
+    nodes = ", ".join(sorted(loaded_on))
+    if not draft.needs_commit:
+        return [make_message("review-reloaded", nodes=nodes)] if loaded_on else []
+    if not loaded_on:
+        return [make_message("review-written", version=version.number)]
+    return [make_message("review-loaded", version=version.number, nodes=nodes)]
+
+
 def _load_locally(
-    draft: Changeset, version: ConfigVersion, messages: list[Message], on_progress: ProgressCallback, *, wait: bool
+    draft: Changeset, version: ConfigVersion, on_progress: ProgressCallback, *, wait: bool
 ) -> ApplyResult:
     """Wait until this node's daemon, if there is one, runs a version that was committed only here.
 
     With `wait`, also wait for the groups, unless a live peer does not follow: they cannot be reconciled without it.
     """
     refusal = None
+    loaded_on: list[str] = []
     if (daemon := changeset.find_daemon(draft.store.config_dir)) is not None:
         peers = list(daemon.peers)
         daemon.peers.clear()
@@ -225,11 +234,11 @@ def _load_locally(
             daemon.begin_commit()
             daemon.request_load(daemon.local_node)
             daemon.await_loaded(version, {})
-            messages.append(make_message("review-loaded", nodes=daemon.local_node))
+            loaded_on = [daemon.local_node]
             if wait and daemon.await_fetched(version, peers):
                 loaded = msgspec.structs.replace(draft, rollout=daemon)
                 loaded.verify(lambda text: on_progress(Message(code="waiting", text=text)))
         except ControlError as error:
             refusal = error.message
-    messages.append(make_message("review-next"))
+    messages = [*_describe_result(draft, version, loaded_on), make_message("review-next")]
     return ApplyResult(changed=True, refusal=refusal, version=version.number, messages=messages)

@@ -12,7 +12,7 @@ import shutil
 import stat
 import tempfile
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence, Set
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -32,7 +32,7 @@ from hbcore.config.load import CONFIG_FILES, LDIRECTORD_CF, get_size_limit
 from hbcore.host.net.procfs_net import PROC, list_connected_subnets
 from hbcore.host.storage.config_versions import VersionStore, choose_new_file_mode, compute_shared_digest, select_shared
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import SECRETS_DIR, Problem, is_shared_secret
+from hbcore.model.config import SECRETS_DIR, Problem, Severity, is_shared_secret
 from hbcore.model.keys import KEY_FILES, TUNNEL_FILES
 
 STAGING_PREFIX = ".hbcore-"
@@ -144,7 +144,7 @@ def validate_files(
     findings = [
         problem_to_api(item)
         for item in problems
-        if result.config is None or (item.code, item.args) not in existing_problems
+        if result.config is None or _is_caused_by_change(item, current.problems, existing_problems)
     ]
     if running_digest and current.config is not None and f"{current.config.digest():08x}" != running_digest:
         findings.append(
@@ -171,6 +171,27 @@ def validate_files(
         settings=build_local_settings(result.config) if result.config else None,
         subnets=subnets,
     )
+
+
+def _is_caused_by_change(problem: Problem, earlier: Sequence[Problem], known: Set[tuple[str, object]]) -> bool:
+    """True if a problem of the new configuration belongs in the preview of the change.
+
+    Args:
+        problem: A problem of the new configuration.
+        earlier: The problems of the current configuration.
+        known: The codes and arguments of those that need not be repeated.
+    """
+    if problem.code == "profile-defaults":  # the preview lists each setting whose value changes
+        return False
+    new = dict(problem.args)
+    if problem.code == "group-exclusivity":  # every group has this note, and its reason may cite a line that has moved
+        notes = [dict(item.args) for item in earlier if item.code.startswith("group-exclusivity")]
+        return any(old["group"] == new["group"] and old["exclusivity"] != new["exclusivity"] for old in notes)
+    if problem.severity is Severity.NOTE and "group" in new:  # the group may only have been renamed
+        notes = [dict(item.args) for item in earlier if (item.code, item.location) == (problem.code, problem.location)]
+        if any(old | {"group": new["group"]} == new for old in notes):
+            return False
+    return (problem.code, problem.args) not in known
 
 
 def check_files(config_dir: Path, files: Mapping[str, bytes | None]) -> list[ConfigFinding]:

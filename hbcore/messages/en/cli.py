@@ -220,7 +220,8 @@ MESSAGES: dict[str, str] = {
     "forecast-failed": "cannot predict which groups this change stops, moves or starts: {reason}",
     "group-not-stopped": "The configuration is loaded, but {group} has not stopped (state: {state}). {reason}",
     "review-loading": "Loading the new configuration...",
-    "review-loaded": "Configuration applied on {nodes}.",
+    "review-loaded": "Version {version} is applied on {nodes}. To revert: `hbctl config undo`",
+    "review-reloaded": "The configuration is reloaded on {nodes}.",
     "group-not-started": "The configuration is loaded, but {group} has not started (state: {state}). {reason}",
     "group-awaiting-start": "Waiting for {group} to start ({seconds} s). {reason}",
     "group-starting-on": "{group} is starting on {node} ({seconds} s). Ctrl-C ends only this wait.",
@@ -245,7 +246,7 @@ MESSAGES: dict[str, str] = {
     "config-sync-failed": "{node} cannot apply the newest configuration: {error}",
     "config-diverged": "configuration conflicts with that of {node}: both were changed independently. Run `hbctl "
     "config apply --force` on the node with the correct one",
-    "review-written": "Saved as version {version}: {names}. To revert, run `hbctl config undo`.",
+    "review-written": "Saved as version {version}. To revert: `hbctl config undo`",
     "review-next": "The other nodes fetch this version from the hbcored that runs it. If they cannot, run `hbctl "
     "config copy`.",
     "review-changed": "{name} was changed by someone else in the meantime.",

@@ -43,6 +43,17 @@ def read_files(config_dir: Path) -> dict[str, str]:
     return {name: (config_dir / name).read_text() for name in VERSIONED_FILES if (config_dir / name).exists()}
 
 
+def test_preview_mentions_exclusivity_only_when_it_changes(place: Path) -> None:
+    def change(*args: str) -> list[str]:
+        findings = json.loads(hbctl_ok(place, *args, "--json"))["findings"][""]
+        return [item["code"] for item in findings if item["severity"] == "note"]
+
+    assert change("group", "add", "192.168.100.110", "--name", "shop") == []
+    assert "group-exclusivity" in change("group", "edit", "shop", "--exclusive")
+    assert change("group", "edit", "shop", "--name", "store") == []
+    assert change("config", "set", "deadtime", "4s") == ["unfenced-delay"]  # which depends on it
+
+
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")
 def test_group_add_edit_and_delete_update_files_and_history(place: Path) -> None:
     before = read_files(place)
