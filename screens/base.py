@@ -162,7 +162,7 @@ class BaseApp(TypeaheadApp):
             confirm_name: A name that the user must type first. The plan of an `Action` may require one by itself.
             target: The connection to send it through; by default, the one that is displayed.
             on_close: Called when the dialog closes, with True if the cluster has accepted the command.
-            undoes: The log entry whose next undo step the command is.
+            undoes: The log entry of the command that this one undoes.
         """
         raise NotImplementedError
 

@@ -5,22 +5,8 @@ from __future__ import annotations
 import shlex
 from collections.abc import Mapping, Sequence
 
-from msgspec.structs import replace
-
-from hbcore.api.schema import Action, ActionPlan
+from hbcore.api.schema import Action
 from hbcore.messages.time_format import format_duration_option
-
-
-def add_commands(
-    plan: ActionPlan, action: Action, undo: Sequence[Action], display_names: Mapping[str, str]
-) -> ActionPlan:
-    """Return the plan with the command line of its action, and with the actions that revert it."""
-    return replace(
-        plan,
-        command=format_action(action, display_names),
-        undo=" && ".join(format_action(step, display_names) for step in undo),
-        undo_actions=list(undo),
-    )
 
 
 def format_action(action: Action, display_names: Mapping[str, str]) -> str:
@@ -55,6 +41,8 @@ def _list_words(action: Action, display_names: Mapping[str, str]) -> Sequence[st
             return ["cluster", "stop"]
         case "if-off":
             return ["simulate", "node-loss", node, *action.also]
+        case "undo":
+            return [verb, action.undo_id]
         case "acknowledge":
             code, _, subject = action.alarm.partition(" ")
             return ["alert", "ack", display_names.get(subject, subject) or code]

@@ -31,6 +31,8 @@ from hbcore.messages.coded_text import CodedText, MessageRef, is_within_limits, 
 API_VERSION = "1.0"
 HOOKS_RESOURCE = "hooks"  # as `OutputParams.resource`, selects the hooks of a group
 MAX_PIN_DURATION_S = 365 * 86400
+MAX_UNDO_ID_CHARS = 4000  # below the length at which strings are truncated
+UNDO_VERB = "undo"
 
 NodeState = Literal["online", "standby", "maintenance", "offline", "joining", "unclean", "fencing"]
 LinkState = Literal["up", "late", "one-way", "down"]
@@ -957,8 +959,7 @@ class ActionPlan(ApiStruct, frozen=True, kw_only=True):
         refusal: Why the action would be refused; null if it is allowed.
         level: The confirmation that a client should require: 1 for none, 2 to show the plan and ask, 3 to have the user
             type a name, 4 to add a countdown to that. 0 if there is nothing to confirm.
-        undo: The command lines of `undo_actions`, joined by " && "; "" if there are none.
-        undo_actions: The actions that revert this one, in order.
+        undo_id: The ID that undoes the action; "" if it cannot be undone. Use the one in the result of "act".
         unchanged: Why the action would change nothing; otherwise null. Such an action is accepted, and "wait" reports
             whether its effect is really in place.
     """
@@ -970,14 +971,18 @@ class ActionPlan(ApiStruct, frozen=True, kw_only=True):
     warnings: list[Message]
     refusal: Message | None
     level: int
-    undo: str = ""
-    undo_actions: list[Action] = []
+    undo_id: str = ""
     unchanged: Message | None = None
 
     @property
     def changed(self) -> bool:
         """True if executing the action changes anything."""
         return self.refusal is None and self.unchanged is None
+
+    @property
+    def stopped_group(self) -> str:
+        """The first group that the action stops, or "". Its name confirms an action that names no group itself."""
+        return next((effect.group or effect.subject for effect in self.effects if effect.kind == "stop"), "")
 
 
 class Action(ApiStruct, frozen=True, kw_only=True):
@@ -998,6 +1003,7 @@ class Action(ApiStruct, frozen=True, kw_only=True):
             "drbd-promote": Start `group` on the responding node, although its DRBD replica may be stale. Requires
                 admin.
             "maintenance-on", "maintenance-off": Begin or end the maintenance of `node`, `group` or else the cluster.
+            "undo": Restore the overrides and placement that the action with `undo_id` has changed.
             "acknowledge": Record that an operator has seen `alarm`.
             "group-inherit": Transfer overrides to `group` when a configuration change renames it. Requires admin.
             "if-off": Forecast the failure of `node`. Preview only.
@@ -1017,6 +1023,7 @@ class Action(ApiStruct, frozen=True, kw_only=True):
         duration_s: For a command that pins or bans groups, the time after which that ends; 0 for until it is cleared.
         also: For "if-off", further nodes that fail at the same time.
         alarm: For "acknowledge", the `code` and `subject` of the alarm, separated by a space.
+        undo_id: For "undo", an `ActionPlan.undo_id`. For "group-inherit", the overrides that the group had earlier.
     """
 
     verb: str
@@ -1032,6 +1039,7 @@ class Action(ApiStruct, frozen=True, kw_only=True):
     duration_s: Annotated[int, msgspec.Meta(ge=0, le=MAX_PIN_DURATION_S)] = 0
     also: list[str] = []
     alarm: str = ""
+    undo_id: Annotated[str, msgspec.Meta(max_length=MAX_UNDO_ID_CHARS)] = ""
 
 
 class ActionResponse(ApiStruct, frozen=True, kw_only=True):
@@ -1355,6 +1363,8 @@ class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
             "versions". "install-config" also takes the secret files that they refer to, as "secrets/NAME".
         nodes: The change that the version makes to the node list in each node's ha.cf; null if there is none.
         ha_cf: Its other changes to ha.cf; null if there are none. Empty in the result of "versions".
+        undo_record: The overrides and placement that it changed, in an internal format; "" if it cannot be undone.
+            Empty in the result of "versions".
     """
 
     id: str
@@ -1369,6 +1379,7 @@ class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
     files: dict[str, bytes | None] = {}
     nodes: NodeChange | None = None
     ha_cf: HaCfChange | None = None
+    undo_record: Annotated[str, msgspec.Meta(max_length=MAX_UNDO_ID_CHARS)] = ""
 
 
 class ConfigVersionsParams(ApiStruct, frozen=True, kw_only=True):
@@ -1846,6 +1857,7 @@ class ApplyResult(ApiStruct, frozen=True, kw_only=True):
         config_digest: With hbcored, the digest of the new configuration. A node has loaded the change once its
             `NodeStatus.config_digest` has this value.
         group: With Pacemaker, the name of the group after the change; "" if there is none.
+        undo_id: The ID with which the request "undo-change" reverts the change; "" if it cannot be undone.
         details: Like `DraftResult.details`, which they extend and override.
     """
 
@@ -1855,6 +1867,7 @@ class ApplyResult(ApiStruct, frozen=True, kw_only=True):
     version: int = 0
     config_digest: str = ""
     group: str = ""
+    undo_id: str = ""
     details: dict[str, Any] = {}
 
 

@@ -96,6 +96,7 @@ def _print_outcome(invocation: Invocation, preview: DraftResult, result: ApplyRe
         outcome = {
             "changed": result.changed or would_change,
             "version": result.version or None,
+            "undo_id": result.undo_id,
             "messages": result.messages,
         }
         error = ControlError("review-refused").message if preview.has_errors else result.refusal
@@ -112,6 +113,7 @@ def _print_outcome(invocation: Invocation, preview: DraftResult, result: ApplyRe
         print_lines(message.text for message in result.messages)
         if result.refusal is not None:
             print_notice(f"{invocation.tool}: {result.refusal.text}")
+        print_lines(render.format_undo(result.undo_id))
 
 
 def format_preview(preview: DraftResult) -> Iterator[str]:

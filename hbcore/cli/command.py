@@ -304,6 +304,7 @@ def _combine_options(*options: HbctlOption) -> Callable[[F], F]:
 
 
 config_option = _combine_options(_CONFIG)  # for commands that read the configuration directory
+timeout_option = _combine_options(_TIMEOUT)
 confirmation_options = _combine_options(*_CONFIRMATION_OPTIONS)  # for changes to a host
 action_options = _combine_options(*_CONFIRMATION_OPTIONS, _REASON, _WAIT, _TIMEOUT)  # for `Action` requests
 job_options = _combine_options(*_CONFIRMATION_OPTIONS, _REASON, _WAIT)  # for changes to a running cluster's hosts

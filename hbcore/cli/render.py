@@ -145,7 +145,7 @@ def format_range(names: Iterable[str]) -> str:
 
 
 def format_plan(plan: ActionPlan, colorize: Colorizer, display_names: Mapping[str, str] | None = None) -> list[str]:
-    """Format an action's plan with its effects, warnings and undo command, or the reason why it is refused."""
+    """Format an action's plan with its effects and warnings, or the reason why it is refused."""
     if plan.refusal is not None:
         return [format_message("show-refused", text=plan.refusal.text)]
     if plan.unchanged is not None:
@@ -157,9 +157,12 @@ def format_plan(plan: ActionPlan, colorize: Colorizer, display_names: Mapping[st
     if not plan.effects:
         lines.append("  " + format_message("show-nothing"))
     lines += [format_message("show-warning", text=warning.text) for warning in plan.warnings]
-    if plan.undo:
-        lines.append(format_message("show-undo", command=plan.undo))
     return lines
+
+
+def format_undo(undo_id: str) -> list[str]:
+    """Return the line that tells how to undo a command, if it can be undone."""
+    return [format_message("show-undo", id=undo_id)] if undo_id else []
 
 
 def format_effects(

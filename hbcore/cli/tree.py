@@ -35,6 +35,7 @@ COMMANDS = {
     "online": "operate.actions:online",
     "takeover": "operate.actions:takeover",
     "maintenance": "operate.actions:maintenance",
+    "undo": "operate.undo:undo",
     "check": "configure.config:check",
     "doctor": "diagnose.doctor:doctor",
     "report": "diagnose.report:report",
@@ -115,7 +116,6 @@ COMMANDS = {
     "config export": "configure.config:export",
     "config history": "configure.config:history",
     "config rollback": "configure.config:rollback",
-    "config undo": "configure.config:undo",
     "config discard": "configure.config:discard",
     "config copy": "configure.config_copy:copy",
     "config schema": "configure.config:schema",
@@ -153,7 +153,7 @@ HIDDEN = ("stdio", "replay", "group clear")
 
 # The sections of `hbctl --help`, by the message code of their title.
 SECTIONS = {
-    "heading-everyday": ("status", "events", "standby", "online", "takeover", "maintenance"),
+    "heading-everyday": ("status", "events", "standby", "online", "takeover", "maintenance", "undo"),
     "heading-manage": (
         "cluster", "node", "group", "resource", "constraint", "fence", "alert", "risk", "link", "lb", "drbd", "config",
         "agent",
@@ -172,7 +172,6 @@ ALIASES = {
     "explain": "simulate explain",
     "fence": "node fence",
     "firewall": "system firewall",
-    "group undo": "config undo",
     "import": "config import",
     "init": "config init",
     "install-compat": "system install compat",

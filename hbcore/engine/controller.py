@@ -375,7 +375,14 @@ def _conclude_move(state: EngineState, group: Group, now_ns: int) -> None:
         return
     now_s, is_target = state.unix_s(now_ns), pin.value == state.node_name
     is_absent = pin.value in state.peers and state.peers[pin.value].state(now_ns) in ABSENT_PEER_BLOCKERS
-    if is_target and group.lifecycle.is_serving:
+    is_return = pins.is_returning(state.overrides, group.name)
+    if is_return and not state.has_same_overrides(now_ns):
+        return  # the overrides that an undo restores with this pin may arrive in another heartbeat
+    if is_target and group.lifecycle.is_serving and is_return:
+        pins.cancel_move(state.overrides, group.name, now_s=now_s, by=state.node_name)
+        if pin.by == pins.HELD_RETURN_AUTHOR and state.config.has_auto_failback(group.definition):
+            group.failback.hold()
+    elif is_target and group.lifecycle.is_serving:
         pins.complete_move(state.overrides, pin, now_s)
     elif (is_target and _has_fault(group) and group.phase is GroupPhase.IDLE) or (
         group.is_owner and (is_absent or state.is_standby(pin.value))

@@ -578,6 +578,11 @@ class EngineState:
             return NodeMode.JOINING  # after this, an unknown state is reported per group
         return NodeMode.STANDBY if self.is_standby(self.node_name) else NodeMode.ONLINE
 
+    def has_same_overrides(self, now_ns: int) -> bool:
+        """True if every live peer reports the overrides that this node has."""
+        digest = self.overrides.digest()
+        return all(self.peers[name].report.overrides_digest == digest for name in self.live_peers(now_ns))
+
     def is_standby(self, node: str) -> bool:
         return self.overrides.value("mode", node) == "standby"
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-from msgspec import Struct, field
+from msgspec import Struct
+
+from hbcore.model.undo import StateChange
 
 MessageArgs = tuple[tuple[str, str], ...]  # (name, value) pairs for the placeholders of a message
 
@@ -28,6 +30,7 @@ class CommandVerb(StrEnum):
     DRBD_PROMOTE = "drbd-promote"  # promote a replica whose data may be stale
     MAINTENANCE_ON = "maintenance-on"
     MAINTENANCE_OFF = "maintenance-off"
+    UNDO = "undo"
     IF_OFF = "if-off"  # preview only: the impact of a node failure
     SHUTDOWN = "shutdown"  # preview only: the impact of stopping hbcored on this node
 
@@ -49,6 +52,7 @@ class Command(Struct, frozen=True):
         resource: For RESTART, the first resource to restart, or "" for the whole group.
         duration_s: For a command that pins groups, when the pins expire; 0 means never.
         ignore_arp: For FENCE without `device`, the confirmation also overrules ARP and NDP replies for the node.
+        restore: For UNDO, the record of the command to undo. For INHERIT, that of the change that removed the group.
     """
 
     verb: CommandVerb
@@ -61,6 +65,7 @@ class Command(Struct, frozen=True):
     resource: str = ""
     duration_s: int = 0
     ignore_arp: bool = False
+    restore: tuple[StateChange, ...] = ()
 
 
 class PlanStep(Struct, frozen=True):
@@ -86,9 +91,9 @@ class CommandPlan(Struct, frozen=True):
         refused: Message code of the reason for refusal, or "" if the command is allowed.
         refused_args: The arguments of that message.
         level: The confirmation required; see `hbcore.api.schema.ActionPlan`.
-        undo: The commands that revert it, in order.
         overrides: (kind, subject, value, expires_s) of each override that the command writes.
         expected: (group, node) placements that are expected once the command has completed.
+        returns: The groups that an undo takes back to their earlier node, as changes of their location.
     """
 
     command: Command
@@ -97,6 +102,6 @@ class CommandPlan(Struct, frozen=True):
     refused: str = ""
     refused_args: MessageArgs = ()
     level: int = 2
-    undo: tuple[Command, ...] = field(default=(), name="undo_commands")  # older recordings have a string as "undo"
     overrides: tuple[tuple[str, str, str, int], ...] = ()
     expected: tuple[tuple[str, str], ...] = ()
+    returns: tuple[StateChange, ...] = ()

@@ -39,7 +39,7 @@ from hbcore.api.tasks import run_until_first_done
 from hbcore.history.event_log import EventLog
 from hbcore.history.store import HistoryStore
 from hbcore.host.process.run import call_helper, kill_process
-from hbcore.pacemaker import history, pins, planner, postconditions, snapshot, stop_reasons
+from hbcore.pacemaker import history, pins, planner, postconditions, snapshot, stop_reasons, undo
 from hbcore.pacemaker.cib import constraint_edit
 from hbcore.pacemaker.cib.constraints import is_true
 from hbcore.pacemaker.events import extract_events
@@ -221,7 +221,7 @@ class PacemakerBackend:
             return ActionResponse(accepted=False, plan=plan)
         goal = postconditions.define_goal(action, before, plan.effects)
         command_id = self._register_goal(goal, process, " ".join(planned.command.live_argv))
-        if plan.changed and action.verb in pins.PINNING_VERBS:
+        if plan.changed and action.verb in (*pins.PINNING_VERBS, schema.UNDO_VERB):
             self._unfinished_moves.add(command_id)
         return ActionResponse(accepted=True, plan=plan, command_id=command_id)
 
@@ -294,7 +294,10 @@ class PacemakerBackend:
         notice = None
         if command_id in self._unfinished_moves:
             self._unfinished_moves.remove(command_id)
-            notice = await pins.finish_move(action, self._observation)
+            if action.verb == schema.UNDO_VERB:
+                await planner.patch_cib(undo.remove_returns)
+            else:
+                notice = await pins.finish_move(action, self._observation)
             await self.refresh()
         messages = [*failures, *filter(None, [notice])]
         return SettleResult(done=True, ok=not failures, messages=messages, elapsed_ms=elapsed_s * 1000)

@@ -21,12 +21,23 @@ from xml.etree.ElementTree import Element
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.api.action_commands import add_commands, format_action
+from hbcore.api.action_commands import format_action
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.schema import Action, ActionPlan, ClusterStatus, GroupStatus, LocationOverride, Message, PlannedEffect
+from hbcore.api.schema import (
+    UNDO_VERB,
+    Action,
+    ActionPlan,
+    ClusterStatus,
+    GroupStatus,
+    LocationOverride,
+    Message,
+    PlannedEffect,
+)
+from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
 from hbcore.messages.coded_text import coded
 from hbcore.messages.time_format import format_duration
-from hbcore.pacemaker import tools
+from hbcore.model.undo import Setting, SettingKind, StateChange, is_restored, list_changes
+from hbcore.pacemaker import tools, undo
 from hbcore.pacemaker.cib import constraints, meta, roles, rules
 from hbcore.pacemaker.cib.attributes import MIGRATION_PASSIVE, MIGRATION_PROPERTY
 from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, is_promoted_role
@@ -65,18 +76,13 @@ VERBS = (
     "group-restart",
     "cleanup",
     "fence",
+    UNDO_VERB,
     "if-off",
 )
+TOOL_FAILURES = ("pcmk-tool-timeout", "pcmk-temp-file-failed")  # these are errors, not refusals of an action
 WHAT_IF_VERB = "if-off"  # predicts the result of a node failure; never executed
 # Without a node, crm_resource would ban the resource from its current node.
 VERBS_REQUIRING_NODE = ("group-move", "group-promote", "group-ban")
-_OPPOSITES = {
-    "standby": "online",
-    "maintenance-on": "maintenance-off",
-    "group-stop": "group-start",
-    "group-unmanage": "group-manage",
-}
-UNDO_VERBS = _OPPOSITES | {second: first for first, second in _OPPOSITES.items()}
 
 
 class CrmCommand(Struct, frozen=True):
@@ -165,6 +171,9 @@ def build_command(action: Action, now: Observation) -> CrmCommand | None:
             live_argv=["stonith_admin", "--confirm" if action.confirm_off else fence, node],
             long_running=not action.confirm_off,
         ),
+        UNDO_VERB: CrmCommand(
+            edit=lambda cib: undo.restore_settings(cib, decode_record(action.undo_id).changes, now),
+        ),
     }
     return commands.get(action.verb)
 
@@ -217,8 +226,7 @@ async def plan_action(action: Action, now: Observation) -> CrmCommandPlan:
     planned, status = await _build_plan(action, now), now.status
     fingerprint = repr([(effect.kind, effect.subject, effect.node, effect.to) for effect in planned.plan.effects])
     plan = replace(planned.plan, generation=zlib.crc32(fingerprint.encode(), status.generation))
-    undo = _build_undo(action) if plan.changed else []
-    return replace(planned, plan=add_commands(plan, action, undo, status.display_names))
+    return replace(planned, plan=replace(plan, command=format_action(action, status.display_names)))
 
 
 async def _build_plan(action: Action, now: Observation) -> CrmCommandPlan:
@@ -236,6 +244,8 @@ async def _build_plan(action: Action, now: Observation) -> CrmCommandPlan:
         return CrmCommandPlan(replace(plan, refusal=make_message("migration-in-progress")), command)
     if (refusal := _check_names(action, status) or _check_preconditions(action, now)) is not None:
         return CrmCommandPlan(replace(plan, refusal=refusal), command)
+    if action.verb == UNDO_VERB:
+        return await _plan_undo(action, plan, command, now)
     group = now.find_group(action.group)
     is_in_place = group is not None and _is_at_destination(action, group)
     in_place = make_message("pcmk-already-running", group=action.group, node=action.node)
@@ -253,19 +263,78 @@ async def _build_plan(action: Action, now: Observation) -> CrmCommandPlan:
         nothing = make_message("nothing-to-clean", group=action.group)
         return CrmCommandPlan(plan if command.live_argv else _mark_unchanged(plan, nothing), command)
     try:
-        actions, patch = await _simulate_command(action, command, now)
+        actions, patch, cib = await _simulate_command(action, command, now)
     except ControlError as error:
-        if error.code in ("pcmk-tool-timeout", "pcmk-temp-file-failed"):
+        if error.code in TOOL_FAILURES:
             raise
         return CrmCommandPlan(replace(plan, refusal=error.message), command)
     if not patch and not command.live_argv:
         return CrmCommandPlan(_mark_unchanged(plan, make_message("pcmk-already-configured")), command)
-    effects = actions_to_effects(actions, map_resources_to_groups(status), now.operations)
-    return CrmCommandPlan(replace(plan, effects=[*plan.effects, *effects]), command, patch)
+    effects = list(actions_to_effects(actions, map_resources_to_groups(status), now.operations))
+    undo_id = "" if command.live_argv else _build_undo_id(now, cib, effects)
+    return CrmCommandPlan(replace(plan, effects=[*plan.effects, *effects], undo_id=undo_id), command, patch)
 
 
-async def _simulate_command(action: Action, command: CrmCommand, now: Observation) -> tuple[list[Element], str]:
-    """Return the scheduler's actions for a command, and its patch, which is "" if the configuration stays as it is.
+def _build_undo_id(now: Observation, cib: Element, effects: Sequence[PlannedEffect]) -> str:
+    """Return the ID that undoes an action which results in `cib`, or "" if it changes more than overrides."""
+    if undo.compute_config_digest(cib) != undo.compute_config_digest(now.snapshot.cib):
+        return ""
+    changes = list_changes(undo.read_settings(now), undo.predict_settings(now, cib, effects))
+    return encode_record(UndoRecord(changes)) if changes else ""
+
+
+async def _plan_undo(action: Action, plan: ActionPlan, command: CrmCommand, now: Observation) -> CrmCommandPlan:
+    """Complete the plan for an undo. It is refused unless the scheduler would take every group back."""
+    try:
+        changes = decode_record(action.undo_id).changes
+        if is_restored(changes, undo.read_settings(now), now.status.at):
+            return CrmCommandPlan(_mark_unchanged(plan, make_message("undo-already")), command)
+        known = {"", *meta.index_resources(now.snapshot.cib)}
+        if removed := {undo.get_resource(change.key) for change in changes} - known:
+            raise ControlError("undo-changed", subject=min(removed))
+        undo.require_restorable(changes, now)
+        if refusal := check_returns(changes, now):
+            raise ControlError.from_message(refusal)
+        actions, patch, _ = await _simulate_command(action, command, now)
+    except ControlError as error:
+        if error.code in TOOL_FAILURES:
+            raise
+        return CrmCommandPlan(replace(plan, refusal=error.message), command)
+    effects = actions_to_effects(actions, map_resources_to_groups(now.status), now.operations)
+    summary = PlannedEffect(kind="mode", subject=now.status.cluster, message=make_message("pcmk-undo"))
+    plan = replace(plan, effects=[summary, *effects])
+    stops = any(change.kind is SettingKind.STOPPED and change.before.value.lower() == "stopped" for change in changes)
+    return CrmCommandPlan(replace(plan, level=3) if stops and plan.stopped_group else plan, command, patch)
+
+
+def _to_move(group: str, setting: Setting) -> Action:
+    return Action(verb="group-promote" if setting.promoted else "group-move", group=group, node=setting.value)
+
+
+def check_returns(changes: Iterable[StateChange], now: Observation) -> Message | None:
+    """Return the refusal that a move or promotion to one of the earlier nodes would get, or None."""
+    for change in changes:
+        is_placement = change.kind in (SettingKind.LOCATION, SettingKind.PIN) and change.before != change.after
+        if is_placement and change.before.value:
+            enclosing = roles.map_clones(now.snapshot.cib).get(change.subject)
+            group = change.subject if enclosing is None else enclosing.get("id", "")
+            if refusal := _check_preconditions(_to_move(group, change.before), now):
+                return refusal
+    return None
+
+
+def _list_moves(action: Action) -> list[Action]:
+    """Return the action, or for an undo, the moves and promotions that it amounts to."""
+    if action.verb != UNDO_VERB:
+        return [action]
+    changes = decode_record(action.undo_id).changes
+    return [_to_move(change.subject, change.before) for change in changes if change.kind is SettingKind.LOCATION]
+
+
+async def _simulate_command(
+    action: Action, command: CrmCommand, now: Observation
+) -> tuple[list[Element], str, Element]:
+    """Return the scheduler's actions for a command, its patch ("" if nothing changes) and the resulting CIB.
 
     Raises:
         ControlError: Pacemaker rejects the change, or the change would not have its effect now.
@@ -282,18 +351,21 @@ async def _simulate_command(action: Action, command: CrmCommand, now: Observatio
         ):
             raise ControlError("state-changed")  # the group has moved meanwhile, so crm_resource has banned its node
         actions, patch = await simulate_change(before, after, now.status)
-        # The actions that were due anyway are missing, so ask again before refusing.
-        if not _will_arrive(action, actions, now) and not _will_arrive(
-            action, (await run_scheduler("--xml-file", str(after)))[1] or (), now
-        ):
-            raise ControlError.from_message(_explain_no_arrival(action, now))
+        for move in _list_moves(action):
+            # The actions that were due anyway are missing, so ask again before refusing.
+            if not _will_arrive(move, actions, now) and not _will_arrive(
+                move, (await run_scheduler("--xml-file", str(after)))[1] or (), now
+            ):
+                raise ControlError.from_message(_explain_no_arrival(move, now))
+        if (changed := tools.parse_xml(after.read_text())) is None:
+            raise ControlError("pcmk-unreadable")
     if not command.preview_only:
-        return actions, patch if _changes_configuration(patch) else ""
+        return actions, patch if _changes_configuration(patch) else "", changed
     for item in actions:
         if item.get("action") == "stop":
             item.set("action", "restart")
             item.attrib.pop("reason", None)
-    return actions, ""
+    return actions, "", changed
 
 
 async def copy_cib(folder: Path, edit: Callable[[Element], None] | None) -> tuple[Path, Path]:
@@ -365,16 +437,6 @@ def _has_expiry(pin: LocationOverride, duration_s: int, at: float) -> bool:
 
 def _mark_unchanged(plan: ActionPlan, explanation: Message) -> ActionPlan:
     return replace(plan, effects=[], warnings=[], level=0, unchanged=explanation)
-
-
-def _build_undo(action: Action) -> list[Action]:
-    if action.verb in VERBS_REQUIRING_NODE:
-        return [Action(verb="group-unpin", group=action.group)]
-    return (
-        [Action(verb=UNDO_VERBS[action.verb], node=action.node, group=action.group)]
-        if action.verb in UNDO_VERBS
-        else []
-    )
 
 
 def _check_names(action: Action, status: ClusterStatus) -> Message | None:
@@ -540,6 +602,19 @@ async def apply_patch(patch: str) -> Message | None:
     if result is None or not result.exit_code:
         return None
     return make_message("state-changed") if result.exit_code == tools.EXIT_CIB_CHANGED else describe_refusal(result)
+
+
+async def patch_cib(modify: Callable[[Element], None]) -> None:
+    """Apply `modify` to the live CIB, retrying if it changes concurrently. Raises ControlError on failure."""
+    for _ in range(MAX_PATCH_ATTEMPTS):
+        with tools.private_temp_dir() as temp_dir:
+            patch = await make_patch(*await copy_cib(temp_dir, modify))
+        refusal = await apply_patch(patch) if _changes_configuration(patch) else None
+        if refusal is None:
+            return
+        if refusal.code != "state-changed":
+            raise ControlError.from_message(refusal)
+    raise ControlError("state-changed")
 
 
 def spawn_command(command: CrmCommand) -> subprocess.Popen[bytes]:

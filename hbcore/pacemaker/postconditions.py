@@ -10,10 +10,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hbcore.api.errors import make_message
-from hbcore.api.schema import Action, GroupStatus, Message, PlannedEffect, ResourceStatus
-from hbcore.pacemaker import history
+from hbcore.api.schema import UNDO_VERB, Action, GroupStatus, Message, PlannedEffect, ResourceStatus
+from hbcore.api.undo_id import decode_record
+from hbcore.model.undo import SettingKind
+from hbcore.pacemaker import history, undo
+from hbcore.pacemaker.cib.constraints import is_true
 from hbcore.pacemaker.group_status import get_resource_id
 from hbcore.pacemaker.status import Observation
 from hbcore.pacemaker.stop_reasons import find_score_blocker, strip_clone_suffix
@@ -284,6 +288,17 @@ def _check_disabled_members(goal: ActionGoal, now: Observation) -> Iterator[Mess
                 yield _describe_location(member.get("id", ""), (node.get("name") for node in member.iterfind("node")))
 
 
+def _check_restored(goal: ActionGoal, now: Observation) -> Iterator[Message]:
+    changes = decode_record(goal.action.undo_id).changes
+    yield from undo.find_unrestored(changes, now)
+    for change in changes:
+        group = now.find_group(change.subject)
+        if change.kind is SettingKind.STANDBY and is_true(change.before.value):
+            yield from _check_standby(replace(goal, action=Action(verb="standby", node=change.subject)), now)
+        elif change.kind is SettingKind.STOPPED and group is not None and group.target_state == "stopped":
+            yield from _check_stopped(replace(goal, action=Action(verb="group-stop", group=group.name)), now)
+
+
 POSTCONDITIONS: Mapping[str, Callable[[ActionGoal, Observation], Iterable[Message]]] = {
     "standby": _check_standby,
     "online": _check_online,
@@ -301,5 +316,6 @@ POSTCONDITIONS: Mapping[str, Callable[[ActionGoal, Observation], Iterable[Messag
     "group-manage": _check_managed_and_monitored,
     "group-restart": _check_restarted,
     "cleanup": _check_cleaned,
+    UNDO_VERB: _check_restored,
     GROUP_CHANGE_VERB: _check_disabled_members,
 }

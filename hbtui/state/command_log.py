@@ -1,19 +1,13 @@
-"""The log of commands sent from this TUI, with their results and undo steps.
-
-The log never executes an undo step: an undo is a new command with its own plan.
-"""
+"""The log of commands sent from this TUI, with their results and undo IDs."""
 
 from __future__ import annotations
 
 from msgspec import Struct, field
 
-from hbcore.api.requests.config import UndoChange
 from hbcore.api.schema import Action, ActionResponse, SettleResult
 from hbcore.messages import format_message
 
 MAX_ENTRIES = 500
-
-UndoStep = Action | UndoChange
 
 
 class CommandLogEntry(Struct):
@@ -27,9 +21,8 @@ class CommandLogEntry(Struct):
         refusal: Why it was refused, or "".
         command_id: The ID by which its completion is tracked, or 0.
         result: The latest report on its completion.
-        undo_steps: The remaining steps to undo it, in order.
+        undo_id: The ID that undoes it; "" if it cannot be undone, or no longer.
         caveat: What limits its success, or why its result is unknown.
-        config_digest: The digest of the configuration that it has put into effect, or "".
     """
 
     at: float
@@ -39,9 +32,8 @@ class CommandLogEntry(Struct):
     refusal: str = ""
     command_id: int = 0
     result: SettleResult | None = None
-    undo_steps: list[UndoStep] = field(default_factory=list)
+    undo_id: str = ""
     caveat: str = ""
-    config_digest: str = ""
 
     @property
     def in_progress(self) -> bool:
@@ -56,19 +48,16 @@ class CommandLog(Struct):
     def record_action(self, at: float, target: str, action: Action, outcome: ActionResponse) -> None:
         plan = outcome.plan
         refusal = plan.refusal.text if plan.refusal else ""
-        undo_steps: list[UndoStep] = [*plan.undo_actions] if outcome.accepted else []
+        undo_id = plan.undo_id if outcome.accepted else ""
         self._add(
-            CommandLogEntry(at, target, plan.command, action.reason, refusal, outcome.command_id, undo_steps=undo_steps)
+            CommandLogEntry(at, target, plan.command, action.reason, refusal, outcome.command_id, undo_id=undo_id)
         )
 
     def record_config_change(
-        self, at: float, target: str, command: str, refusal: str, reason: str = "", *, changed: bool
+        self, at: float, target: str, command: str, refusal: str, reason: str = "", *, undo_id: str = ""
     ) -> None:
-        """Log a configuration change. Only the last one that was written can be undone, even if it then failed."""
-        if changed:
-            for entry in self.entries:
-                entry.undo_steps = [step for step in entry.undo_steps if isinstance(step, Action)]
-        self._add(CommandLogEntry(at, target, command, reason, refusal, undo_steps=[UndoChange()] if changed else []))
+        """Log a configuration change. One that was written can be undone, even if it then failed."""
+        self._add(CommandLogEntry(at, target, command, reason, refusal, undo_id=undo_id))
 
     def _add(self, entry: CommandLogEntry) -> None:
         self.entries.append(entry)
@@ -76,23 +65,13 @@ class CommandLog(Struct):
 
     @property
     def last_undoable(self) -> CommandLogEntry | None:
-        """The most recent entry that still has undo steps."""
-        return next((entry for entry in reversed(self.entries) if entry.undo_steps), None)
+        """The most recent entry that can be undone."""
+        return next((entry for entry in reversed(self.entries) if entry.undo_id), None)
 
     def clear_undo(self) -> None:
-        """Drop all undo steps, so that they cannot be applied to a different cluster."""
+        """Drop all undo IDs, so that they cannot be applied to a different cluster."""
         for entry in self.entries:
-            entry.undo_steps = []
-
-    def finish_undo_step(self, entry: CommandLogEntry, sent: bool) -> None:
-        """Remove the first undo step of `entry`, because it was executed (`sent`) or no longer applies.
-
-        Executing a step adds a log entry of its own. That entry is made non-undoable, so that the next undo continues
-        with older commands instead of reverting the undo.
-        """
-        entry.undo_steps = entry.undo_steps[1:]
-        if sent:
-            self.entries[-1].undo_steps = []
+            entry.undo_id = ""
 
 
 def describe_result(entry: CommandLogEntry) -> tuple[str, str]:

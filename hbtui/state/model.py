@@ -90,7 +90,7 @@ class AppModel(Struct):
     _merged_key: object = None
 
     def reset(self) -> None:
-        """Discard the previous cluster's state, selection and undo steps before connecting to another."""
+        """Discard the previous cluster's state, selection and undo IDs before connecting to another."""
         self.store, self._merged_key = StatusStore(), None
         self.node_views = NodeViewSet()
         self.selection, self.overview_selection, self.history_point = "", "", None
@@ -413,9 +413,7 @@ class AppModel(Struct):
             except ControlError as error:  # the node may have made the change, so this is logged too
                 result = ApplyResult(refusal=error.message)
             refusal = result.refusal.text if result.refusal else ""
-            changed = result.changed and request.IS_UNDOABLE and not self.is_pacemaker
-            self.log.record_config_change(time.time(), target, draft.command, refusal, reason, changed=changed)
-            self.log.entries[-1].config_digest = "" if refusal else result.config_digest
+            self.log.record_config_change(time.time(), target, draft.command, refusal, reason, undo_id=result.undo_id)
             return result
 
         return await asyncio.shield(apply_and_log())  # the change is logged even if its dialog is closed

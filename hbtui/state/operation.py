@@ -72,7 +72,7 @@ class Operation:
     Attributes:
         command: What to apply. Call `load_preview` after replacing it.
         fixed_target: The connection that must be used, or None to use the displayed one.
-        undoes: The log entry whose next undo step this is, if any.
+        undoes: The log entry of the command that this undoes, if any.
         target: The connection through which the preview was requested.
         preview: The latest preview, if any.
         accepted: Whether the cluster has begun to apply it.
@@ -124,13 +124,6 @@ class Operation:
         """True if this is the operation that the undo key would revert."""
         return self.log_entry is not None and self.log_entry is self.model.log.last_undoable
 
-    @property
-    def undoes_later_change(self) -> bool:
-        """True if the configuration has changed again since the change that this is meant to undo."""
-        status, digest = self.model.status, self.undoes.config_digest if self.undoes is not None else ""
-        nodes = status.nodes if status is not None and digest else ()
-        return any(node.contact == "self" and node.config_digest not in (None, "", digest) for node in nodes)
-
     async def load_preview(self) -> None:
         """Ask the node what the operation would do now.
 
@@ -161,7 +154,7 @@ class Operation:
     def _record_acceptance(self) -> CommandLogEntry:
         self.accepted, self.log_entry = True, self.model.log.entries[-1]
         if self.undoes is not None:
-            self.model.log.finish_undo_step(self.undoes, sent=True)
+            self.undoes.undo_id = self.log_entry.undo_id = ""  # the next undo continues with an older command
         return self.log_entry
 
     # -- Commands ------------------------------------------------------------------------------------------------------
@@ -220,7 +213,7 @@ class Operation:
             return Outcome("failed", result.refusal.text, notes=validation.list_caveats(result))
         caveats = validation.list_caveats(result)
         entry.caveat = " ".join(caveats)
-        code = "tui-change-done" if request.IS_UNDOABLE and not caveats else "tui-plan-done"
+        code = "tui-change-done" if result.undo_id and not caveats else "tui-plan-done"
         return Outcome("done", self._format_elapsed(code, started_at), caveats)
 
     def _format_elapsed(self, code: str, started_at: float) -> str:

@@ -6,11 +6,12 @@ import shlex
 from collections.abc import Iterator, Sequence
 from functools import partial
 
-from hbcore.api.client.public import format_action
+from hbcore.api.client.public import build_undo_request, format_action
 from hbcore.api.schema import Action
 from hbcore.messages import format_message
 from hbtui import settings
 from hbtui.terminal.clipboard import copy_to_clipboard
+from hbtui.views.preview import format_undo_title
 from screens.base import BaseApp, UiAction, View
 from screens.pages.alarms import AlarmsPage
 from screens.pages.clusters import ClustersPage
@@ -73,9 +74,9 @@ def go_back(app: BaseApp) -> None:
 
 
 def undo(app: BaseApp) -> None:
-    """Confirm the next step that reverts the most recent undoable command."""
+    """Preview and confirm the undo of the most recent command that can be undone."""
     if (entry := app.model.log.last_undoable) is not None:
-        app.confirm(entry.undo_steps[0], undoes=entry)
+        app.confirm(build_undo_request(entry.undo_id), format_undo_title(entry.command), undoes=entry)
 
 
 ACTIONS = (

@@ -42,6 +42,7 @@ MAX_STATUS_AGE_S = 5.0  # confirming that a node is off requires a recent status
 MAX_REASON_LENGTH = 200
 NAME_LEVEL, COUNTDOWN_LEVEL = 3, 4  # see `ActionPlan.level`
 TOAST_TIMEOUT_S, PROBLEM_TOAST_TIMEOUT_S = 10.0, 30.0
+OBSOLETE_UNDO_CODES = ("undo-changed", "undo-config-changed", "pcmk-undo-changed")
 MAX_WIDTH = 88
 FRAME_WIDTH = 5  # the border, the padding and the scrollbar
 RESERVED_LINES = 16  # for everything except the steps
@@ -57,12 +58,15 @@ def notify_outcome(app: BaseApp, title: str, operation: Operation, outcome: Outc
         text = operation.model.shorten_names("\n".join(outcome.details))
         app.notify(text, severity="warning", timeout=PROBLEM_TOAST_TIMEOUT_S, markup=False)
     markup = escape(outcome.text)  # names from the cluster appear only in the title, which is never markup
-    undoes = operation.undoes
-    if operation.is_undoable or (undoes is not None and undoes.undo_steps):
-        label = _("Undo") if undoes is None else format_message("tui-undo-left", left=len(undoes.undo_steps))
-        hint = " ".join([*format_keys("ui.undo", "u", app.model.keymap)[:1], label])
+    if operation.is_undoable:
+        hint = " ".join([*format_keys("ui.undo", "u", app.model.keymap)[:1], _("Undo")])
         markup += f"  [@click=app.perform('ui.undo')]{escape(hint)}[/]"
     app.notify(markup, title=title, timeout=TOAST_TIMEOUT_S)
+
+
+def _is_obsolete(preview: ActionPlan | DraftResult) -> bool:
+    """True if an undo has nothing to restore, or conflicts with a later change. Other refusals may be temporary."""
+    return not preview.changed if preview.refusal is None else preview.refusal.code in OBSOLETE_UNDO_CODES
 
 
 class SingleClickButton(Button):
@@ -135,10 +139,6 @@ class ConfirmDialog(ModalScreen[bool]):
         command = self.operation.command
         if isinstance(command, Action):
             return self._title or preview_view.format_title(command, self.model)
-        if (undoes := self.operation.undoes) is not None:
-            if self.sent_at is None and self.operation.undoes_later_change:
-                return format_message("tui-undo-config")
-            return preview_view.format_undo_title(undoes.command)
         return self._title or f"hbctl {command.COMMAND}"
 
     @property
@@ -159,8 +159,10 @@ class ConfirmDialog(ModalScreen[bool]):
         command = self.operation.command
         if self._confirm_name or not isinstance(command, Action) or self.level < NAME_LEVEL:
             return [self._confirm_name] if self._confirm_name else []
-        if command.group:
-            return [self.model.display_names.get(command.group, command.group), command.group]
+        preview = self.operation.preview
+        group = preview.stopped_group if self.operation.undoes and isinstance(preview, ActionPlan) else command.group
+        if group:
+            return [self.model.display_names.get(group, group), group]
         name = command.node or (self.model.status.cluster if self.model.status else "")
         return [self.model.short_name(name), name]
 
@@ -337,8 +339,6 @@ class ConfirmDialog(ModalScreen[bool]):
             ]
         if isinstance(command, Action) and command.confirm_off:
             warnings.insert(0, (format_message("tui-fence-why", node=command.node), "warn"))
-        if self.operation.undoes_later_change:
-            warnings.insert(0, (format_message("tui-undo-later-change"), "warn"))
         if self.sent_at is not None:
             warnings = [(text, "bad") for text in self.failure.details] if self.failure else []
             warnings += [(text, "muted") for text in self.failure.notes] if self.failure else []
@@ -443,8 +443,8 @@ class ConfirmDialog(ModalScreen[bool]):
         operation = self.operation
         if self.app.screen is not self:
             return
-        if operation.undoes and self.sent_at is None and operation.preview and not operation.preview.changed:
-            self.model.log.finish_undo_step(operation.undoes, sent=False)  # it no longer applies
+        if operation.undoes and self.sent_at is None and operation.preview and _is_obsolete(operation.preview):
+            operation.undoes.undo_id = ""  # the next undo continues with an older command
         self.dismiss(operation.accepted)
 
     def action_apply(self) -> None:

@@ -107,8 +107,7 @@ class NewNodeFlow(ProvisionFlow):
             refusal = error.text
             raise
         finally:
-            log.record_config_change(time.time(), self.cluster, self.format_command(), refusal, changed=False)
-            log.clear_undo()  # the last change is now that of the node list
+            log.record_config_change(time.time(), self.cluster, self.format_command(), refusal)
         return list(self.progress.render_outcome(outcome))
 
     def finish(self) -> None:

@@ -326,7 +326,9 @@ class ConfigurationTab(TableDetailView):
 
     def undo_change(self) -> None:
         if (version := self.selected_current_version) is not None:
-            self.app.confirm(UndoChange(), format_undo_title(version.command), target=self.data.target)
+            self.app.confirm(
+                UndoChange(id=str(version.number)), format_undo_title(version.command), target=self.data.target
+            )
 
     def roll_back(self) -> None:
         title = format_message("tui-config-rollback", version=self.selected_name)

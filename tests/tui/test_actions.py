@@ -88,7 +88,7 @@ async def test_standby_shows_the_impact_first_and_y_applies_that_plan() -> None:
         assert "? Help" in tui.lines[-1], "the toast must not cover the footer"
         await tui.click("u Undo")
         await tui.confirm()
-        assert executed_verbs(tui) == ["standby", "online"]
+        assert executed_verbs(tui) == ["standby", "undo"]
 
 
 async def test_enter_and_escape_do_not_apply_a_plan() -> None:

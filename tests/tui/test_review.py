@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hbcore.api.errors import ControlError
+from hbcore.api.requests.config import UndoChange
 from hbcore.api.requests.group import EditGroup
 from hbcore.api.schema import ApiStruct, ApplyResult, DraftResult, JobStatus, Message, PlannedEffect
 from hbtui.views import validation
@@ -90,22 +91,20 @@ async def test_long_diff_scrolls_while_the_buttons_stay_and_a_failed_preview_is_
         await tui.shows("+line-59.", "y Apply")
 
 
-async def test_undo_is_not_confirmed_in_advance_and_warns_about_a_later_change(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_undo_is_not_confirmed_in_advance(monkeypatch: pytest.MonkeyPatch) -> None:
     async def answer(method: str, params: ApiStruct) -> ApiStruct:
         return DraftResult(command="hbctl", files={"haresources": ["+new-line"]})
 
     async def apply(*arguments: object) -> ApplyResult:
-        return ApplyResult(changed=True, config_digest="mine")
+        return ApplyResult(changed=True, undo_id="7")
 
     async with running_tui() as tui:
         monkeypatch.setattr(tui.cluster, "handle_config_request", answer)
         monkeypatch.setattr("hbtui.state.model.apply_and_follow", apply)
         dialog, log = confirm_in_advance(tui), tui.app.model.log
         await tui.until(lambda: dialog not in tui.app.screen_stack)
-        tui.cluster.set_node(NODE1, config_digest="theirs")
-        await tui.until(lambda: (status := tui.app.model.status) is not None and bool(status.nodes[0].config_digest))
         tui.app.action_perform("ui.undo")
         assert isinstance(tui.app.screen, ConfirmDialog)
         tui.app.screen.action_apply()
         assert (await tui.wait_for_preview()).sent_at is None and len(log.entries) == 1
-        await tui.shows("changed again")
+        assert tui.app.screen.operation.command == UndoChange(id="7")

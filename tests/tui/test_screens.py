@@ -68,26 +68,25 @@ async def test_overrides_page_lists_and_clears_overrides() -> None:
 
 
 @pytest.mark.system
-async def test_undo_reverts_step_by_step_and_command_log_lists_each_command() -> None:
+async def test_undo_is_one_request_and_command_log_lists_each_command() -> None:
     async with running_tui(NARROW, two_groups()) as tui:
         await tui.press("u")
         assert tui.app.screen is tui.app.dashboard, "there is nothing to undo yet"
         await tui.select(f"node:{NODE2}")
         await tui.press("t")
         await tui.confirm()
-        for name in (GROUP, "db"):
-            await tui.shows("u Undo")
-            await tui.press("u")
-            await tui.shows(f"Unpin {name}")
-            await tui.confirm()
+        await tui.shows("u Undo")
+        await tui.press("u")
+        await tui.shows("Undo `takeover")
+        await tui.confirm()
         await tui.press("at")
-        await tui.shows("Command log", f"hbctl takeover {NODE2}", "hbctl group unpin db", "done")
-        assert tui.text.index("unpin db") < tui.text.index("takeover"), "the newest first"
+        await tui.shows("Command log", f"hbctl takeover {NODE2}", "hbctl undo a0", "done")
+        assert tui.text.index("undo a0") < tui.text.index("takeover"), "the newest first"
         await tui.press("y")
-        assert tui.app.clipboard == "hbctl group unpin db"
+        assert tui.app.clipboard == "hbctl undo a0"
         await tui.press("u")
         assert tui.app.screen is tui.app.dashboard, "nothing is left to undo"
-        assert executed_verbs(tui) == ["takeover", "group-unpin", "group-unpin"]
+        assert executed_verbs(tui) == ["takeover", "undo"]
 
 
 async def test_toast_offers_the_remapped_undo_key_until_the_cluster_is_switched() -> None:
@@ -97,7 +96,7 @@ async def test_toast_offers_the_remapped_undo_key_until_the_cluster_is_switched(
         await tui.confirm()
         await tui.shows("[ Undo")
         await tui.press("left_square_bracket")
-        await tui.shows("Online node1")
+        await tui.shows("Undo `standby")
         await tui.press("escape")
         first = tui.app.model.store
         tui.app.switch_cluster([f"{tui.socket.parent}/./{tui.socket.name}"])

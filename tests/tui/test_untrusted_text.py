@@ -36,7 +36,7 @@ async def test_hostile_text_is_displayed_literally(name: str) -> None:
         async def plan(action: Action) -> ActionPlan:
             fields = msgspec.to_builtins(await original(action))
             fields["warnings"] = [{"code": "w", "text": text}]
-            return msgspec.convert({**fields, "command": text, "undo": text, "level": 2}, ActionPlan)
+            return msgspec.convert({**fields, "command": text, "undo_id": text, "level": 2}, ActionPlan)
 
         tui.cluster.plan_action = plan  # type: ignore[method-assign]
         rendered = ""

@@ -29,6 +29,7 @@ from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.diff import format_config_diff
 from hbcore.api.errors import RETRYABLE_ERRORS, ControlError
 from hbcore.api.schema import ConfigFinding, HaCfChange, PlannedEffect, ValidateConfigResult
+from hbcore.api.undo_id import UndoRecord, encode_record
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.load import parse_draft
 from hbcore.engine.operator.config_forecast import REFUSAL_CODES, ProposedGroups
@@ -49,6 +50,7 @@ from hbcore.messages.coded_text import coded
 from hbcore.model.config import Address, ClusterConfig, ConfigVersion, Resource, Voters
 from hbcore.model.config_sync import is_ancestor
 from hbcore.model.group_change import has_same_resources
+from hbcore.model.undo import Setting, SettingKind, StateChange, list_changes
 from hbcore.paths import get_config_dir, get_state_dir
 
 
@@ -79,6 +81,8 @@ class Changeset(Struct, frozen=True):
         parent: The committed version on which the change is based.
         superseded: The other nodes' versions that it replaces too (`EditPolicy.FORCE`).
         lost_number: The number of a newer version that this node has heard of but lacks; 0 if there is none.
+        restore: If the change is an undo, the overrides and locations that it restores.
+        undo_record: See `StoredVersion.undo_record`.
     """
 
     store: VersionStore
@@ -95,6 +99,8 @@ class Changeset(Struct, frozen=True):
     parent: ConfigVersion = ConfigVersion()
     superseded: tuple[ConfigVersion, ...] = ()
     lost_number: int = 0
+    restore: tuple[StateChange, ...] = ()
+    undo_record: str = ""
 
     @property
     def needs_commit(self) -> bool:
@@ -164,7 +170,9 @@ class Changeset(Struct, frozen=True):
             return self
         config = parse_draft(self.after)
         try:
-            effects = rollout.forecast(ProposedGroups(config.groups, config.auto_failback, self.renamed_groups))
+            effects = rollout.forecast(
+                ProposedGroups(config.groups, config.auto_failback, self.renamed_groups, self.restore)
+            )
         except ControlError as error:
             if error.code in REFUSAL_CODES:
                 raise
@@ -176,6 +184,26 @@ class Changeset(Struct, frozen=True):
             }
             return msgspec.structs.replace(self, validations=validations)
         return msgspec.structs.replace(self, effects=tuple(effects))
+
+    def record_changes(self) -> str:
+        """Return the `undo_record` for the groups that the change removes or, according to `effects`, moves."""
+        before = self.rollout.read_settings() if self.rollout is not None else {}
+        removed = self.removed_groups
+        renamed = set(self.renamed_groups.values())
+        after = {}
+        for (kind, group), setting in before.items():
+            # A renamed group hands its overrides on, and gets them back in the same way.
+            if group not in removed or (group in renamed and kind is not SettingKind.LOCATION):
+                after[kind, group] = setting
+        for effect in self.effects:
+            if effect.kind == "move" and not effect.group:
+                after[SettingKind.LOCATION, effect.subject] = Setting(effect.to or "")
+        changes = [
+            change
+            for change in list_changes(before, after)
+            if change.subject not in removed or change.before != change.after
+        ]
+        return encode_record(UndoRecord(tuple(changes)))
 
     def diff_files(self) -> dict[str, list[str]]:
         """Return the unified diff of each changed file, without the header lines.
@@ -213,7 +241,7 @@ class Changeset(Struct, frozen=True):
             return versions[-1].ref
         self.require_quorum()  # it may have been lost while the operator was reading the draft
         for name, old_name in self.renamed_groups.items():
-            rollout.inherit_overrides(name, old_name, reason)
+            rollout.inherit_overrides(name, old_name, reason, self.restore)
         rollout.begin_commit()
         nodes = self._list_committers(rollout)
         first_server = nodes[0]
@@ -270,6 +298,7 @@ class Changeset(Struct, frozen=True):
             nodes=msgspec.to_builtins(node_change_to_api(self.node_change)),
             ha_cf=msgspec.to_builtins(self.ha_cf) if changes_ha_cf else None,
             replay_after=0,
+            undo_record=self.undo_record,
         )
         return [*versions, version.attach_to(head)]
 

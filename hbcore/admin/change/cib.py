@@ -35,12 +35,14 @@ from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_stock_agent
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema import ApplyResult, ConfigFinding, DraftResult, PlannedEffect
+from hbcore.api.undo_id import CONFIG_PREFIX, UndoRecord, encode_record
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import Address, Problem, Resource
-from hbcore.pacemaker import fence_agents, planner, snapshot, tools
+from hbcore.model.undo import list_changes
+from hbcore.pacemaker import fence_agents, planner, snapshot, tools, undo
 from hbcore.pacemaker.backend import PacemakerBackend
 from hbcore.pacemaker.cib import attributes, groups, primitives, roles
 from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
@@ -82,6 +84,7 @@ class CibChange(Struct, frozen=True):
         to_stop: The groups and resources to stop first, each with the running resources that it covers.
         node: The node on which the change was validated.
         new_addresses: The virtual IPs that the change introduces.
+        undo_id: The ID that undoes it; "" if there is none.
     """
 
     group: str
@@ -93,6 +96,7 @@ class CibChange(Struct, frozen=True):
     to_stop: Mapping[str, Sequence[str]]
     node: str
     new_addresses: Sequence[Address] = ()
+    undo_id: str = ""
 
 
 def plan_cib_change(context: AdminContext, edit: CibEdit) -> ChangePlan:
@@ -115,6 +119,36 @@ def plan_cib_change(context: AdminContext, edit: CibEdit) -> ChangePlan:
     return ChangePlan(preview, lambda on_progress: asyncio.run(_apply_change(edit, change, context, on_progress)))
 
 
+def plan_cib_undo(context: AdminContext, record: UndoRecord) -> ChangePlan:
+    """Plan to restore the configuration, overrides and placement from before the change that `record` describes.
+
+    Raises:
+        ControlError: One of them has changed since, or the earlier configuration is no longer archived.
+    """
+    now = Observation.from_snapshot(asyncio.run(snapshot.capture()))
+
+    def restore(draft: CibDraft) -> str:
+        if undo.compute_config_digest(draft.cib) != record.config_after:
+            raise ControlError("pcmk-undo-changed")
+        undo.require_restorable(record.changes, replace(now, snapshot=replace(now.snapshot, cib=draft.cib)))
+        if record.config_before != record.config_after:
+            undo.restore_configuration(draft.cib, record.config_before)
+        undo.restore_settings(draft.cib, record.changes, now)
+        return ""
+
+    if refusal := planner.check_returns(record.changes, now):
+        raise ControlError.from_message(refusal)
+    plan = plan_cib_change(context, restore)
+
+    def apply(on_progress: ProgressCallback) -> ApplyResult:
+        result = plan.apply(on_progress)
+        if context.wait:
+            asyncio.run(planner.patch_cib(undo.remove_returns))
+        return result
+
+    return replace(plan, apply=apply)
+
+
 async def _apply_change(
     edit: CibEdit, change: CibChange, context: AdminContext, on_progress: ProgressCallback
 ) -> ApplyResult:
@@ -130,9 +164,9 @@ async def _apply_change(
     except BaseException:
         if change.to_stop:
             with contextlib.suppress(ControlError):  # if this fails, the holds expire by themselves
-                await _patch_cib(partial(groups.release_holds, names=list(change.to_stop)))
+                await planner.patch_cib(partial(groups.release_holds, names=list(change.to_stop)))
         raise
-    result = ApplyResult(changed=True, group=group, messages=[make_message("pcmk-cib-updated")])
+    result = ApplyResult(changed=True, group=group, undo_id=change.undo_id, messages=[make_message("pcmk-cib-updated")])
     if not context.wait:
         return result
     on_progress(make_message("pcmk-awaiting-transition"))
@@ -217,7 +251,10 @@ async def _build_change(edit: CibEdit) -> CibChange:
     redacted = mask_cib_secrets(diffs, before, after)
     old_addresses = _collect_addresses(before)
     new_addresses = [address for ip, address in _collect_addresses(after).items() if ip not in old_addresses]
-    return CibChange(group, patch, redacted, digest, effects, findings, to_stop, status.node, new_addresses)
+    changes = list_changes(undo.read_settings(now), undo.predict_settings(now, after, effects))
+    record = UndoRecord(changes, undo.compute_config_digest(before), undo.compute_config_digest(after))
+    undo_id = encode_record(record, CONFIG_PREFIX)
+    return CibChange(group, patch, redacted, digest, effects, findings, to_stop, status.node, new_addresses, undo_id)
 
 
 async def _predict_options(state: PacemakerSnapshot, after: Element, path: Path) -> Element:
@@ -274,9 +311,16 @@ def describe_cib(cib: Element) -> dict[str, list[str]]:
     return attributes.describe_settings(cib) | groups.describe_all(cib)
 
 
+def _describe_lasting(cib: Element) -> dict[str, list[str]]:
+    """Like `describe_cib`, without the temporary constraints of an undo, whose expiry differs in every plan."""
+    cib = copy.deepcopy(cib)
+    undo.remove_returns(cib)
+    return describe_cib(cib)
+
+
 def _diff_cibs(before: Element, after: Element) -> Iterator[tuple[str, list[str]]]:
     """Yield the name and unified diff of each changed part of `describe_cib`, without file and hunk headers."""
-    old, new = describe_cib(before), describe_cib(after)
+    old, new = _describe_lasting(before), _describe_lasting(after)
     for name in dict.fromkeys([*new, *old]):
         old_text, new_text = ("\n".join(descriptions.get(name, ())).encode() for descriptions in (old, new))
         if old_text != new_text:
@@ -464,18 +508,6 @@ def _compute_hold_expiry() -> str:
     return (datetime.now(UTC) + timedelta(seconds=STOP_TIMEOUT_S)).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-async def _patch_cib(modify: Callable[[Element], None]) -> None:
-    """Apply `modify` to the live CIB, retrying if it changes concurrently. Raises ControlError on failure."""
-    for _ in range(MAX_PATCH_ATTEMPTS):
-        with tools.private_temp_dir() as temp_dir:
-            refusal = await planner.apply_patch(await planner.make_patch(*await planner.copy_cib(temp_dir, modify)))
-        if refusal is None:
-            return
-        if refusal.code != "state-changed":
-            raise ControlError.from_message(refusal)
-    raise ControlError("state-changed")
-
-
 async def _stop_resources(to_stop: Mapping[str, Sequence[str]]) -> None:
     """Stop groups and resources through a self-expiring CIB setting, and wait until they are down.
 
@@ -491,7 +523,7 @@ async def _stop_resources(to_stop: Mapping[str, Sequence[str]]) -> None:
         for name in to_stop:
             groups.hold_stopped(cib, name, _compute_hold_expiry())
 
-    await _patch_cib(hold_all)
+    await planner.patch_cib(hold_all)
     deadline, removed = (
         time.monotonic() + STOP_TIMEOUT_S,
         [member for members in to_stop.values() for member in members],

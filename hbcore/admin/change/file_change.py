@@ -23,6 +23,7 @@ from hbcore.host.storage.config_versions import FileContents, compute_shared_dig
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import ConfigVersion, Severity
 from hbcore.model.group_change import list_stops
+from hbcore.model.undo import StateChange
 
 
 def plan_file_change(
@@ -33,6 +34,7 @@ def plan_file_change(
     ha_cf: HaCfChange | None = None,
     edited: FileContents | None = None,
     policy: EditPolicy = EditPolicy.REFUSE,
+    restore: tuple[StateChange, ...] = (),
 ) -> ChangePlan:
     """Validate a change of the configuration files on every node, and return its plan.
 
@@ -43,6 +45,7 @@ def plan_file_change(
         ha_cf: How the peers change their own ha.cf. It is required if `after` changes that file.
         edited: See `Changeset.edited`.
         policy: See `changeset.prepare`.
+        restore: See `Changeset.restore`.
 
     Raises:
         ControlError: See `changeset.prepare`.
@@ -63,10 +66,11 @@ def plan_file_change(
     def complete(plan: ChangePlan) -> ChangePlan:
         return add_adoption(plan, context, draft).add_findings([*used_addresses, *_list_warnings(draft)])
 
-    draft = prepare(after, ha_cf)
+    draft = msgspec.structs.replace(prepare(after, ha_cf), restore=restore)
     with ThreadPoolExecutor(1) as pool:  # the probe only waits for replies
         probe = pool.submit(_check_new_addresses, draft, context)
         draft = draft.add_forecast()
+        draft = msgspec.structs.replace(draft, undo_record=draft.record_changes())
         preview = build_preview(draft, context)
     used_addresses = probe.result()
     timing = draft.transition.find_intermediate_timing() if draft.transition else None
@@ -76,6 +80,7 @@ def plan_file_change(
     editor.force_timing(timing.keepalive_ns, timing.deadtime_ns)
     edits = [*(ha_cf.edits if ha_cf else ()), build_sync_edit(editor.ha_cf, TIMERS)]
     first_step = prepare(apply_settings(after, editor), msgspec.structs.replace(ha_cf or HaCfChange(), edits=edits))
+    first_step = msgspec.structs.replace(first_step, restore=restore, undo_record=draft.undo_record)
     timers = {"keepalive": format_time(timing.keepalive_ns), "deadtime": format_time(timing.deadtime_ns)}
     if first_step.has_errors:
         findings = (finding for result in first_step.validations.values() for finding in result.findings)
@@ -175,7 +180,7 @@ def _apply_in_two_steps(
             raise ControlError("review-refused")
         if last_step.transition and last_step.transition.find_intermediate_timing():  # a node has missed the first step
             raise ControlError("review-changed", name="ha.cf")
-        return _apply(last_step, context, on_progress)
+        return _apply(msgspec.structs.replace(last_step, undo_record=first_step.undo_record), context, on_progress)
     except ControlError as error:
         return msgspec.structs.replace(result, refusal=make_message("change-timing-incomplete", reason=error.coded))
 
@@ -187,8 +192,10 @@ def _apply(draft: Changeset, context: AdminContext, on_progress: ProgressCallbac
         version = draft.write(context.command, context.reason, context.user)
         names = ", ".join(draft.changed_files) or "-"
         messages.append(make_message("review-written", version=version.number, names=names))
+    undo_id = str(version.number) if draft.needs_commit and draft.undo_record else ""
     if (rollout := draft.rollout) is None:
-        return _load_locally(draft, version, messages, on_progress, wait=context.wait)
+        result = _load_locally(draft, version, messages, on_progress, wait=context.wait)
+        return msgspec.structs.replace(result, undo_id=undo_id)
     refusal = None
     try:
         on_progress(make_message("review-loading"))
@@ -199,6 +206,7 @@ def _apply(draft: Changeset, context: AdminContext, on_progress: ProgressCallbac
         draft.await_loaded(version)
         nodes = (*rollout.peers, *rollout.detached, rollout.local_node)
         messages.append(make_message("review-loaded", nodes=", ".join(nodes)))
+        rollout.restore_locations(draft.restore, context.reason)
         if context.wait:
             draft.verify(lambda text: on_progress(Message(code="waiting", text=text)))
     except ControlError as error:
@@ -207,7 +215,9 @@ def _apply(draft: Changeset, context: AdminContext, on_progress: ProgressCallbac
     messages += [make_message("review-down", node=node) for node in draft.down_nodes if node in draft.validations]
     digest = draft.validations[rollout.local_node].config_digest
     number = version.number if draft.needs_commit else 0
-    return ApplyResult(changed=True, refusal=refusal, version=number, config_digest=digest, messages=messages)
+    return ApplyResult(
+        changed=True, refusal=refusal, version=number, config_digest=digest, messages=messages, undo_id=undo_id
+    )
 
 
 def _load_locally(

@@ -11,6 +11,7 @@ import contextlib
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
@@ -25,6 +26,7 @@ from hbcore.api.errors import RETRYABLE_ERRORS
 from hbcore.api.methods import require_role
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.schema import (
+    UNDO_VERB,
     Action,
     ApplyResult,
     ClusterEvent,
@@ -41,12 +43,14 @@ from hbcore.api.schema import (
     ValidateConfigResult,
     VersionRef,
 )
+from hbcore.api.undo_id import UndoRecord, encode_record
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.engine.operator.config_forecast import ProposedGroups
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.messages.coded_text import coded, join_reasons, join_sentences
 from hbcore.model.config import SECOND, ConfigVersion
 from hbcore.model.config_sync import is_ancestor
+from hbcore.model.undo import Setting, SettingKind, Settings, StateChange
 from hbcore.paths import get_config_dir, get_runtime_dir
 from hbcore.tunnel.protocol import node_socket_path
 
@@ -148,13 +152,44 @@ class Rollout:
         if absent[0] not in confirmed_down:
             raise ControlError("change-peer-unknown", node=absent[0])
 
-    def inherit_overrides(self, group: str, old_name: str, reason: str) -> None:
+    def read_settings(self) -> Settings:
+        """Return the location, pin and stop of each group, as `hbcore.engine.operator.undo` describes them."""
+        settings = {}
+        for group in self.groups.values():
+            if group.node and group.state == "started" and group.target_state == "started":
+                settings[SettingKind.LOCATION, group.name] = Setting(group.node, held=group.failback == "manual")
+        for pin in self.status.location_overrides:
+            expires_s = int(datetime.fromisoformat(pin.expires).timestamp()) if pin.expires else 0
+            settings[SettingKind.PIN, pin.group] = Setting(pin.node, expires_s, pin.reason or "")
+        for override in self.status.state_overrides:
+            if override.kind == "stopped":
+                settings[SettingKind.STOPPED, override.subject] = Setting(override.kind, reason=override.reason)
+        return settings
+
+    def restore_locations(self, changes: Sequence[StateChange], reason: str) -> None:
+        """Once an undo is loaded, have the groups that the earlier change has moved go back. This does not wait.
+
+        Raises:
+            ControlError: The daemon refused, or a group still could not move after EFFECT_TIMEOUT_S.
+        """
+        existing = tuple(change for change in changes if change.subject in self.groups)
+        action = Action(verb=UNDO_VERB, undo_id=encode_record(UndoRecord(existing)), reason=reason)
+        deadline = time.monotonic() + EFFECT_TIMEOUT_S
+        while existing and (refusal := local_daemon.call(lambda client: client.execute_action(action)).plan.refusal):
+            if refusal.code != "cannot-move" or time.monotonic() > deadline:  # the target may still be probing
+                raise ControlError.from_message(refusal)
+            time.sleep(5 * POLL_INTERVAL_S)
+
+    def inherit_overrides(self, group: str, old_name: str, reason: str, restore: Sequence[StateChange] = ()) -> None:
         """Carry a group's operator overrides (stopped, or pinned to a node) over from `old_name` to its new name.
 
-        Overrides left from an earlier group called `group` are cleared. `old_name` is "" for a new group. Call this
-        before the configuration contains `group`.
+        Overrides left from an earlier group called `group` are cleared, unless an undo is to `restore` them. `old_name`
+        is "" for a new group. Call this before the configuration contains `group`.
         """
-        action = Action(verb="group-inherit", group=group, resource=old_name, reason=reason)
+        record = UndoRecord(tuple(change for change in restore if change.subject == group))
+        action = Action(
+            verb="group-inherit", group=group, resource=old_name, reason=reason, undo_id=encode_record(record)
+        )
         outcome = local_daemon.call(lambda client: client.execute_action(action))
         if (refusal := outcome.plan.refusal) is not None:
             if refusal.code not in ("nothing-to-inherit", "group-still-exists", "unknown-verb"):

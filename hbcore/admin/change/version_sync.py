@@ -54,6 +54,7 @@ def version_to_api(version: StoredVersion, *, with_files: bool = False) -> Confi
         nodes=msgspec.convert(version.nodes, NodeChange | None),
         ha_cf=None if version.ha_cf is None else msgspec.convert(version.ha_cf if with_files else {}, HaCfChange),
         incomplete=bool(version.replay_after),
+        undo_record=version.undo_record if with_files else "",
     )
 
 
@@ -62,7 +63,7 @@ def export_to_witness(version: StoredVersion) -> ConfigVersionInfo:
     exported = version_to_api(version, with_files=True)
     if parse_draft(version.files).witnesses and not find_witness_leaks(version.files):
         return exported
-    return replace(exported, files={}, command="", reason="")
+    return replace(exported, files={}, command="", reason="", undo_record="")
 
 
 def export_outline(version: StoredVersion) -> ConfigVersionInfo:
@@ -83,6 +84,7 @@ def version_from_api(version: ConfigVersionInfo, ha_cf: bytes | None = None) -> 
         files={"ha.cf": ha_cf, **select_shared(version.files)},
         nodes=msgspec.to_builtins(version.nodes),
         ha_cf=msgspec.to_builtins(version.ha_cf),
+        undo_record=version.undo_record,
     )
 
 

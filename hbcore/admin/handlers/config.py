@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from hbcore.admin.change import ha_cf_change, manual_edits
 from hbcore.admin.change.changeset import EditPolicy
-from hbcore.admin.change.cib import CibDraft, describe_cib, mask_cib_secrets, plan_cib_change
+from hbcore.admin.change.cib import CibDraft, describe_cib, mask_cib_secrets, plan_cib_change, plan_cib_undo
 from hbcore.admin.change.file_change import apply_settings, plan_file_change
 from hbcore.admin.change.ha_cf_change import build_edits, build_sync_edit, decode_file
 from hbcore.admin.change.staging import problem_to_api
@@ -51,6 +51,7 @@ from hbcore.api.requests.config import (
     VersionSummary,
 )
 from hbcore.api.schema import ApplyResult, ConfigFinding, DraftResult, HaCfChange
+from hbcore.api.undo_id import CONFIG_PREFIX, decode_record
 from hbcore.config.edit import ha_cf_edit, settings_edit
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.syntax.lines import find_closest
@@ -67,8 +68,11 @@ from hbcore.host.storage.config_versions import (
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import Severity, is_shared_secret
 from hbcore.model.timing import PROFILES
+from hbcore.model.undo import StateChange
 from hbcore.pacemaker import options, snapshot
 from hbcore.redact import MASK, mask_config_line
+
+MAX_VERSION_DIGITS = 10
 
 # -- Queries -----------------------------------------------------------------------------------------------------------
 
@@ -169,25 +173,42 @@ def _diff_files(old: FileContents, new: FileContents, old_suffix: str, new_suffi
 
 @plan_change.register
 def plan_undo(request: UndoChange, context: AdminContext) -> ChangePlan:
+    if not request.id.isdecimal() or len(request.id) > MAX_VERSION_DIGITS:
+        raise ControlError("undo-invalid")
     current = context.read_files()
-    newest = next(iter(context.store.list_versions()), None)
-    if newest is None or not newest.command:
-        raise ControlError("undo-nothing", path=context.config_dir)
-    if compute_shared_digest(newest.files) != compute_shared_digest(current):
-        raise ControlError("undo-changed", version=newest.number)
-    return plan_rollback(RollBack(version=newest.parent_number), context)
+    version = _get_version(context, int(request.id))
+    if not version.undo_record:
+        raise ControlError("undo-unsupported", version=version.number)
+    later = [other for other in context.store.list_versions() if other.number > version.number]
+    has_other_ha_cf = any(other.ha_cf is not None for other in later) and version.files["ha.cf"] != current["ha.cf"]
+    has_other_nodes = any(other.nodes is not None for other in later)
+    if has_other_ha_cf or has_other_nodes or select_shared(version.files) != select_shared(current):
+        raise ControlError("undo-config-changed", version=version.number)
+    return _plan_version(context, current, version.parent_number, decode_record(version.undo_record).changes)
+
+
+@plan_pacemaker_change.register
+def plan_pacemaker_undo(request: UndoChange, context: AdminContext) -> ChangePlan:
+    return plan_cib_undo(context, decode_record(request.id, CONFIG_PREFIX))
 
 
 @plan_change.register
 def plan_rollback(request: RollBack, context: AdminContext) -> ChangePlan:
-    current, target = context.read_files(), _get_version(context, request.version)
+    return _plan_version(context, context.read_files(), request.version)
+
+
+def _plan_version(
+    context: AdminContext, current: FileContents, number: int, restore: tuple[StateChange, ...] = ()
+) -> ChangePlan:
+    """Plan to replace the `current` files with those of an earlier version."""
+    target = _get_version(context, number)
     after = {**current, **{name: target.files[name] for name in SHARED_FILES}}
     reverted = [v.id for v in context.store.list_versions() if v.number > target.number and v.ha_cf is not None]
     if not reverted:
-        return plan_file_change(context, current, after)
+        return plan_file_change(context, current, after, restore=restore)
     change = HaCfChange(revert=reverted, edits=[build_sync_edit(decode_file(target.files))])
     after |= ha_cf_change.edit_local_file(context.store, get_local_node_name(), None, change)
-    return plan_file_change(context, current, after, ha_cf=change)
+    return plan_file_change(context, current, after, ha_cf=change, restore=restore)
 
 
 # -- Settings ----------------------------------------------------------------------------------------------------------

@@ -54,6 +54,7 @@ from hbcore.api.client.ssh_config import list_ssh_hosts
 from hbcore.api.client.target import SUDO_PREFIX, ConnectionTarget, parse_host, parse_target
 from hbcore.api.client.transport import HostKeyPrompt, UnknownHostKey
 from hbcore.api.errors import ControlError
+from hbcore.api.undo_id import build_undo_request
 from hbcore.paths import get_config_dir
 from hbcore.redact import MASK, find_secrets, is_secret_name, mask_secrets, split_parameters
 
@@ -90,6 +91,7 @@ __all__ = [
     "build_remote_command",
     "build_split_brain_alarms",
     "build_sudo_argv",
+    "build_undo_request",
     "connect",
     "count_links",
     "describe_acceptance",

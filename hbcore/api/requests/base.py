@@ -43,13 +43,11 @@ class ChangeRequest(AdminRequest, frozen=True, kw_only=True):
     """A request that changes the configuration or a host.
 
     `COMMAND` is the hbctl command that sends it, and `ARGUMENTS` are the fields that are its positional arguments.
-    Every other field is the option of the same name. A request for which `IS_UNDOABLE` is false must not be offered
-    for `UndoChange`, which would revert an earlier change of the configuration instead.
+    Every other field is the option of the same name.
     """
 
     COMMAND: ClassVar[str]
     ARGUMENTS: ClassVar[tuple[str, ...]] = ()
-    IS_UNDOABLE: ClassVar[bool] = True
 
     def format_command(self) -> str:
         """Return the equivalent command line, quoted and with secrets masked, for display and history."""

@@ -8,7 +8,7 @@ from typing import Annotated, Any, Literal
 from msgspec import Meta
 
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
-from hbcore.api.schema import ApiStruct, ConfigFinding
+from hbcore.api.schema import MAX_UNDO_ID_CHARS, ApiStruct, ConfigFinding
 
 VersionNumber = Annotated[int, Meta(ge=1, le=2**31)]
 FileName = Literal["ha.cf", "haresources", "hbcore.yaml", "ldirectord.cf"]
@@ -142,9 +142,16 @@ class ListSettings(QueryRequest[list[SettingInfo]], frozen=True, kw_only=True):
 
 
 class UndoChange(ChangeRequest, frozen=True, kw_only=True):
-    """Revert the last change. This is refused if the files have since been edited by hand."""
+    """Restore the configuration, placement and overrides from before a change, unless they have changed since.
 
-    COMMAND = "config undo"
+    Attributes:
+        id: The `ApplyResult.undo_id` of the change. With hbcored, that is the number of its version.
+    """
+
+    COMMAND = "undo"
+    ARGUMENTS = ("id",)
+
+    id: Annotated[str, Meta(max_length=MAX_UNDO_ID_CHARS)]
 
 
 class DiscardEdits(ChangeRequest, frozen=True, kw_only=True):

@@ -158,7 +158,6 @@ class RecoverSplitBrain(ChangeRequest, frozen=True, kw_only=True):
 
     COMMAND = "drbd recover"
     ARGUMENTS = ("group",)
-    IS_UNDOABLE = False
 
     group: str
     discard: str

@@ -35,7 +35,6 @@ class RunFailoverTest(ChangeRequest, frozen=True, kw_only=True):
 
     COMMAND = "group test"
     ARGUMENTS = ("group",)
-    IS_UNDOABLE = False
 
     group: _Group
     port: Annotated[list[_Port], Meta(max_length=MAX_PORTS)] = []

@@ -115,7 +115,6 @@ class ExportHandover(QueryRequest[HandoverExport], frozen=True, kw_only=True):
 
 class _MigrationChange(ChangeRequest, frozen=True, kw_only=True):
     COMMAND = "cluster migrate pacemaker"
-    IS_UNDOABLE = False
 
     def list_arguments(self) -> Iterator[str]:
         return iter(())

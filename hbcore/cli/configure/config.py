@@ -21,7 +21,6 @@ from hbcore.api.requests.config import (
     RollBack,
     SetSetting,
     ShowConfig,
-    UndoChange,
 )
 from hbcore.api.schema import ConfigFinding
 from hbcore.cli import render
@@ -127,12 +126,6 @@ def history(invocation: Invocation) -> int:
 @edit_options
 def rollback(invocation: Invocation, version: int) -> int:
     return run_change(invocation, RollBack(version=version))
-
-
-@command
-@edit_options
-def undo(invocation: Invocation) -> int:
-    return run_change(invocation, UndoChange())
 
 
 @command

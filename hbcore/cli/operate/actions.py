@@ -313,7 +313,7 @@ def run_action(invocation: Invocation, action: Action, *, compat: bool = False) 
         elif refusal is not None:
             print_notice(format_message("show-refused", text=refusal.text))
         else:
-            print_lines(_format_outcome(plan, result))
+            print_lines([*_format_outcome(plan, result), *render.format_undo(plan.undo_id)])
         return EXIT_OK if refusal is None and (result is None or (result.done and result.ok)) else EXIT_FAILURE
 
     return invocation.call_api(run)
@@ -330,8 +330,8 @@ def confirm_plan(plan: ActionPlan, action: Action, display_names: Mapping[str, s
     if plan.level < 3:
         is_confirmed = ask_yes_no(format_message("action-confirm"))
     else:
-        subject = action.group or action.node or ""
-        name = display_names.get(action.group or "", subject)
+        subject = action.group or action.node or plan.stopped_group
+        name = subject if subject == action.node else display_names.get(subject, subject)
         is_confirmed = ask(format_message("action-type-name", name=name)) in {name, subject} - {""}
     if not is_confirmed:
         print_notice(format_message("action-no-changes"))

@@ -18,9 +18,10 @@ from msgspec.structs import replace
 from hbcore.agents.catalog import AgentCatalog
 from hbcore.agents.output import OutputStore
 from hbcore.api import schema
-from hbcore.api.action_commands import add_commands
+from hbcore.api.action_commands import format_action
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema import Action, ActionResponse, ActorInfo, ClusterEvent, ClusterStatus, Message, SettleResult
+from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
 from hbcore.daemon.api.agent_info import to_api_agent
 from hbcore.daemon.api.config_worker import ConfigWorkerClient
 from hbcore.daemon.api.peer_clients import PeerClients
@@ -316,8 +317,14 @@ class DaemonBackend:
             duration_s=action.duration_s,
             ignore_arp=action.ignore_arp,
         )
+        try:
+            restore = decode_record(action.undo_id).changes if action.undo_id else ()
+        except ControlError as error:
+            return error.message
+        if command.verb is CommandVerb.UNDO:
+            return Command(command.verb, restore=restore)
         if command.verb is CommandVerb.INHERIT:
-            return replace(command, other=action.resource or "")
+            return replace(command, other=action.resource or "", restore=restore)
         if command.group not in self._engine.state.groups:  # it may be a display name
             ids = {group.display_name: group.name for group in config.groups}
             command = replace(command, group=ids.get(command.group, command.group))
@@ -335,26 +342,16 @@ class DaemonBackend:
                 )
         return command
 
-    def _make_empty_plan(self, action: Action, undo: Iterable[Command] = (), *, level: int = 0) -> schema.ActionPlan:
-        plan = schema.ActionPlan(
+    def _make_empty_plan(self, action: Action, *, level: int = 0) -> schema.ActionPlan:
+        return schema.ActionPlan(
             action=action.verb,
-            command="",
+            command=format_action(action, self._engine.state.config.display_names),
             generation=self._engine.generation,
             effects=[],
             warnings=[],
             refusal=None,
             level=level,
         )
-        steps = [
-            Action(
-                verb=step.verb.value,
-                node=step.node or None,
-                group=step.group or None,
-                duration_s=min(step.duration_s, schema.MAX_PIN_DURATION_S),  # the clock may have been set back
-            )
-            for step in undo
-        ]
-        return add_commands(plan, action, steps, self._engine.state.config.display_names)
 
     def _make_message(self, code: str, args: Iterable[tuple[str, str]]) -> Message:
         return make_message(code, **_format_args(code, args, self._engine.state.config.display_names))
@@ -396,8 +393,10 @@ class DaemonBackend:
                 why_args = self._message_args(dict(plan.refused_args).get("group", ""), peer) | args | {"node": peer}
                 args["reason"] = coded(f"why-{args['reason']}", **why_args)  # the reason is about the target node
             return replace(self._make_empty_plan(action), refusal=make_message(plan.refused, **args))
+        changes = planner.record_changes(self._engine.state, plan, clock.now_ns())
         return replace(
-            self._make_empty_plan(action, plan.undo, level=plan.level),
+            self._make_empty_plan(action, level=plan.level),
+            undo_id=encode_record(UndoRecord(changes)) if changes else "",
             effects=self._to_api_effects(plan.steps, names),
             warnings=[self._make_message(code, args) for code, args in plan.warnings],
         )

@@ -43,6 +43,10 @@ class FailbackLimiter(Struct):
         """Clear `unplanned` and `manual` after this node has released the group. The history of moves is kept."""
         self.unplanned = self.manual = False
 
+    def hold(self) -> None:
+        """Disable automatic failback again, because an undo has returned the group to where that was so."""
+        self.manual = True
+
     def count_recent(self, now_s: int) -> int:
         return sum(1 for moved_s in self.history_s if now_s - moved_s < WINDOW_S)
 

@@ -9,7 +9,7 @@ A command such as `hbctl standby` does not start or stop resources itself. It pa
 3. `postconditions` verifies that the command has taken effect, so that a client can wait for its result.
 
 `repetition` recognizes a command that is already in force, and verifies its postcondition without executing it.
-`pins` tracks whether a move is still pending.
+`pins` tracks whether a move is still pending. `undo` reads and restores what a command has changed.
 
 `what_if` forecasts the effect of node failures, for `simulate node-loss` and for the plans of fencing and shutdown.
 """

@@ -21,21 +21,23 @@ from hbcore.engine.groups.checks import GroupChecks
 from hbcore.engine.groups.group import Group, strip_check_locations
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES
 from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
-from hbcore.engine.operator import planner
+from hbcore.engine.operator import planner, undo
 from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.operator.planner import CommandRefusedError
 from hbcore.engine.policy import clearance, constraints, eligibility, reconfiguration
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.state import EngineState
-from hbcore.model.commands import Command, CommandVerb, PlanStep
+from hbcore.model.commands import Command, CommandPlan, CommandVerb, PlanStep
 from hbcore.model.config import NEVER, GroupDef
 from hbcore.model.events import GroupEnvironment
 from hbcore.model.group_change import get_kind, list_stops, subtract
 from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
+from hbcore.model.undo import StateChange
 
 LONG_AGO_NS = -NEVER // 2  # makes every wait for a stable peer count as over
-REFUSAL_CODES = ("group-in-maintenance", "change-needs-nodes", "change-cannot-start")  # see `forecast_change`
+# See `forecast_change`.
+REFUSAL_CODES = ("group-in-maintenance", "change-needs-nodes", "change-cannot-start", "undo-changed")
 
 
 class ProposedGroups(Struct, frozen=True):
@@ -43,11 +45,13 @@ class ProposedGroups(Struct, frozen=True):
 
     Attributes:
         renamed: The previous name of each renamed group, by its new name.
+        restore: If the change is an undo, the overrides and locations that it restores.
     """
 
     groups: tuple[GroupDef, ...]
     auto_failback: bool
     renamed: dict[str, str] = {}
+    restore: tuple[StateChange, ...] = ()
 
     def fits(self, state: EngineState) -> bool:
         """True if the definitions refer only to each other and to the current nodes, as the forecasts require."""
@@ -85,7 +89,9 @@ def forecast_change(
 
     Raises:
         CommandRefusedError: The change affects a group in maintenance, or would stop what could not start again.
+            Or it is an undo, and what it restores has changed since.
     """
+    planner.require_unchanged(state, proposed.restore, now_ns)
     if name := reconfiguration.find_frozen_change(state, proposed.groups, state.config.voters, now_ns):
         raise CommandRefusedError("group-in-maintenance", group=name)
     future = _assume_loaded(state, proposed, now_ns)
@@ -195,9 +201,14 @@ def _assume_loaded(state: EngineState, proposed: ProposedGroups, now_ns: int) ->
     groups = {definition.name: _assume_definition(state, definition, now_ns) for definition in proposed.groups}
     overrides = OverrideSet(state.overrides.all())
     for name in groups.keys() - state.groups.keys():
-        command = Command(CommandVerb.INHERIT, group=name, other=proposed.renamed.get(name, ""))
+        command = Command(
+            CommandVerb.INHERIT, group=name, other=proposed.renamed.get(name, ""), restore=proposed.restore
+        )
         plan = planner.plan_command(state, command, now_ns)
         planner.apply_overrides(overrides, plan, state.unix_s(now_ns), state.node_name)
+    returns = tuple(change for change in undo.list_returns(proposed.restore) if change.subject in state.groups)
+    plan = CommandPlan(Command(CommandVerb.UNDO), returns=returns)
+    planner.apply_overrides(overrides, plan, state.unix_s(now_ns), state.node_name)
     return dataclasses.replace(
         state,
         config=replace(state.config, groups=proposed.groups, auto_failback=proposed.auto_failback),

@@ -1,7 +1,7 @@
 """Plan `hbctl maintenance on` and `off` for the cluster, a node or a group.
 
 Every scope comes down to a set of groups, which `hbcore.engine.policy.maintenance` freezes. A node in maintenance also
-receives no groups.
+receives no groups. The scope of an undo consists of the groups and nodes in its record.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from hbcore.engine.policy import maintenance
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import MAINTENANCE_VERBS, Command, CommandPlan, CommandVerb, MessageArgs, PlanStep
 from hbcore.model.heartbeat import GroupRunState
+from hbcore.model.undo import SettingKind
 
 SETTLED_STATES = (GroupRunState.STOPPED, GroupRunState.FAILED, GroupRunState.STARTED)
 
@@ -48,14 +49,13 @@ def plan_on(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     ]
     if frozen and others and (state.config.fenceable_nodes or state.config.watchdog):
         warnings.append(("maintenance-may-fence", (("groups", ", ".join(others)),)))
-    if command.node and not state.is_in_maintenance(command.node):
-        steps.append(
-            PlanStep("mode", command.node, command.node, code="mode-maintenance", args=(("node", command.node),))
-        )
-        overrides.append((NODE_MAINTENANCE_OVERRIDE, command.node, "on", 0))
+    for node in _select_nodes(state, command):
+        if not state.is_in_maintenance(node):
+            steps.append(PlanStep("mode", node, node, code="mode-maintenance", args=(("node", node),)))
+            overrides.append((NODE_MAINTENANCE_OVERRIDE, node, "on", 0))
     if not overrides:
         return _refuse(command, "already-in-maintenance")
-    return CommandPlan(command, tuple(steps), tuple(warnings), overrides=tuple(overrides), undo=_undo(command))
+    return CommandPlan(command, tuple(steps), tuple(warnings), overrides=tuple(overrides))
 
 
 def plan_off(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
@@ -68,7 +68,7 @@ def plan_off(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
         current = state.maintenance_of(group.name)
         if current is None or command.node not in ("", current.owner):
             continue
-        if command.group and state.is_in_maintenance(current.owner):
+        if state.is_in_maintenance(current.owner) and current.owner not in _select_nodes(state, command):
             return _refuse(command, "maintenance-of-node", group=group.name, node=current.owner)
         code, nodes = maintenance.find_exit_obstacle(state, group, now_ns)
         if code in (maintenance.DUPLICATE, maintenance.UNACCOUNTED):
@@ -76,13 +76,13 @@ def plan_off(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
         owner = _find_owner(state, group, now_ns)
         steps.append(PlanStep("override", group.name, owner, code="plan-maintenance-off"))
         overrides.append((FROZEN_OVERRIDE, group.name, encode_maintenance(current.owner, ending=True), 0))
-    for node in () if command.group else state.config.nodes:
-        if state.is_in_maintenance(node) and command.node in ("", node):
+    for node in _select_nodes(state, command):
+        if state.is_in_maintenance(node):
             steps.append(PlanStep("mode", node, node, code="mode-online", args=(("node", node),)))
             overrides.append((NODE_MAINTENANCE_OVERRIDE, node, "", 0))
     if not overrides:
         return _refuse(command, "not-in-maintenance")
-    return CommandPlan(command, tuple(steps), tuple(warnings), overrides=tuple(overrides), undo=_undo(command))
+    return CommandPlan(command, tuple(steps), tuple(warnings), overrides=tuple(overrides))
 
 
 def find_conflict(state: EngineState, command: Command, now_ns: int) -> CommandPlan | None:
@@ -120,7 +120,22 @@ def _check_cluster(state: EngineState, command: Command, now_ns: int) -> Command
 
 
 def _select_groups(state: EngineState, command: Command) -> list[Group]:
+    if command.verb is CommandVerb.UNDO:
+        return [state.groups[name] for name in _list_restored(command, SettingKind.GROUP_MAINTENANCE)]
     return [group for name, group in state.groups.items() if command.group in ("", name)]
+
+
+def _select_nodes(state: EngineState, command: Command) -> list[str]:
+    """Return the nodes whose own maintenance the command begins or ends."""
+    if command.verb is CommandVerb.UNDO:
+        return _list_restored(command, SettingKind.NODE_MAINTENANCE)
+    if command.node:
+        return [command.node]
+    return list(state.config.nodes) if command.verb is CommandVerb.MAINTENANCE_OFF and not command.group else []
+
+
+def _list_restored(command: Command, kind: SettingKind) -> list[str]:
+    return [change.subject for change in command.restore if change.kind is kind]
 
 
 def _live_states(state: EngineState, group: Group, now_ns: int) -> dict[str, GroupRunState]:
@@ -136,11 +151,6 @@ def _find_owner(state: EngineState, group: Group, now_ns: int) -> str:
     if current := state.maintenance_of(group.name):
         return current.owner
     return next(iter(state.active_nodes(group, now_ns)), "")
-
-
-def _undo(command: Command) -> tuple[Command]:
-    (opposite,) = (verb for verb in MAINTENANCE_VERBS if verb is not command.verb)
-    return (Command(opposite, command.node, command.group),)
 
 
 def _refuse(command: Command, code: str, **args: str) -> CommandPlan:

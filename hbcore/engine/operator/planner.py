@@ -6,7 +6,8 @@ not plan again. Each `_plan_*` function returns a `CommandPlan` or raises `Comma
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Mapping
+import dataclasses
+from collections.abc import Callable, Container, Mapping, Sequence
 from itertools import dropwhile
 
 from msgspec.structs import replace
@@ -24,8 +25,8 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership import quorum
-from hbcore.engine.operator import maintenance_plans, pins, restart
-from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES, OverrideSet
+from hbcore.engine.operator import maintenance_plans, pins, restart, undo
+from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, MAX_STORED_OVERRIDES, OverrideSet
 from hbcore.engine.operator.postconditions import VERBS_THAT_END_A_REMOVAL, PendingCommand, is_started_on, track_command
 from hbcore.engine.operator.what_if import forecast_node_loss, list_targets, warn_of_unhealthy_targets
 from hbcore.engine.policy import constraints, eligibility, forced_quorum, health, replication
@@ -44,12 +45,14 @@ from hbcore.model.commands import (
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import CommandReceived
 from hbcore.model.heartbeat import MAX_NAME, CheckHealth, GroupRunState, OwnershipState, is_valid_name
+from hbcore.model.undo import Settings, StateChange, find_conflict, is_restored, list_changes
 
 STOP_CONFIRMED = "confirmed"  # value of a "clear" override: the operator has stopped the blocked resources by hand
 MAX_PENDING_COMMANDS = 64
 MOVE_MAY_FAIL = "move-may-fail"  # the group has an unexpired failure on the target
 PEER_FAILURES_CLEARED = "plan-node-failures-cleared"  # a step for failures that heartbeats omit
 NOTHING_TO_CLEAR = {CommandVerb.CLEANUP: "nothing-to-clean", CommandVerb.CLEAR: "nothing-to-clear"}
+CLUSTER_VERBS = (*MAINTENANCE_VERBS, CommandVerb.UNDO)  # without a node or group, these concern the whole cluster
 # These cannot succeed without quorum.
 QUORUM_VERBS = (
     CommandVerb.TAKEOVER,
@@ -58,6 +61,7 @@ QUORUM_VERBS = (
     CommandVerb.RESTART,
     CommandVerb.MAINTENANCE_OFF,
     CommandVerb.DRBD_PROMOTE,
+    CommandVerb.UNDO,
 )
 # Starting a group during a delayed takeover lifts these blockers.
 MANUAL_TAKEOVER_IGNORED_BLOCKERS = (
@@ -109,7 +113,7 @@ def execute_plan(
         state.peers[command.node].confirm_off(now_ns, by_device=False)
     elif command.verb is CommandVerb.DRBD_PROMOTE:
         replication.confirm_promotion(state.groups[command.group], now_ns)
-    default_subject = (state.config.cluster or "*") if command.verb in MAINTENANCE_VERBS else state.node_name
+    default_subject = (state.config.cluster or "*") if command.verb in CLUSTER_VERBS else state.node_name
     log_subject = command.group or command.node or default_subject
     args = (("verb", command.verb), ("about", log_subject), ("scope", command.scope))
     code = "asked-power-off" if command.device else f"asked-{command.verb}"
@@ -123,12 +127,15 @@ def execute_plan(
 def apply_overrides(overrides: OverrideSet, plan: CommandPlan, now_s: int, by: str, reason: str = "") -> None:
     """Write a plan's overrides, with the given Unix time, author and reason."""
     for kind, subject, value, expires_s in plan.overrides:
+        comment = undo.find_reason(plan.command, kind, subject) or reason
         if kind == pins.PIN_OVERRIDE:
-            pins.set_pin(overrides, subject, value, now_s=now_s, by=by, reason=reason, expires_s=expires_s)
+            pins.set_pin(overrides, subject, value, now_s=now_s, by=by, reason=comment, expires_s=expires_s)
         else:
-            overrides.put(kind, subject, value, now_s=now_s, by=by, reason=reason, expires_s=expires_s)
+            overrides.put(kind, subject, value, now_s=now_s, by=by, reason=comment, expires_s=expires_s)
     if plan.command.verb is CommandVerb.INHERIT and plan.overrides:
         pins.inherit_progress(overrides, plan.command.group, plan.command.other, now_s=now_s, by=by)
+    for change in plan.returns:
+        pins.begin_return(overrides, change.subject, change.before.value, now_s=now_s, held=change.before.held)
 
 
 def apply_clear_overrides(state: EngineState, now_ns: int) -> None:
@@ -425,7 +432,6 @@ def _plan_standby(state: EngineState, command: Command, now_ns: int) -> CommandP
         tuple(steps),
         tuple(warnings),
         overrides=(("mode", node, "standby", 0),),
-        undo=(Command(CommandVerb.ONLINE, node),),
         expected=tuple(targets.items()),
     )
 
@@ -461,7 +467,6 @@ def _plan_online(state: EngineState, command: Command, now_ns: int) -> CommandPl
         tuple(steps),
         level=1,
         overrides=(("mode", node, "", 0),),
-        undo=(Command(CommandVerb.STANDBY, node),),
         expected=tuple(expected),
     )
 
@@ -510,30 +515,9 @@ def _build_pin_plan(state: EngineState, command: Command, steps: list[PlanStep],
         command,
         (*steps, *pin_steps),
         tuple(warnings),
-        undo=tuple(_build_move_undo(state, move, now_ns) for move in moves),
         overrides=tuple(("pin", move.subject, move.to, expires_s) for move in moves),
         expected=tuple((move.subject, move.to) for move in moves),
     )
-
-
-def _build_move_undo(state: EngineState, move: PlanStep, now_ns: int) -> Command:
-    """Return the command that takes a group back to where it was before `move`.
-
-    A group that was on its pinned node, or that stays in place, gets its earlier pin back. Otherwise, a group that was
-    on its preferred node, on no node or already at its destination is only unpinned.
-    """
-    if (pinned_node := state.pinned_node(move.subject)) and move.node in (pinned_node, move.to):
-        return _build_pin_restore(state, move.subject, now_ns)
-    if move.node in ("", move.to, state.preferred_node(state.groups[move.subject])):
-        return Command(CommandVerb.UNPIN, group=move.subject)
-    return Command(CommandVerb.MOVE, move.node, move.subject)
-
-
-def _build_pin_restore(state: EngineState, group: str, now_ns: int) -> Command:
-    """Return the command that sets a group's current pin again, for the time that it has left."""
-    pin = state.overrides.get(pins.PIN_OVERRIDE, group)
-    remaining_s = max(1, pin.expires_s - state.unix_s(now_ns)) if pin is not None and pin.expires_s else 0
-    return Command(CommandVerb.MOVE, state.pinned_node(group), group, duration_s=remaining_s)
 
 
 def _require_group(state: EngineState, command: Command) -> Group:
@@ -603,7 +587,6 @@ def _plan_unpin(state: EngineState, command: Command, now_ns: int) -> CommandPla
         command,
         tuple(steps),
         level=1,
-        undo=(_build_pin_restore(state, group.name, now_ns),),
         overrides=(("pin", group.name, "", 0),),
         expected=tuple((step.subject, step.to) for step in steps if step.kind == "move"),
     )
@@ -612,14 +595,14 @@ def _plan_unpin(state: EngineState, command: Command, now_ns: int) -> CommandPla
 def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Plan starting a group that is stopped, has failed, or is waiting for a delayed takeover."""
     group = _require_group(state, command)
-    location, undo = locate_group(state, group, now_ns), (Command(CommandVerb.STOP, group=group.name),)
+    location = locate_group(state, group, now_ns)
     if group.takeover_delayed:
         return _plan_manual_takeover(state, command, group, now_ns)
     if health.is_barred_everywhere(state, group, now_ns) and not state.running_node(group.name, now_ns):
         if state.is_enabled(group.name):
             raise CommandRefusedError("start-no-healthy-node", group=group.name)
         waiting = PlanStep("blocked", group.name, state.preferred_node(group), code="no-healthy-node")
-        return CommandPlan(command, (waiting,), level=1, overrides=(("run", group.name, "", 0),), undo=undo)
+        return CommandPlan(command, (waiting,), level=1, overrides=(("run", group.name, "", 0),))
     if obstacle := eligibility.find_replica_obstacle(state, group, now_ns):
         raise CommandRefusedError("start-no-replica", group=group.name, node=obstacle[1], reason=obstacle[0])
     blocker = "" if state.is_enabled(group.name) else replication.find_local_blocker(state, group, now_ns)
@@ -628,7 +611,7 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
     ):
         # The stop is still lifted, because `hbctl drbd promote` does not start a stopped group.
         waiting = PlanStep("blocked", group.name, state.node_name, code=blocker)
-        return CommandPlan(command, (waiting,), level=1, overrides=(("run", group.name, "", 0),), undo=undo)
+        return CommandPlan(command, (waiting,), level=1, overrides=(("run", group.name, "", 0),))
     if state.is_enabled(group.name):
         return _plan_start_retry(state, command, group, location, now_ns)
     can_replicate = state.uses_majority or state.peer.state(now_ns) is PeerState.TWO_WAY
@@ -645,7 +628,6 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
         (step,),
         level=1,
         overrides=(("run", group.name, "", 0),),
-        undo=undo,
         expected=expected,
     )
 
@@ -730,7 +712,6 @@ def _plan_group_stop(state: EngineState, command: Command, now_ns: int) -> Comma
         tuple(warnings),
         level=3,
         overrides=(("run", group.name, "stopped", 0),),
-        undo=(Command(CommandVerb.START, group=group.name),),
         expected=expected,
     )
 
@@ -1053,7 +1034,8 @@ def _plan_group_inherit(state: EngineState, command: Command, now_ns: int) -> Co
     """Prepare the overrides for a group name that is about to be added to the configuration.
 
     Any stop or pin left by an earlier group of that name is removed. If the group is being renamed from
-    `command.other`, it inherits the stop and pin of its old name.
+    `command.other`, it inherits the stop and pin of its old name. If an undo adds it, it gets its earlier overrides
+    and starts on its earlier node.
     """
     if command.group in state.groups:
         raise CommandRefusedError("group-still-exists", group=command.group)
@@ -1068,9 +1050,132 @@ def _plan_group_inherit(state: EngineState, command: Command, now_ns: int) -> Co
         value, expires_s = (inherited.value, inherited.expires_s) if inherited is not None else ("", 0)
         if value != state.overrides.value(kind, command.group) or (kind == "pin" and progress_differs):
             overrides.append((kind, command.group, value, expires_s))
-    if not overrides:
+    changes = [item for item in command.restore if item.subject == command.group and undo.is_valid(state, item)]
+    overrides += undo.list_overrides(changes, state.unix_s(now_ns))
+    returns = undo.list_returns(changes)
+    if not overrides and not returns:
         raise CommandRefusedError("nothing-to-inherit", group=command.group)
-    return CommandPlan(command, level=1, overrides=tuple(overrides))
+    latest = {override[0]: override for override in overrides}
+    return CommandPlan(command, level=1, overrides=tuple(latest.values()), returns=returns)
+
+
+# -- Undo --------------------------------------------------------------------------------------------------------------
+
+
+def read_settings(state: EngineState, now_ns: int) -> Settings:
+    """Return the current overrides, and the location of each group that has started."""
+    return undo.read_settings(state, {name: state.running_node(name, now_ns) for name in state.groups})
+
+
+def _assume_executed(state: EngineState, plan: CommandPlan, now_ns: int) -> EngineState:
+    """Return a state with the plan's overrides. It shares all other parts with `state`: do not step it."""
+    overrides = OverrideSet(state.overrides.all())
+    apply_overrides(overrides, plan, state.unix_s(now_ns), state.node_name)
+    return dataclasses.replace(state, overrides=overrides)
+
+
+def record_changes(state: EngineState, plan: CommandPlan, now_ns: int) -> tuple[StateChange, ...]:
+    """Return what a plan is about to change, for `Command.restore`; nothing if it cannot be undone."""
+    if not undo.is_undoable(plan):
+        return ()
+    locations = {name: state.running_node(name, now_ns) for name in state.groups} | dict(plan.expected)
+    after = undo.read_settings(_assume_executed(state, plan, now_ns), locations)
+    frozen = {subject for kind, subject, _, _ in plan.overrides if kind == FROZEN_OVERRIDE}
+    return list_changes(read_settings(state, now_ns), after, also=frozen)
+
+
+def require_unchanged(state: EngineState, changes: Sequence[StateChange], now_ns: int) -> None:
+    """Raise CommandRefusedError if one of the recorded settings has changed since."""
+    if conflict := find_conflict(changes, read_settings(state, now_ns), state.unix_s(now_ns)):
+        raise CommandRefusedError("undo-changed", subject=conflict.subject)
+
+
+def _check_record(state: EngineState, changes: Sequence[StateChange]) -> None:
+    """Raise CommandRefusedError if no command could have made these changes in the current configuration."""
+    directions = {bool(change.before.value) for change in changes if change.kind in undo.MAINTENANCE_KINDS}
+    if not changes or len(directions) > 1 or not all(undo.is_valid(state, change) for change in changes):
+        raise CommandRefusedError("undo-invalid")
+    for change in changes:
+        if change.kind in undo.NODE_KINDS:
+            is_known = change.subject in state.config.nodes
+        else:
+            group = state.groups.get(change.subject)
+            is_known = group is not None and not group.is_removed
+            if group is not None and change.kind not in undo.FIXED_VALUES:
+                is_known = is_known and change.before.value in ("", *group.definition.prefer)
+        if not is_known:
+            raise CommandRefusedError("undo-changed", subject=change.subject)
+
+
+def _plan_undo(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Plan restoring the overrides and locations in `command.restore`."""
+    changes = command.restore
+    now_s = state.unix_s(now_ns)
+    _check_record(state, changes)
+    if is_restored(changes, read_settings(state, now_ns), now_s):
+        raise CommandRefusedError("undo-already")
+    require_unchanged(state, changes, now_ns)
+    plan = _plan_maintenance_undo(state, command, now_ns)
+    overrides = tuple(undo.list_overrides(changes, now_s))
+    plan = replace(plan, overrides=(*plan.overrides, *overrides), returns=undo.list_returns(changes))
+    groups = [subject for kind, subject, _, _ in overrides if kind != "mode"]
+    for name in (*groups, *(change.subject for change in plan.returns)):
+        if state.maintenance_of(name) is not None:
+            raise CommandRefusedError("group-in-maintenance", group=name)
+    steps = [*plan.steps, *_build_undo_moves(state, plan, now_ns)]
+    warnings = [*plan.warnings, *warn_of_unhealthy_targets(state, steps)]
+    level = 2
+    for kind, subject, value, expires_s in overrides:
+        if kind == "mode":
+            code = "mode-standby" if value else "mode-online"
+            steps.append(PlanStep("mode", subject, subject, code=code, args=(("node", subject),)))
+        elif kind == pins.PIN_OVERRIDE and (value or state.pinned_node(subject)):
+            steps.append(_build_pin_step(subject, value, state.pinned_node(subject), expires_s and expires_s - now_s))
+        elif kind == "run" and value:
+            stop = _plan_group_stop(state, Command(CommandVerb.STOP, group=subject), now_ns)
+            steps += stop.steps
+            warnings += stop.warnings
+            level = stop.level
+    expected = tuple((step.subject, step.to or step.node) for step in steps if step.kind in ("move", "start"))
+    return replace(plan, steps=tuple(steps), warnings=tuple(warnings), level=level, expected=expected)
+
+
+def _plan_maintenance_undo(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Return the part of an undo that begins or ends a maintenance, which may be empty."""
+    change = next((change for change in command.restore if change.kind in undo.MAINTENANCE_KINDS), None)
+    if change is None:
+        return CommandPlan(command)
+    plan = (maintenance_plans.plan_on if change.before.value else maintenance_plans.plan_off)(state, command, now_ns)
+    if plan.refused:
+        raise CommandRefusedError(plan.refused, **dict(plan.refused_args))
+    return plan
+
+
+def _build_pin_step(group: str, node: str, current_node: str, duration_s: int) -> PlanStep:
+    """Return the step that pins a group to `node`, or that removes its pin to `current_node` if `node` is ""."""
+    if not node:
+        return PlanStep("override", group, current_node, code="plan-pin-removed", args=(("node", current_node),))
+    if duration_s:
+        args = (("node", node), ("duration_s", str(duration_s)))
+        return PlanStep("override", group, node, code="plan-pinned-for", args=args)
+    return PlanStep("override", group, node, code="plan-pinned", args=(("node", node),))
+
+
+def _build_undo_moves(state: EngineState, plan: CommandPlan, now_ns: int) -> list[PlanStep]:
+    """Return the moves and starts of an undo. Raise CommandRefusedError if a group cannot go back."""
+    future = _assume_executed(state, plan, now_ns)
+    steps = []
+    for change in plan.returns:
+        group, target = state.groups[change.subject], change.before.value
+        source = state.running_node(group.name, now_ns)
+        if source == target:
+            continue
+        ignore = {*CONSTRAINT_BLOCKERS, *(() if state.is_enabled(group.name) else (Blocker.PEER_NOT_READY,))}
+        step = _build_move_step(future, group, source, target, now_ns, ignore)
+        if step.kind == "blocked":
+            raise CommandRefusedError("cannot-move", group=group.name, node=target, reason=step.code)
+        steps.append(step if source else PlanStep("start", group.name, target))
+    return steps
 
 
 PLANNERS: dict[CommandVerb, Callable[[EngineState, Command, int], CommandPlan]] = {
@@ -1090,6 +1195,7 @@ PLANNERS: dict[CommandVerb, Callable[[EngineState, Command, int], CommandPlan]] 
     CommandVerb.DRBD_PROMOTE: _plan_drbd_promote,
     CommandVerb.MAINTENANCE_ON: maintenance_plans.plan_on,
     CommandVerb.MAINTENANCE_OFF: maintenance_plans.plan_off,
+    CommandVerb.UNDO: _plan_undo,
     CommandVerb.IF_OFF: _plan_node_loss,
     CommandVerb.SHUTDOWN: _plan_shutdown,
 }

@@ -16,6 +16,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.operator import pins, undo
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.operator.restart import RESTART_OVERRIDE, RestartStage, parse_value
 from hbcore.engine.policy import eligibility, health, maintenance
@@ -23,6 +24,7 @@ from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.model.commands import CommandPlan, CommandVerb, MessageArgs
 from hbcore.model.heartbeat import GroupRunState
+from hbcore.model.undo import SettingKind
 
 STOPPED_STATES = (GroupRunState.STOPPED, GroupRunState.FAILED)
 # A removed group is forgotten once it has stopped, which is a success for these commands.
@@ -74,8 +76,10 @@ Check = Callable[[EngineState, PendingCommand, int], Iterator[Unmet]]
 
 def track_command(state: EngineState, plan: CommandPlan, persist_seq: int, now_ns: int) -> PendingCommand:
     """Return the record for a command whose overrides are in force on this node."""
-    pins = (state.overrides.get(kind, subject) for kind, subject, _, _ in plan.overrides if kind == "pin")
-    return PendingCommand(now_ns, plan, persist_seq, {pin.subject: pin.version for pin in pins if pin is not None})
+    pinned = [subject for kind, subject, _, _ in plan.overrides if kind == "pin"]
+    pinned += [change.subject for change in plan.returns]
+    versions = {name: pin.version for name in pinned if (pin := state.overrides.get("pin", name)) is not None}
+    return PendingCommand(now_ns, plan, persist_seq, versions)
 
 
 def update_pending_commands(state: EngineState, commands: Iterable[PendingCommand], now_ns: int) -> None:
@@ -94,6 +98,8 @@ def _find_unmet(state: EngineState, pending: PendingCommand, now_ns: int) -> Ite
     plan = pending.plan
     names = {name for name, _ in plan.expected}
     names.update(subject for kind, subject, _, _ in plan.overrides if kind == FROZEN_OVERRIDE)
+    if plan.command.verb is CommandVerb.UNDO:
+        names.update(change.subject for change in plan.command.restore if change.kind not in undo.NODE_KINDS)
     if plan.command.group and plan.command.verb is not CommandVerb.INHERIT:
         names.add(plan.command.group)
     if removed := names - state.groups.keys():
@@ -121,15 +127,16 @@ def _check_saved(state: EngineState, pending: PendingCommand, now_ns: int) -> It
 def _check_replicated(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
     """Check that the command's overrides are in force on every live node, and that those nodes have quorum."""
     plan = pending.plan
-    if not plan.overrides:
+    if not plan.overrides and not plan.returns:
         return
+    returning = {change.subject for change in plan.returns}
     for kind, subject, value, _ in plan.overrides:
         # The engine itself replaces the other kinds once they have served their purpose.
         current = state.overrides.get(kind, subject)
         if kind not in ("mode", "run", "pin", NODE_MAINTENANCE_OVERRIDE) or current is None:
             continue
         # The target cancels a move when the group fails there, which `_check_planned_locations` reports.
-        if kind == "pin" and current.by == value:
+        if kind == "pin" and (current.by == value or subject in returning):
             continue
         if current.value != value or (kind == "pin" and _is_move_canceled(state, pending, subject)):
             yield _unmet("command-superseded", final=True, subject=subject)
@@ -232,7 +239,10 @@ def _check_group_runs(state: EngineState, pending: PendingCommand, now_ns: int) 
 
 def _check_group_stopped(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
     """Check that the group is known to be stopped on every node."""
-    group = state.groups[pending.plan.command.group]
+    return _find_unstopped(state, state.groups[pending.plan.command.group], now_ns)
+
+
+def _find_unstopped(state: EngineState, group: Group, now_ns: int) -> Iterator[Unmet]:
     states = _current_states(state, group, now_ns)
     yield from _find_failed_stops(state, group, states)
     if any(run_state not in STOPPED_STATES for run_state in states.values()):
@@ -356,9 +366,13 @@ def _check_node_evacuated(state: EngineState, pending: PendingCommand, now_ns: i
     After a reload, the node probes its groups again. Until it has, they may be running although it does not hold them.
     """
     command = pending.plan.command
-    node = command.node or state.node_name
+    if command.scope == "all":
+        yield from _find_remaining_groups(state, command.node or state.node_name, now_ns)
+
+
+def _find_remaining_groups(state: EngineState, node: str, now_ns: int) -> Iterator[Unmet]:
     has_received = node == state.node_name or _has_overrides(state, state.peers[node])  # else reported separately
-    for group in state.groups.values() if command.scope == "all" else ():
+    for group in state.groups.values():
         run_state = _current_states(state, group, now_ns).get(node)
         if run_state in ACTIVE_STATES:
             yield _unmet("group-still-active", group=group.name, node=node)
@@ -391,6 +405,21 @@ def _check_quorum(state: EngineState, pending: PendingCommand, now_ns: int) -> I
         yield _unmet("command-no-majority", final=True, node=state.node_name)
 
 
+def _check_restored(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
+    """Check that each setting that an undo restores has its effect, and that no temporary pin is left."""
+    changes = pending.plan.command.restore
+    for change in changes:
+        if change.kind is SettingKind.STOPPED and change.before.value:
+            yield from _find_unstopped(state, state.groups[change.subject], now_ns)
+        elif change.kind is SettingKind.STANDBY and change.before.value:
+            yield from _find_remaining_groups(state, change.subject, now_ns)
+    begins_maintenance = any(change.kind in undo.MAINTENANCE_KINDS and change.before.value for change in changes)
+    yield from (_check_frozen if begins_maintenance else _check_thawed)(state, pending, now_ns)
+    for change in pending.plan.returns:
+        if pins.is_returning(state.overrides, change.subject):
+            yield _unmet("undo-incomplete", subject=change.subject)
+
+
 COMMON_CHECKS: tuple[Check, ...] = (_check_saved, _check_replicated)
 POSTCONDITIONS: dict[CommandVerb, tuple[Check, ...]] = {
     CommandVerb.STANDBY: (_check_planned_locations, _check_node_evacuated),
@@ -409,4 +438,5 @@ POSTCONDITIONS: dict[CommandVerb, tuple[Check, ...]] = {
     CommandVerb.DRBD_PROMOTE: (_check_planned_locations,),
     CommandVerb.MAINTENANCE_ON: (_check_frozen,),
     CommandVerb.MAINTENANCE_OFF: (_check_thawed,),
+    CommandVerb.UNDO: (_check_planned_locations, _check_restored),
 }

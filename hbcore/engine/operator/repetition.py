@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import quorum
-from hbcore.engine.operator import planner
+from hbcore.engine.operator import planner, undo
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.operator.postconditions import PendingCommand, Unmet, track_command, update_pending_commands
 from hbcore.engine.policy import eligibility, forced_quorum, replication, two_node
@@ -100,6 +100,8 @@ def _list_conditions(state: EngineState, plan: CommandPlan, now_ns: int) -> Iter
         case "already-in-maintenance" | "not-in-maintenance":
             keys = [(FROZEN_OVERRIDE, name) for name in state.groups if _is_in_scope(state, command, name)]
             yield in_force((NODE_MAINTENANCE_OVERRIDE, node), *keys)
+        case "undo-already":
+            yield CommandPlan(command, returns=undo.list_returns(command.restore))
         case "force-already" if state.quorum_forced:
             yield in_force()
         case "" if command.verb is CommandVerb.FENCE and not command.device and _is_confirmed_off(state, node, now_ns):

@@ -66,6 +66,7 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True):
         parent_number: The number of the version that undoing this one restores; 0 for the first.
         replay_after: If the version was learned from heartbeats, which carry no edits of ha.cf: the number of the last
             version whose edits this node has made. Otherwise 0.
+        undo_record: The overrides and placement that it changed (`hbcore.api.undo_id`); "" if it cannot be undone.
     """
 
     number: int
@@ -80,6 +81,7 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True):
     ha_cf: dict[str, Any] | None = None
     parent_number: int = 0
     replay_after: int = 0
+    undo_record: str = ""
 
     @property
     def ref(self) -> ConfigVersion:

@@ -224,8 +224,8 @@ MESSAGES: dict[str, str] = {
     "group-not-started": "The configuration is loaded, but {group} has not started (state: {state}). {reason}",
     "group-awaiting-start": "Waiting for {group} to start ({seconds} s). {reason}",
     "group-starting-on": "{group} is starting on {node} ({seconds} s). Ctrl-C ends only this wait.",
-    "group-start-failed": "On {node}: {failure}. The cluster keeps retrying on all nodes: fix the cause, or run "
-    "`hbctl config undo`.",
+    "group-start-failed": "On {node}: {failure}. The cluster keeps retrying on all nodes: fix the cause, or undo the "
+    "change.",
     "director-not-loaded": "The configuration is written, but the load balancer on {node} has not applied it. {reason}",
     "review-partly-written": "The change is committed on {done} and takes effect there, but {node} has not accepted "
     "it: {reason}",
@@ -245,13 +245,18 @@ MESSAGES: dict[str, str] = {
     "config-sync-failed": "{node} cannot apply the newest configuration: {error}",
     "config-diverged": "configuration conflicts with that of {node}: both were changed independently. Run `hbctl "
     "config apply --force` on the node with the correct one",
-    "review-written": "Saved as version {version}: {names}. To revert, run `hbctl config undo`.",
+    "review-written": "Saved as version {version}: {names}.",
     "review-next": "The other nodes fetch this version from the hbcored that runs it. If they cannot, run `hbctl "
     "config copy`.",
     "review-changed": "{name} was changed by someone else in the meantime.",
-    "undo-nothing": "There is no hbctl change to undo in {path}.",
-    "undo-changed": "Version {version} cannot be undone, because the configuration has changed since. See `hbctl "
-    "config history`, and restore a version with `hbctl config rollback N`.",
+    "undo-unsupported": "Version {version} cannot be undone. Only a change that hbctl made can, unless it added or "
+    "removed a node. See `hbctl config history`.",
+    "undo-invalid": "This is not an undo ID of this cluster. Copy the whole ID that the command has printed.",
+    "undo-changed": "The command cannot be undone, because {subject} has changed since.",
+    "undo-already": "everything is as it was before the command",
+    "undo-incomplete": "{subject} is not yet as it was before the command",
+    "undo-config-changed": "Version {version} cannot be undone, because the configuration has changed since. See "
+    "`hbctl config history`, and restore a version with `hbctl config rollback N`.",
     "no-version": "There is no configuration version {number} in {path}. See `hbctl config history`.",
     "version-external": "(created outside hbctl)",
     "version-intermediate": "{command} (intermediate step)",
@@ -321,7 +326,7 @@ MESSAGES: dict[str, str] = {
     "show-plan": "{command}",
     "show-nothing": "no changes",
     "show-warning": "  ! {text}",
-    "show-undo": "  undo: {command}",
+    "show-undo": "undo: hbctl undo {id}",
     "show-outage": "takes about {time}",
     "show-outage-unknown": "duration unknown",
     "watch-connected": "connected to {node} of cluster {cluster}",

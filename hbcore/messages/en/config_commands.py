@@ -23,8 +23,6 @@ MESSAGES: dict[str, str] = {
     "list and authkeys are not restored.",
     "example-config-rollback": "hbctl config rollback 7 --dry-run\nhbctl config rollback 7",
     "help-config-rollback-version": "A version number from `hbctl config history`.",
-    "help-config-undo": "Undo the last configuration change on all nodes. Run it again to redo the change.",
-    "example-config-undo": "hbctl config undo",
     "help-config-set": "Change timing, failback or another setting. The change is validated, written and loaded on "
     "all nodes while the groups keep running. If the old and the new timing cannot be in use together, the nodes load "
     "an intermediate timing first.",
@@ -116,7 +114,7 @@ MESSAGES: dict[str, str] = {
     "link-absent": "no such link. The links are: {links}",
     "link-not-a-node": "{node} is not one of the nodes ({nodes}). Run this command on a node, or use --host.",
     "link-silent": "The configuration is loaded, but {node} receives no heartbeats from {peer} on `{link}`. Check the "
-    "cable, the addresses and the firewall (`hbctl doctor`), or run `hbctl config undo`.",
+    "cable, the addresses and the firewall (`hbctl doctor`), or undo the change.",
     # Changes of timers and links in a running cluster
     "review-reload": "{node} will load its configuration files, which are not in use yet.",
     "review-timing-steps": "The timing changes in two steps. All nodes first load keepalive {keepalive} and deadtime "
@@ -124,7 +122,7 @@ MESSAGES: dict[str, str] = {
     "review-timing-first": "Step 1 of 2: intermediate timing.",
     "review-timing-second": "Step 2 of 2: new timing.",
     "change-timing-incomplete": "The change stopped at the intermediate timing, which is safe to use. Repeat the "
-    "command, or run `hbctl config undo`. Cause: {reason}",
+    "command, or undo the change. Cause: {reason}",
     "change-timing-no-path": "This change needs the intermediate timing keepalive {keepalive} and deadtime "
     "{deadtime}, which is not valid: {reason}. Change the links and the timing separately.",
     "change-timing-node-down": "This change of keepalive needs all nodes to be up. Down: {nodes}. A node that returns "

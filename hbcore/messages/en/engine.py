@@ -125,6 +125,7 @@ MESSAGES: dict[str, str] = {
     "asked-group-unpin": "removal of the pin requested for {about}",
     "asked-group-clear": "clearing of overrides and failures requested for {about}",
     "asked-group-inherit": "{about}: overrides transferred to the group's new name",
+    "asked-undo": "undo of a command requested",
     "asked-cleanup": "failures of {about} cleared",
     "asked-fence": "{about} confirmed off by operator",
     "asked-power-off": "fencing requested for {about}",

@@ -93,5 +93,5 @@ MESSAGES: dict[str, str] = {
     "select the right machine or outlet",
     "fence-not-on-peer": "{node} does not have this device in its configuration",
     "fence-added-unusable": "The device was saved, but the test failed, so fencing {node} may fail. Correct it with "
-    "`hbctl fence add ... --replace`, or run `hbctl config undo`. {reason}",
+    "`hbctl fence add ... --replace`, or undo the change. {reason}",
 }

@@ -71,6 +71,11 @@ MESSAGES: dict[str, str] = {
     "example-simulate-node-loss": "hbctl simulate node-loss node1\nhbctl simulate node-loss node2 node3",
     "help-lost-nodes": "the nodes that fail or become unreachable",
     # Maintenance
+    "help-undo": "Restore the configuration, placement and overrides that a command has changed. This is refused if "
+    "they have changed since.",
+    "example-undo": "hbctl undo 7",
+    "help-undo-id": "the ID that the command has printed; for a configuration change with hbcored, its version",
+    "usage-undo-files": "--config and --local apply only to the undo of a configuration change",
     "help-maintenance": "Pause or resume the management of services. In maintenance, services keep running, but the "
     "cluster does not start, stop, recover or move them, so you can upgrade them in place.",
     "example-maintenance": "hbctl maintenance on\nhbctl maintenance on --group web\nhbctl maintenance off",

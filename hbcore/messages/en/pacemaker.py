@@ -122,8 +122,9 @@ MESSAGES: dict[str, str] = {
     # Operator commands
     "pcmk-unsupported-command": "This command is not yet supported with Pacemaker. Use crm_resource, pcs or crm.",
     "pcmk-use-instead": "This command is not supported with Pacemaker. Use `{command}` instead.",
-    "pcmk-no-undo": "Undo is not supported with Pacemaker, which keeps previous configurations in "
-    "/var/lib/pacemaker/cib. Revert a group change with `hbctl group edit`.",
+    "pcmk-undo": "the earlier overrides are restored",
+    "pcmk-undo-changed": "The change cannot be undone, because the configuration has changed since.",
+    "pcmk-undo-not-archived": "The earlier configuration is no longer in {path}. Try another node.",
     "pcmk-quorum-kept": Plural(
         "Quorum is kept: {left} vote, {needed} needed.",
         "Quorum is kept: {left} votes, {needed} needed.",

@@ -213,7 +213,5 @@ MESSAGES: dict[str, str] = {
     "tui-command-done": "done",
     "tui-command-not-as-planned": "Did not finish as planned.",
     "tui-undo-nothing": "Nothing to undo in this session.",
-    "tui-undo-config": "Undo the last configuration change",
     "tui-undo-command": "Undo `{command}`",
-    "tui-undo-later-change": "The configuration has changed again since your change. This reverts the later one.",
 }

@@ -25,7 +25,6 @@ MESSAGES: dict[str, str] = {
     "tui-stay-until-moved": "until I move it",
     "tui-stay-until-cleared": "until I clear it",
     "tui-stay-for": "for",
-    "tui-undo-left": "Undo the rest ({left} left)",
     # Why an action is disabled
     "tui-action-not-offered": "This action does not apply to the current view or selection.",
     "tui-blocked-maintenance": "{group} is in maintenance.",

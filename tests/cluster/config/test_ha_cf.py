@@ -88,12 +88,11 @@ def test_timing_changes_in_both_directions_without_losing_a_request(count: int) 
         before, directory = read_files(c, nodes), c.directory("node2", "config")
         write_file(directory / "ha.cf", (directory / "ha.cf").read_text() + SLOW_TIMERS)
         write_file(directory / "hbcore.yaml", "schema: 1\n")
-        assert [step["code"] for step in change(c, "node2", "config apply /etc/ha.d")["steps"]] == [
-            "review-timing-steps"
-        ]
+        applied = change(c, "node2", "config apply /etc/ha.d")
+        assert [step["code"] for step in applied["steps"]] == ["review-timing-steps"]
         assert list_timers_ms(c, nodes) == {(2000, 10_000)}
         assert not hbctl(c, "node2", "config apply /etc/ha.d")["changed"]
-        change(c, "node2", "config undo")
+        change(c, "node2", f"undo {applied['undo_id']}")
         assert list_timers_ms(c, nodes) == {(250, 3000)}
         assert read_files(c, nodes) == before
         for node in nodes:
@@ -110,10 +109,10 @@ def test_heartbeats_move_to_another_link_and_back_without_losing_a_request(count
         addresses = " ".join(f"{node}=10.0.0.{node[-1]}" for node in nodes)
         assert hbctl(c, "node1", f"link add ucast eth1 {addresses}")["error"]["code"] == "link-device-absent"
         change(c, "node1", f"link add ucast eth1 {addresses} --node-device node2=ens4")
-        change(c, "node1", "link remove mcast eth0")
+        removed = change(c, "node1", "link remove mcast eth0")
         assert list_links(c, "node2") == {f"ucast ens4 10.0.0.{node[-1]}" for node in nodes if node != "node2"}
         assert hbctl(c, "node2", "config rollback 1")["error"]["code"] == "change-last-link"
-        change(c, "node2", "config undo")
+        change(c, "node2", f"undo {removed['undo_id']}")
         change(c, "node2", "config rollback 1")
         assert read_files(c, nodes) == before
 

@@ -137,7 +137,7 @@ def test_texts_name_groups_and_subjects_keep_their_ids(c: Cluster) -> None:
     ):
         plan = c.call_api("node1", "plan", 20, **action)
         messages = [plan["refusal"], *plan["warnings"], *(effect["message"] for effect in plan["effects"])]
-        texts += [plan["command"], plan["undo"], *(message["text"] for message in messages if message)]
+        texts += [plan["command"], *(message["text"] for message in messages if message)]
     texts.append(run(c, "simulate node-loss node1 node2"))
     assert f"cache/{CACHE}" in run(c, "group stop cache"), "the preview lists the resources"
     until(lambda: any(event["code"] == "group-stopped" for event in list_events(c, "node3", began)))

@@ -17,7 +17,7 @@ import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster, LabError
-from tests.support.cluster.queries import HOST, until, wait_events_shared
+from tests.support.cluster.queries import HOST, find_undo_id, until, wait_events_shared
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
 from tests.support.paths import ROOT
 
@@ -57,13 +57,14 @@ def test_added_group_reaches_both_nodes_and_can_be_moved_and_undone(c: Cluster) 
     before = _haresources(c)
     result = c.hbctl("node1", "group", "add", SECOND, "--prefer", HOST["node2"], "--note", "mail", "--name", "mail")
     assert result.code == 0, result
+    undo_id = find_undo_id(result.out)
     until(lambda: _owner(c, "node1", SECOND) == _owner(c, "node2", SECOND) == HOST["node2"])
     assert "mail" in c.hbctl("node2", "status").out.split()
     assert c.hbctl("node1", "group", "move", "mail", "node1", "--wait").code == 0
     assert _owner(c, "node1", SECOND) == HOST["node1"]
     (text,) = _haresources(c)
     assert text.endswith(f"# mail\n{HOST['node2']} {SECOND}\n")
-    result = c.hbctl("node2", "group", "undo", "--yes")
+    result = c.hbctl("node2", "undo", undo_id, "--yes")
     assert result.code == 0, result
     assert _haresources(c) == before
 

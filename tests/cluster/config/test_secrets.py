@@ -19,7 +19,7 @@ from hbcore.daemon.monitors.secrets import POLL_INTERVAL_S
 from hbcore.host.storage.secret_files import write_secret
 from tests.support.cluster.database import AUTHKEYS, HA_CF
 from tests.support.cluster.harness import VIP, Cluster, RunResult
-from tests.support.cluster.queries import HBCORED, alarms, until, write_file
+from tests.support.cluster.queries import HBCORED, alarms, find_undo_id, until, write_file
 
 pytestmark = pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/Dummy", "setpriv")
 NODES = SERVER1, SERVER2, WITNESS = ("node1", "node2", "node3")
@@ -146,7 +146,7 @@ def test_new_password_takes_effect_without_a_restart_and_can_be_undone(c: Cluste
     until(lambda: _list_calls(c, SERVER1)[-1] == f"monitor|{OPTIONS}|CANARY two")
     assert [len(_find_secret_files(c, node, "CANARY two")) for node in NODES] == [1, 1, 0]
     _find_secret_files(c, SERVER2, PASSWORD)[0].unlink()
-    assert c.hbctl(SERVER1, "group", "undo").code == 0
+    assert c.hbctl(SERVER1, "undo", find_undo_id(edited.out)).code == 0
     assert _find_secret_files(c, SERVER2, PASSWORD)
     until(lambda: _list_calls(c, SERVER1)[-1] == f"monitor|{OPTIONS}|{PASSWORD}")
     assert not [call for call in _list_calls(c, SERVER1)[before:] if call.startswith(("start", "stop"))]

@@ -13,7 +13,7 @@ import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import HOST, until, wait_events_shared
+from tests.support.cluster.queries import HOST, find_undo_id, until, wait_events_shared
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
 from tests.support.tui.tmux import NARROW, Tmux, has_dialog
 
@@ -82,9 +82,10 @@ def test_manual_edit_applies_only_once_it_is_committed(pair: Cluster) -> None:
     (pair.directory("node1", "config") / "ldirectord.cf").write_text(FILE.replace("gate 5", "gate 0"))
     time.sleep(3)  # longer than the load balancer takes to reread a file
     assert server_states(pair)[HOST["node1"]][SERVER1] == "up"
-    assert pair.hbctl("node1", "config", "apply", "--yes").code == 0
+    applied = pair.hbctl("node1", "config", "apply", "--yes")
+    assert applied.code == 0, applied
     wait_states(pair, "drained", "up")
-    assert pair.hbctl("node1", "config", "undo", "--yes").code == 0
+    assert pair.hbctl("node1", "undo", find_undo_id(applied.out), "--yes").code == 0
 
 
 @pytest.mark.needs("tmux")

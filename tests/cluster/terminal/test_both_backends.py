@@ -103,8 +103,8 @@ def test_standby_and_takeover_take_three_keys_or_only_the_mouse(engine: Engine) 
         wait_for_owner(other)
         tmux.click("u Undo")
         tmux.confirm(by_mouse=True)
+        wait_for_owner(node)
         if has_takeover:
-            wait_for_owner(node)  # hbcored fails back
             press_action_key(other, "t")
             tmux.confirm()
             wait_for_owner(other)

@@ -254,7 +254,7 @@ def test_dry_run_shows_the_plan_and_changes_nothing(served: ServerThread) -> Non
     result = served.hbctl("standby", "node1", "--dry-run")
     assert result.returncode == 0 and served.cluster.actions == []
     assert f"move  vip  {NODE1} -> {NODE2}  takes about 1 s" in result.stdout
-    assert "undo: hbctl online" in result.stdout and "! node2 is then alone" in result.stdout
+    assert "undo" not in result.stdout and "! node2 is then alone" in result.stdout
     plan = json.loads(served.hbctl("standby", "--dry-run", "--json").stdout)
     assert plan["level"] == 2 and served.cluster.actions == []
 

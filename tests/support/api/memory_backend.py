@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from hbcore.api import schema
-from hbcore.api.action_commands import add_commands
+from hbcore.api.action_commands import format_action
 from hbcore.daemon.api.backend import ABILITIES
 
 LEVEL_BY_VERB = {"online": 1, "group-clear": 1, "group-start": 1, "group-stop": 3, "fence": 4}
@@ -165,17 +165,17 @@ class FakeBackend:
             refusal = schema.Message(code="fence-no-device", text="no fence device: --confirm-off")
         owner = self.current_status.groups[0].node
         move = schema.PlannedEffect(kind="move", subject="vip", node=owner, to="node2.xiaofei.com", outage_ms=40.0)
-        plan = schema.ActionPlan(
+        return schema.ActionPlan(
             action=action.verb,
-            command="",
+            command=format_action(action, {}),
             generation=self.current_status.generation,
             effects=[] if action.verb == "group-start" else [move],
             warnings=[schema.Message(code="w", text="node2 is then alone")],
             refusal=refusal,
             level=LEVEL_BY_VERB.get(action.verb, 2),
             unchanged=self.unchanged,
+            undo_id="aXYZ" if action.verb == "standby" else "",
         )
-        return add_commands(plan, action, [schema.Action(verb="online")], {})
 
     async def execute_action(self, action: schema.Action, actor: schema.ActorInfo) -> schema.ActionResponse:
         plan = await self.plan_action(action)

@@ -194,3 +194,10 @@ def write_file(path: Path, text: str, mode: int = 0o600) -> None:
     temporary.write_text(text)
     temporary.chmod(mode)
     temporary.rename(path)
+
+
+def find_undo_id(output: str) -> str:
+    """Return the ID in the `hbctl undo` command that ends the output of hbctl."""
+    *_, command, undo_id = output.split()
+    assert command == "undo", output
+    return undo_id

@@ -16,7 +16,7 @@ from typing import Any
 
 import msgspec
 
-from hbcore.api.action_commands import add_commands
+from hbcore.api.action_commands import format_action
 from hbcore.api.schema import (
     API_VERSION,
     Action,
@@ -63,6 +63,7 @@ PROTECTION_GAPS = [
     Message(code="H6", text="H6: no guard yet: with everything of ours frozen or killed, the address keeps answering."),
     Message(code="H7", text="H7: the key in authkeys has 64 bit; under 128 bit heartbeats can be forged."),
 ]
+UNDOABLE_VERBS = ("standby", "takeover", "group-move", "group-stop")
 LEVEL_BY_VERB = {"online": 1, "group-clear": 2, "group-start": 1, "group-stop": 3, "fence": 4}
 
 
@@ -213,16 +214,16 @@ class FakeCluster:
             refusal = Message(code="state-changed", text="The state changed since the plan was made.")
         if action.node is not None and action.node not in [node.name for node in self.current_status.nodes]:
             refusal = Message(code="no-such-node", text=f"There is no node {action.node}.")
-        plan = ActionPlan(
+        return ActionPlan(
             action=action.verb,
-            command="",
+            command=format_action(action, {}),
             generation=self.current_status.generation,
             effects=self.plan_effects(action),
             warnings=[Message(code="alone", text="node1 is then the only node that can run anything")],
             refusal=refusal,
             level=LEVEL_BY_VERB.get(action.verb, 2),
+            undo_id=f"a{len(self.actions)}" if action.verb in UNDOABLE_VERBS else "",
         )
-        return add_commands(plan, action, self.plan_undo(action), {})
 
     async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
         plan = await self.plan_action(action)
@@ -250,6 +251,8 @@ class FakeCluster:
     # -- Cluster simulation --------------------------------------------------------------------------------------------
 
     def plan_effects(self, action: Action) -> list[PlannedEffect]:
+        if action.verb == "undo":
+            return [PlannedEffect(kind="override", subject=group.name) for group in self.current_status.groups]
         effects = (
             [PlannedEffect(kind="mode", subject=action.node, to="standby")]
             if action.verb == "standby" and action.node
@@ -266,17 +269,6 @@ class FakeCluster:
             elif to is not None and to != group.node:
                 effects.append(PlannedEffect(kind="move", subject=group.name, node=group.node, to=to, outage_ms=38.0))
         return effects
-
-    def plan_undo(self, action: Action) -> list[Action]:
-        match action.verb:
-            case "standby":
-                return [Action(verb="online", node=action.node)]
-            case "takeover" | "group-move":
-                moved = [effect.subject for effect in self.plan_effects(action) if effect.kind == "move"]
-                return [Action(verb="group-unpin", group=name) for name in moved]
-            case "group-stop":
-                return [Action(verb="group-start", group=action.group)]
-        return []
 
     def _destination(self, action: Action, group: GroupStatus) -> str | None:
         other = next((n for n in group.prefer if n != group.node), None)

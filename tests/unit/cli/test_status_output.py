@@ -222,7 +222,6 @@ def test_plan_shows_message_below_its_effect() -> None:
         generation=1,
         effects=effects,
         warnings=[],
-        undo="hbctl online n1",
         refusal=None,
         level=2,
         command="hbctl standby n1",
@@ -232,7 +231,6 @@ def test_plan_shows_message_below_its_effect() -> None:
         "  move  web  n1 -> n2  takes about 1 s",
         "  mode  n1",
         "    takes nothing",
-        "  undo: hbctl online n1",
     ]
 
 

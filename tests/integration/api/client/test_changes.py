@@ -30,5 +30,5 @@ async def test_reconnecting_ends_if_it_could_lock_the_account(
     async with connect(str(server.path)) as client:
         await server.close()
         with pytest.raises(ControlError) as error:
-            await apply_and_follow(get_client, build_apply_params(UndoChange(), ""), print)
+            await apply_and_follow(get_client, build_apply_params(UndoChange(id="2"), ""), print)
     assert (error.value.code, attempts) == ("job-contact-lost", 2)

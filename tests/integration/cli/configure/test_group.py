@@ -1,4 +1,4 @@
-"""Test `hbctl group add|edit|delete|undo` and `hbctl config` as processes, by the files that they leave."""
+"""Test `hbctl group add|edit|delete`, `hbctl undo` and `hbctl config` as processes, by the files that they leave."""
 
 from __future__ import annotations
 
@@ -140,16 +140,18 @@ def test_generated_secret_is_deleted_with_the_last_version_that_names_it(place: 
 
 def test_undo_and_rollback_restore_earlier_versions(place: Path) -> None:
     before = read_files(place)
-    hbctl_ok(place, "group", "delete", "192.168.100.101")
+    assert "hbctl undo 2" in hbctl_ok(place, "group", "delete", "192.168.100.101")
     after = read_files(place)
-    hbctl_ok(place, "group", "undo")
+    assert hbctl(place, "undo", "1").returncode == 1, "no command has made that version"
+    hbctl_ok(place, "undo", "2")
     assert read_files(place) == before
-    hbctl_ok(place, "group", "undo")
+    assert hbctl(place, "undo", "2").returncode == 1
+    hbctl_ok(place, "undo", "3")
     assert read_files(place) == after
     local_ha_cf = before["ha.cf"] + "# each node has its own\n"
     (place / "ha.cf").write_text(local_ha_cf)
     (place / "haresources").write_text(after["haresources"] + "# by hand\n")
-    refused = hbctl(place, "group", "undo")
+    refused = hbctl(place, "undo", "4")
     assert refused.returncode == 1 and "Version 4 cannot be undone" in refused.stderr
     hbctl_ok(place, "config", "rollback", "1")
     assert read_files(place) == {**before, "ha.cf": local_ha_cf}
@@ -168,7 +170,6 @@ def test_undo_and_rollback_restore_earlier_versions(place: Path) -> None:
         (("edit", "192.168.100.100", "--policy", "httpd"), "RESOURCE:KEY=VALUE"),
         (("edit", "192.168.100.100", "--policy", "httpd:stpo=3"), "stop"),
         (("edit", "192", "--note", "x"), "Unknown group 192"),
-        (("undo",), "no hbctl change to undo"),
     ],
 )
 def test_invalid_change_is_not_written(place: Path, words: tuple[str, ...], told: str) -> None:

@@ -14,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from hbcore.api import schema
-from hbcore.api.action_commands import add_commands
+from hbcore.api.action_commands import format_action
 from hbcore.api.requests import alert, config, constraint, fence
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.requests.registry import decode_request
@@ -393,7 +393,7 @@ class ShopNode(FakeCluster):
         plan = await super().plan_action(action)
         is_last = action.verb in ("standby", "if-off") and len(self.reachable) == 2
         other = next((name for name in self.reachable if name != action.node), "")
-        plan = add_commands(plan, action, plan.undo_actions, self.current_status.display_names)
+        plan = replace(plan, command=format_action(action, self.current_status.display_names))
         return replace(plan, warnings=[build_message("no-backup-left", node=other)] if is_last else [])
 
     def _destination(self, action: schema.Action, group: GroupStatus) -> str | None:

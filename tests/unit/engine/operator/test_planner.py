@@ -39,7 +39,7 @@ def format_plan(sim: TwoNodeSim, plan: CommandPlan) -> list[str]:
         return "".join(f" {name}={value}" for name, value in pairs)
 
     if plan.refused:
-        assert (plan.steps, plan.overrides, plan.expected, plan.level, plan.undo) == ((), (), (), 0, ())
+        assert (plan.steps, plan.overrides, plan.expected, plan.level) == ((), (), (), 0)
         return [f"refused {plan.refused}{format_args(plan.refused_args)}"]
     lines = []
     for step in plan.steps:
@@ -51,8 +51,7 @@ def format_plan(sim: TwoNodeSim, plan: CommandPlan) -> list[str]:
         hours = f" for {(expires_s - now_s(sim)) / 3600:.1f} h" if expires_s else ""
         lines.append(f"sets {kind} {subject} '{value}'{hours}")
     lines += [f"expects {group} on {node or 'none'}" for group, node in plan.expected]
-    undo = ", ".join(" ".join(filter(None, (step.verb, step.group, step.node))) for step in plan.undo)
-    return [*lines, f"level {plan.level}" + (f", undo: {undo}" if undo else "")]
+    return [*lines, f"level {plan.level}"]
 
 
 def now_s(sim: TwoNodeSim) -> int:

@@ -125,13 +125,16 @@ def test_repeated_temporary_move_extends_the_pin_and_undo_restores_it(start_s: i
 
     execute(sim, 0, move)
     sim.run(5)
-    first, (undo,) = read_expiry(), plan_on(sim, 0, move)[0].undo
+    first = read_expiry()
+    machine = sim.world.machines[0]
+    assert machine.engine is not None
+    changes = planner.record_changes(machine.engine.state, plan_on(sim, 0, move)[0], machine.now)
     execute(sim, 0, move)
     sim.run(1)
     assert read_expiry() == pytest.approx(first + 5, abs=1)
-    execute(sim, 0, undo)
+    execute(sim, 0, Command(CommandVerb.UNDO, restore=changes))
     sim.run(1)
-    assert read_expiry() == pytest.approx(first + 1, abs=1)
+    assert read_expiry() == first
 
 
 def test_takeover_makes_a_temporary_takeover_permanent() -> None:

@@ -1,0 +1,72 @@
+"""Encode and decode the IDs that `hbctl undo` takes.
+
+An ID is the number of a configuration version, or a letter followed by a whole `UndoRecord`. No server has to remember
+a command, so any node can undo it. An ID grants no privilege: it is validated like any other request.
+"""
+
+from __future__ import annotations
+
+import base64
+import zlib
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta, Struct
+
+from hbcore.api.errors import ControlError
+from hbcore.api.requests.config import UndoChange
+from hbcore.api.schema import MAX_UNDO_ID_CHARS, UNDO_VERB, Action
+from hbcore.model.undo import StateChange
+
+ACTION_PREFIX, CONFIG_PREFIX = "a", "c"
+MAX_CHANGES = 1024
+MAX_RECORD_BYTES = 128 << 10  # after decompression
+_RAW_DEFLATE = -zlib.MAX_WBITS
+_Digest = Annotated[bytes, Meta(max_length=32)]
+
+
+class UndoRecord(Struct, frozen=True, array_like=True, omit_defaults=True):
+    """What a command has changed.
+
+    Attributes:
+        changes: The overrides and locations.
+        config_before: For a change of Pacemaker's configuration, the digest of the earlier one.
+        config_after: The digest of the configuration that it produced.
+    """
+
+    changes: Annotated[tuple[StateChange, ...], Meta(max_length=MAX_CHANGES)]
+    config_before: _Digest = b""
+    config_after: _Digest = b""
+
+
+def encode_record(record: UndoRecord, prefix: str = ACTION_PREFIX) -> str:
+    """Return the ID for a record, or "" if it exceeds the limits of a request."""
+    data = zlib.compress(msgspec.msgpack.encode(record), wbits=_RAW_DEFLATE)
+    undo_id = prefix + base64.urlsafe_b64encode(data).decode().rstrip("=")
+    try:
+        decode_record(undo_id, prefix)
+    except ControlError:
+        return ""
+    return undo_id
+
+
+def decode_record(undo_id: str, prefix: str = ACTION_PREFIX) -> UndoRecord:
+    """Return the record in an ID. Raises ControlError if it is malformed or does not begin with `prefix`."""
+    if not undo_id.startswith(prefix) or len(undo_id) > MAX_UNDO_ID_CHARS:
+        raise ControlError("undo-invalid")
+    try:
+        data = base64.urlsafe_b64decode(undo_id.removeprefix(prefix) + "==")
+        packed = zlib.decompressobj(_RAW_DEFLATE).decompress(data, MAX_RECORD_BYTES)
+        record = msgspec.msgpack.decode(packed, type=UndoRecord)
+    except (ValueError, zlib.error, msgspec.DecodeError, RecursionError):
+        raise ControlError("undo-invalid") from None
+    if len({change.key for change in record.changes}) < len(record.changes):
+        raise ControlError("undo-invalid")
+    return record
+
+
+def build_undo_request(undo_id: str) -> Action | UndoChange:
+    """Return the request for an ID. It needs the same role as the command that it undoes."""
+    if undo_id.startswith(ACTION_PREFIX):
+        return Action(verb=UNDO_VERB, undo_id=undo_id)
+    return UndoChange(id=undo_id)

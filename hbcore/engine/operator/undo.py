@@ -1,0 +1,93 @@
+"""Describe the engine's overrides and placement as undo settings, and write recorded ones back.
+
+`planner` plans the command. Undo only writes overrides: a group goes back to its earlier node under a temporary pin
+(`pins.begin_return`), by the same rules as for any other move.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from hbcore.engine.operator import pins
+from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
+from hbcore.engine.state import EngineState
+from hbcore.model.commands import Command, CommandPlan, CommandVerb
+from hbcore.model.undo import Setting, SettingKey, SettingKind, StateChange
+
+OVERRIDE_KINDS = {
+    SettingKind.PIN: pins.PIN_OVERRIDE,
+    SettingKind.STOPPED: "run",
+    SettingKind.GROUP_MAINTENANCE: FROZEN_OVERRIDE,
+    SettingKind.STANDBY: "mode",
+    SettingKind.NODE_MAINTENANCE: NODE_MAINTENANCE_OVERRIDE,
+}
+NODE_KINDS = (SettingKind.STANDBY, SettingKind.NODE_MAINTENANCE)
+MAINTENANCE_KINDS = (SettingKind.GROUP_MAINTENANCE, SettingKind.NODE_MAINTENANCE)
+# The only value that each of these settings can have, apart from "".
+FIXED_VALUES = {
+    SettingKind.STOPPED: "stopped",
+    SettingKind.GROUP_MAINTENANCE: "on",
+    SettingKind.STANDBY: "standby",
+    SettingKind.NODE_MAINTENANCE: "on",
+}
+CLEANUP_STEPS = frozenset({"plan-failures-cleared", "plan-node-failures-cleared", "plan-confirm-removed-node"})
+
+
+def is_undoable(plan: CommandPlan) -> bool:
+    """True if the plan's whole effect follows from overrides that can be restored, unlike fencing or a cleanup."""
+    kinds = {kind for kind, _, _, _ in plan.overrides}
+    if plan.command.verb is CommandVerb.CLEAR and CLEANUP_STEPS.isdisjoint(step.code for step in plan.steps):
+        kinds.discard("clear")  # it only removes a pin or resumes failback
+    is_internal = plan.command.verb in (CommandVerb.INHERIT, CommandVerb.UNDO)
+    return bool(kinds) and kinds.issubset(OVERRIDE_KINDS.values()) and not is_internal
+
+
+def read_settings(state: EngineState, locations: Mapping[str, str]) -> dict[SettingKey, Setting]:
+    """Return the settings of the configured nodes and groups. `locations` has each group's node, or "" for none."""
+    settings = {}
+    groups = [name for name, group in state.groups.items() if not group.is_removed]
+    for kind, override_kind in OVERRIDE_KINDS.items():
+        for subject in state.config.nodes if kind in NODE_KINDS else groups:
+            override = state.overrides.get(override_kind, subject)
+            if kind is SettingKind.PIN:
+                override = pins.get_lasting_pin(state.overrides, subject)
+            if kind is SettingKind.GROUP_MAINTENANCE and (current := state.maintenance_of(subject)) and current.ending:
+                continue
+            if override is not None and override.value:
+                value = FIXED_VALUES.get(kind, override.value)
+                settings[kind, subject] = Setting(value, override.expires_s, override.reason)
+    for name in groups:
+        if not state.is_enabled(name):
+            settings[SettingKind.LOCATION, name] = Setting()
+        elif locations[name]:
+            settings[SettingKind.LOCATION, name] = Setting(locations[name], held=state.groups[name].failback.manual)
+    return settings
+
+
+def is_valid(state: EngineState, change: StateChange) -> bool:
+    """True if an operator's command could have been preceded by this setting. Its subject is not checked."""
+    if change.kind in FIXED_VALUES:
+        return change.before.value in ("", FIXED_VALUES[change.kind]) and not change.before.expires_s
+    if change.kind is SettingKind.PIN:
+        return change.before.value in ("", *state.config.nodes)
+    return change.kind is SettingKind.LOCATION and change.before.value in state.config.nodes
+
+
+def list_overrides(changes: Sequence[StateChange], now_s: int) -> Iterator[tuple[str, str, str, int]]:
+    """Yield the `CommandPlan.overrides` that restore the pins, stops and standby modes among `changes`."""
+    for change in changes:
+        if change.kind in OVERRIDE_KINDS and change.kind not in MAINTENANCE_KINDS and change.before != change.after:
+            setting = change.before.at(now_s)
+            yield OVERRIDE_KINDS[change.kind], change.subject, setting.value, setting.expires_s
+
+
+def list_returns(changes: Sequence[StateChange]) -> tuple[StateChange, ...]:
+    """Return the locations to restore. That of a group that enters or leaves maintenance is only a precondition."""
+    frozen = {change.subject for change in changes if change.kind is SettingKind.GROUP_MAINTENANCE}
+    return tuple(change for change in changes if change.kind is SettingKind.LOCATION and change.subject not in frozen)
+
+
+def find_reason(command: Command, kind: str, subject: str) -> str:
+    """Return the comment that an override had before the command that is being undone, or ""."""
+    changes = (change for change in command.restore if change.subject == subject)
+    return next((change.before.reason for change in changes if OVERRIDE_KINDS.get(change.kind) == kind), "")
