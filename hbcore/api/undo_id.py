@@ -14,11 +14,10 @@ import msgspec
 from msgspec import Meta, Struct
 
 from hbcore.api.errors import ControlError
-from hbcore.api.requests.config import UndoChange
-from hbcore.api.schema import MAX_UNDO_ID_CHARS, UNDO_VERB, Action
+from hbcore.api.schema import ACTION_UNDO_PREFIX, MAX_UNDO_ID_CHARS
 from hbcore.model.undo import StateChange
 
-ACTION_PREFIX, CONFIG_PREFIX = "a", "c"
+CONFIG_PREFIX = "c"  # begins the ID of a change of Pacemaker's configuration
 MAX_CHANGES = 1024
 MAX_RECORD_BYTES = 128 << 10  # after decompression
 _RAW_DEFLATE = -zlib.MAX_WBITS
@@ -39,7 +38,7 @@ class UndoRecord(Struct, frozen=True, array_like=True, omit_defaults=True):
     config_after: _Digest = b""
 
 
-def encode_record(record: UndoRecord, prefix: str = ACTION_PREFIX) -> str:
+def encode_record(record: UndoRecord, prefix: str = ACTION_UNDO_PREFIX) -> str:
     """Return the ID for a record, or "" if it exceeds the limits of a request."""
     data = zlib.compress(msgspec.msgpack.encode(record), wbits=_RAW_DEFLATE)
     undo_id = prefix + base64.urlsafe_b64encode(data).decode().rstrip("=")
@@ -50,7 +49,7 @@ def encode_record(record: UndoRecord, prefix: str = ACTION_PREFIX) -> str:
     return undo_id
 
 
-def decode_record(undo_id: str, prefix: str = ACTION_PREFIX) -> UndoRecord:
+def decode_record(undo_id: str, prefix: str = ACTION_UNDO_PREFIX) -> UndoRecord:
     """Return the record in an ID. Raises ControlError if it is malformed or does not begin with `prefix`."""
     if not undo_id.startswith(prefix) or len(undo_id) > MAX_UNDO_ID_CHARS:
         raise ControlError("undo-invalid")
@@ -63,10 +62,3 @@ def decode_record(undo_id: str, prefix: str = ACTION_PREFIX) -> UndoRecord:
     if len({change.key for change in record.changes}) < len(record.changes):
         raise ControlError("undo-invalid")
     return record
-
-
-def build_undo_request(undo_id: str) -> Action | UndoChange:
-    """Return the request for an ID. It needs the same role as the command that it undoes."""
-    if undo_id.startswith(ACTION_PREFIX):
-        return Action(verb=UNDO_VERB, undo_id=undo_id)
-    return UndoChange(id=undo_id)

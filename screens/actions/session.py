@@ -6,7 +6,8 @@ import shlex
 from collections.abc import Iterator, Sequence
 from functools import partial
 
-from hbcore.api.client.public import build_undo_request, format_action
+from hbcore.api.client.public import format_action
+from hbcore.api.requests.config import build_undo_request
 from hbcore.api.schema import Action
 from hbcore.messages import format_message
 from hbtui import settings

@@ -8,7 +8,7 @@ from typing import Annotated, Any, Literal
 from msgspec import Meta
 
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
-from hbcore.api.schema import MAX_UNDO_ID_CHARS, ApiStruct, ConfigFinding
+from hbcore.api.schema import ACTION_UNDO_PREFIX, MAX_UNDO_ID_CHARS, UNDO_VERB, Action, ApiStruct, ConfigFinding
 
 VersionNumber = Annotated[int, Meta(ge=1, le=2**31)]
 FileName = Literal["ha.cf", "haresources", "hbcore.yaml", "ldirectord.cf"]
@@ -152,6 +152,13 @@ class UndoChange(ChangeRequest, frozen=True, kw_only=True):
     ARGUMENTS = ("id",)
 
     id: Annotated[str, Meta(max_length=MAX_UNDO_ID_CHARS)]
+
+
+def build_undo_request(undo_id: str) -> Action | UndoChange:
+    """Return the request for an undo ID. It needs the same role as the command that it undoes."""
+    if undo_id.startswith(ACTION_UNDO_PREFIX):
+        return Action(verb=UNDO_VERB, undo_id=undo_id)
+    return UndoChange(id=undo_id)
 
 
 class DiscardEdits(ChangeRequest, frozen=True, kw_only=True):

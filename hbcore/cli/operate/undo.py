@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import click
 
+from hbcore.api.requests.config import build_undo_request
 from hbcore.api.schema import Action
-from hbcore.api.undo_id import build_undo_request
 from hbcore.cli.changes import run_change
 from hbcore.cli.command import Invocation, argument, command, edit_options, timeout_option
 from hbcore.cli.operate.actions import run_action

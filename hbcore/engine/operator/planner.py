@@ -45,7 +45,7 @@ from hbcore.model.commands import (
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import CommandReceived
 from hbcore.model.heartbeat import MAX_NAME, CheckHealth, GroupRunState, OwnershipState, is_valid_name
-from hbcore.model.undo import Settings, StateChange, find_conflict, is_restored, list_changes
+from hbcore.model.undo import SettingKind, Settings, StateChange, find_conflict, is_restored, list_changes
 
 STOP_CONFIRMED = "confirmed"  # value of a "clear" override: the operator has stopped the blocked resources by hand
 MAX_PENDING_COMMANDS = 64
@@ -1074,14 +1074,24 @@ def _assume_executed(state: EngineState, plan: CommandPlan, now_ns: int) -> Engi
     return dataclasses.replace(state, overrides=overrides)
 
 
-def record_changes(state: EngineState, plan: CommandPlan, now_ns: int) -> tuple[StateChange, ...]:
-    """Return what a plan is about to change, for `Command.restore`; nothing if it cannot be undone."""
+def record_changes(
+    state: EngineState, plan: CommandPlan, now_ns: int, held: Container[str] = ()
+) -> tuple[StateChange, ...]:
+    """Return what a plan is about to change, for `Command.restore`; nothing if it cannot be undone.
+
+    `held` has the groups whose failback is suspended on a peer, which heartbeats do not tell.
+    """
     if not undo.is_undoable(plan):
         return ()
     locations = {name: state.running_node(name, now_ns) for name in state.groups} | dict(plan.expected)
     after = undo.read_settings(_assume_executed(state, plan, now_ns), locations)
     frozen = {subject for kind, subject, _, _ in plan.overrides if kind == FROZEN_OVERRIDE}
-    return list_changes(read_settings(state, now_ns), after, also=frozen)
+    before = {
+        (kind, subject): replace(setting, held=True) if kind is SettingKind.LOCATION and subject in held else setting
+        for (kind, subject), setting in read_settings(state, now_ns).items()
+    }
+    resumed = {plan.command.group} if plan.command.verb is CommandVerb.CLEAR else set()
+    return list_changes(before, after, also=frozen | resumed)
 
 
 def require_unchanged(state: EngineState, changes: Sequence[StateChange], now_ns: int) -> None:
@@ -1171,6 +1181,7 @@ def _build_undo_moves(state: EngineState, plan: CommandPlan, now_ns: int) -> lis
         if source == target:
             continue
         ignore = {*CONSTRAINT_BLOCKERS, *(() if state.is_enabled(group.name) else (Blocker.PEER_NOT_READY,))}
+        ignore |= set() if future.is_standby(target) else STANDBY_BLOCKERS
         step = _build_move_step(future, group, source, target, now_ns, ignore)
         if step.kind == "blocked":
             raise CommandRefusedError("cannot-move", group=group.name, node=target, reason=step.code)

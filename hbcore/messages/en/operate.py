@@ -71,8 +71,8 @@ MESSAGES: dict[str, str] = {
     "example-simulate-node-loss": "hbctl simulate node-loss node1\nhbctl simulate node-loss node2 node3",
     "help-lost-nodes": "the nodes that fail or become unreachable",
     # Maintenance
-    "help-undo": "Restore the configuration, placement and overrides that a command has changed. This is refused if "
-    "they have changed since.",
+    "help-undo": "Undo a command or a configuration change. This restores the configuration, placement and overrides "
+    "that it changed, and is refused if they have changed since.",
     "example-undo": "hbctl undo 7",
     "help-undo-id": "the ID that the command has printed; for a configuration change with hbcored, its version",
     "usage-undo-files": "--config and --local apply only to the undo of a configuration change",

@@ -69,6 +69,33 @@ def test_added_group_reaches_both_nodes_and_can_be_moved_and_undone(c: Cluster) 
     assert _haresources(c) == before
 
 
+@pytest.mark.system
+def test_undo_restores_placement_and_overrides_through_the_other_node(c: Cluster) -> None:
+    def change(*words: str) -> str:
+        result = c.hbctl("node1", *words, "--yes")
+        assert result.code == 0, result
+        return find_undo_id(result.out)
+
+    def read_state() -> object:
+        pins = [(pin["group"], pin["node"], pin["expires"]) for pin in c.status("node2")["location_overrides"]]
+        return _owner(c, "node2", SECOND), pins, _haresources(c)
+
+    history = [
+        (read_state(), change(*words.split()))
+        for words in (
+            f"group add {SECOND} --name mail --prefer {HOST['node1']} --failback manual",
+            f"group edit mail --prefer {HOST['node2']}",
+            "group edit mail --failback auto",
+            "group move mail node1 --for 1h",
+            "group delete mail",
+        )
+    ]
+    assert '"undo-config-changed"' in c.hbctl("node2", "undo", history[0][1], "--json").out
+    for state, undo_id in reversed(history):
+        result = c.hbctl("node2", "undo", undo_id, "--yes")
+        assert result.code == 0 and read_state() == state, result
+
+
 @pytest.mark.slow
 def test_stopped_group_stays_stopped_when_renamed(c: Cluster) -> None:
     """A group is named after its first address. Renaming stops whatever runs under the old name first."""

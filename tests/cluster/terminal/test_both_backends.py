@@ -111,7 +111,7 @@ def test_standby_and_takeover_take_three_keys_or_only_the_mouse(engine: Engine) 
             use_menu(f"✔ {node} ", "Takeover")
         else:
             until(lambda: groups(c)[site] == "started", 20)
-            node, other = (other, node) if owner(c, site) == node else (node, other)
+            node, other = other, node
             use_menu(f"▾ {site}", "Move")
         wait_for_owner(node)
         tmux.click(f"✔ {node} ")
