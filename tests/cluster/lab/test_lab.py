@@ -284,6 +284,17 @@ def test_freeze_and_kill_affect_only_the_selected_processes() -> None:
             c.kill("node1", "hbcore")
 
 
+def test_forked_child_is_not_taken_for_the_daemon(lab: Cluster) -> None:
+    before = len(lab.pids("node1", "hbcore"))
+    script = "import os, time; os.fork(); time.sleep(60)"
+    lab.run("node1", "sh", "-c", f"python3 -c '{script}' hbcore.daemon >/dev/null 2>&1 &")
+    try:
+        until(lambda: len(lab.pids("node1", "hbcore")) == before + 2)
+        assert len(lab.pids("node1", "daemon")) == 1
+    finally:
+        lab.kill("node1", "daemon")
+
+
 def process_states(pids: list[int]) -> list[str]:
     return [Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] for pid in pids]
 
