@@ -310,8 +310,9 @@ def test_commands_are_undone_in_reverse_order(c: SteppedCluster) -> None:
         Action(verb="group-stop", group="web"),
         Action(verb="maintenance-on"),
     ):
-        history.append((read_state(), Action(verb="undo", undo_id=c.plan(action).undo_id)))
+        state = read_state()
         assert c.execute(action).ok, action
+        history.append((state, Action(verb="undo", undo_id=c.undo_id)))
     assert get_refusal(c.plan(history[2][1])) == "undo-changed"
     for state, action in reversed(history):
         result = c.execute(action)
