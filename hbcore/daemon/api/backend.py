@@ -184,9 +184,9 @@ class DaemonBackend:
         statuses = await self._peers.fetch_statuses(holders & live) if holders & live else []
         return {
             group.name
-            for status, _ in statuses
-            for group in status.groups
-            if group.node == status.node and group.failback == "manual"
+            for peer in statuses
+            for group in peer.status.groups
+            if group.node == peer.status.node and group.failback == "manual"
         }
 
     async def _fetch_peer_failures(self, action: Action) -> dict[str, bool]:
@@ -202,7 +202,7 @@ class DaemonBackend:
         }
 
     def _make_plan(
-        self, action: Action, peer_failures: Mapping[str, bool], held: Container[str]
+        self, action: Action, peer_failures: Mapping[str, bool], held: Container[str] = ()
     ) -> tuple[CommandPlan | Repetition | None, schema.ActionPlan]:
         """Return the engine's plan and its API form. The former is None if there is nothing to run or wait for."""
         if action.verb == ACKNOWLEDGE:
