@@ -25,7 +25,7 @@ from tests.support.cluster.pacemaker import (
     status,
     website_owner,
 )
-from tests.support.cluster.queries import until
+from tests.support.cluster.queries import find_undo_id, until
 from tests.support.cluster.remote_admin import CLIENT
 
 pytestmark = REQUIREMENTS
@@ -285,3 +285,26 @@ def test_dry_run_warns_of_an_address_that_another_host_uses(c: Cluster) -> None:
     assert result.code == 0, result
     (findings,) = json.loads(result.out)["findings"].values()
     assert [item["values"] for item in findings if item["code"] == "setup-address-in-use"] == [[CLIENT]]
+
+
+def test_move_and_deletion_are_undone_through_another_node(c: Cluster) -> None:
+    def change(node: str, *args: str) -> str:
+        result = c.hbctl(node, *args, "--yes")
+        assert result.code == 0, result
+        return result.out
+
+    def read_state() -> object:
+        current = status(c)
+        return {group["name"]: group["node"] for group in current["groups"]}, current["location_overrides"]
+
+    initial = read_state()
+    added = change("node1", "group", "add", IP, DUMMY, "--name", "shop", "--prefer", "node2")
+    before_move = read_state()
+    moved = change("node1", "group", "move", "shop", "node3", "--for", "1h")
+    before_deletion = read_state()
+    deleted = change("node1", "group", "delete", "shop")
+    refused = json.loads(c.hbctl("node2", "undo", find_undo_id(added), "--json").out)
+    assert refused["error"]["code"] == "pcmk-undo-changed"
+    for output, state in ((deleted, before_deletion), (moved, before_move), (added, initial)):
+        change("node2", "undo", find_undo_id(output))
+        assert read_state() == state
