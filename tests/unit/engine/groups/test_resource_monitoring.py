@@ -12,7 +12,7 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.resource_state import STATUS_RETRY_NS, ResourcePhase, ResourceState
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, Address, OnFail, Resource, ResourcePolicy
-from hbcore.model.effects import RunOperation
+from hbcore.model.effects import LogEvent, RunOperation
 from hbcore.model.events import Actor, CommandReceived, OperationFinished, OperationOutcome
 from hbcore.model.heartbeat import GroupRunState, NodeMode, OwnershipState
 from tests.support.engine.single_node import SingleNode, owner_node
@@ -157,6 +157,10 @@ def test_on_fail_ignore_only_logs_and_counts_failures() -> None:
     assert (
         set(node.codes) == {"resource-failed"} and starts_and_stops(node) == [] and resource_state(node).failures == 5
     )
+    set_httpd_policy(node, on_fail=OnFail.RESTART)
+    crash_resource(node)
+    failures = [item for item in node.effects if isinstance(item, LogEvent) and item.code == "resource-failed"]
+    assert [item.severity for item in failures] == ["warning"] * 5 + ["error"], "only an error begins an outage"
 
 
 @pytest.mark.rule("order")
