@@ -18,7 +18,7 @@ from msgspec import Struct, field
 
 from hbcore.agents import metadata, ocf, output
 from hbcore.agents.exit_status import AgentClass
-from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_stock_agent
+from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent, find_stock_agent, find_unit_name
 from hbcore.agents.metadata import AgentMetadata
 from hbcore.agents.script import ScriptRun
 from hbcore.agents.search_path import MAX_DIR_ENTRIES, iter_executables
@@ -85,6 +85,14 @@ class AgentCatalog:
         """
         async with self._lock:
             return await asyncio.to_thread(self._list_agents, agent_class)
+
+    async def find_unit(self, resource: Resource) -> str:
+        """Return the name of the systemd unit that runs a resource, or ""."""
+        if resource.address is not None:
+            return ""
+        if resource.agent == "systemd":  # its journal remains after the unit file is gone
+            return resource.kind
+        return await asyncio.to_thread(lambda: find_unit_name(find_agent(resource, self._paths)))
 
     async def describe(self, spec: str) -> AgentCatalogEntry:
         """Return an agent's metadata, or an entry with the reason why it is not available.

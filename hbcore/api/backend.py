@@ -25,6 +25,8 @@ from hbcore.api.schema import (
     ExclusionParams,
     HistoryParams,
     HistorySegment,
+    JournalExcerpt,
+    JournalParams,
     LvsDirector,
     OperationOutput,
     OutputParams,
@@ -58,6 +60,9 @@ class ClusterBackend(Protocol):
 
     async def get_output(self, params: OutputParams, *, local_only: bool) -> list[OperationOutput]:
         """Return the output of a resource's latest operations; with `local_only`, only on this node."""
+
+    async def get_journal(self, params: JournalParams) -> JournalExcerpt:
+        """Return journal entries of the unit of a configured resource."""
 
     async def get_full_status(self) -> ClusterStatus:
         """Return the status with the health checks and DRBD replicas of all reachable nodes."""

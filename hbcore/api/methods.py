@@ -48,6 +48,8 @@ from hbcore.api.schema import (
     InventoryParams,
     JobParams,
     JobStatus,
+    JournalExcerpt,
+    JournalParams,
     LvsDirector,
     NodeInventory,
     OperationOutput,
@@ -100,6 +102,7 @@ METHODS: dict[str, MethodSpec] = {
     "wait": MethodSpec(SettleParams, SettleResult, "viewer"),
     "act": MethodSpec(Action, ActionResponse, "operator"),
     "fence-peer": MethodSpec(ExclusionParams, ExclusionAnswer, "admin"),  # it can cause the peer to be fenced
+    "journal": MethodSpec(JournalParams, JournalExcerpt, "admin"),  # a service may log its users' data
     # These require the admin role, because the configuration may contain passwords.
     "inventory": MethodSpec(InventoryParams, list[NodeInventory], "admin", is_config=True),
     "group-config": MethodSpec(GroupConfigParams, GroupConfigInfo, "admin", is_config=True),

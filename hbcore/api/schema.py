@@ -821,6 +821,9 @@ class ActorInfo(ApiStruct, frozen=True, kw_only=True):
     reason: str = ""
 
 
+EventSeverity = Literal["info", "warning", "error"]
+
+
 class ClusterEvent(TextStruct, frozen=True, kw_only=True):
     """An entry in the cluster's event log.
 
@@ -842,7 +845,7 @@ class ClusterEvent(TextStruct, frozen=True, kw_only=True):
     code: str
     text: str
     text_ref: MessageRef | UnsetType = UNSET
-    severity: Literal["info", "warning", "error"] = "info"
+    severity: EventSeverity = "info"
     kind: Literal["link", "failure", "fence", "move", "standby", "start", "stop", "config", "node", "other"] = "other"
     subject: str = ""
     actor: ActorInfo | None = None
@@ -1168,10 +1171,16 @@ class EventsParams(ApiStruct, frozen=True, kw_only=True):
     Attributes:
         since: Return only events at or after this Unix time; null for all retained events.
         limit: The maximum number of events. The server clamps it to between 1 and 1000.
+        group: Return only events that concern the group with this ID; "" for all.
+        node: Return only events that occurred on this node or concern it; "" for all.
+        severity: Return only events that are at least this severe.
     """
 
     since: float | None = None
     limit: int = 100
+    group: str = ""
+    node: str = ""
+    severity: EventSeverity = "info"
 
 
 class SettleParams(ApiStruct, frozen=True, kw_only=True):
@@ -1251,6 +1260,59 @@ class OperationOutput(TextStruct, frozen=True, kw_only=True):
     lines: list[str]
     node: str = ""
     event: str = ""
+
+
+MAX_JOURNAL_ENTRIES = 100
+
+
+class JournalParams(ApiStruct, frozen=True, kw_only=True):
+    """Parameters of "journal", which returns up to 100 journal entries of a resource's systemd unit.
+
+    Attributes:
+        group: The ID of a group.
+        resource: The name of a resource in `group`; for a Pacemaker clone, without "@NODE".
+        node: The node whose journal to read; "" for the responding node. With Pacemaker, it must be that node.
+        after: The `cursor` of an earlier result, to get the entries that follow it; "" for the last entries.
+    """
+
+    group: str
+    resource: str
+    node: str = ""
+    after: str = ""
+
+
+class JournalEntry(ApiStruct, frozen=True, kw_only=True):
+    """One message in a unit's journal.
+
+    Attributes:
+        at: Its Unix time.
+        source: The name of the program that wrote it, as that program gives it.
+        text: Its first 1000 bytes, without control characters and with known secrets masked.
+    """
+
+    at: float
+    source: str
+    text: str
+
+
+class JournalExcerpt(ApiStruct, frozen=True, kw_only=True):
+    """Consecutive entries of the journal of one unit on one node.
+
+    Attributes:
+        node: The node on which they were written.
+        unit: The name of the unit; "" if the resource has none.
+        entries: The entries, oldest first.
+        cursor: The position of the last entry that has been returned so far; "" if there is none.
+        resource: In the output of hbctl, the name of the resource; otherwise "".
+        error: In the output of hbctl, why the journal could not be read; otherwise null.
+    """
+
+    node: str
+    unit: str = ""
+    entries: list[JournalEntry] = []
+    cursor: str = ""
+    resource: str = ""
+    error: Message | None = None
 
 
 class AgentsParams(ApiStruct, frozen=True, kw_only=True):

@@ -37,12 +37,14 @@ from hbcore.api.schema import (
 from hbcore.api.server.server import ApiServer
 from hbcore.api.tasks import run_until_first_done
 from hbcore.history.event_log import EventLog
+from hbcore.history.journal import JournalReader
 from hbcore.history.store import HistoryStore
 from hbcore.host.process.run import call_helper, kill_process
 from hbcore.pacemaker import history, pins, planner, postconditions, snapshot, stop_reasons, undo
 from hbcore.pacemaker.cib import constraint_edit
 from hbcore.pacemaker.cib.constraints import is_true
 from hbcore.pacemaker.events import extract_events
+from hbcore.pacemaker.group_status import get_resource_id
 from hbcore.pacemaker.planner import MAX_PATCH_ATTEMPTS, POLL_INTERVAL_S
 from hbcore.pacemaker.postconditions import GROUP_CHANGE_VERB, ActionGoal
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
@@ -111,6 +113,7 @@ class PacemakerBackend:
         self._alarms_since: dict[tuple[str, str], float] = {}  # by code and subject
         self._submitted: dict[int, SubmittedAction] = {}  # by command ID
         self._last_command_id = 0
+        self._journal = JournalReader()
         self._unfinished_moves: set[int] = set()  # by command ID
         self._changed = asyncio.Event()
         self._epoch: str | None = None  # the CIB's configuration version
@@ -157,6 +160,17 @@ class PacemakerBackend:
 
     async def get_output(self, params: schema.OutputParams, *, local_only: bool) -> list[schema.OperationOutput]:
         return []  # Pacemaker keeps exit codes and reasons, but no agent output
+
+    async def get_journal(self, params: schema.JournalParams) -> schema.JournalExcerpt:
+        if params.node not in ("", self._status.node):
+            raise ControlError("journal-other-node", node=params.node)
+        resources = [item for group in self._status.groups if group.name == params.group for item in group.resources]
+        resource = next((item for item in resources if get_resource_id(item) == params.resource), None)
+        if resource is None:
+            raise ControlError("journal-no-resource", resource=params.resource, group=params.group)
+        agent_class, _, name = resource.agent.partition(":")
+        unit = name if agent_class in ("systemd", "service", "lsb") else ""  # journalctl appends ".service"
+        return await self._journal.read(self._status.node, unit, params.after)
 
     async def get_full_status(self) -> schema.ClusterStatus:
         return self.get_status()

@@ -39,14 +39,14 @@ from hbcore.api.client.public import (
     list_ssh_routes,
     resolve_node_target,
 )
-from hbcore.api.schema import NodeStatus, Role
+from hbcore.api.schema import EventsParams, NodeStatus, Role
 from hbcore.messages.coded_text import coded
 from hbtui.data.store import STALE_AFTER_S, StatusSource
 from hbtui.state.model import TOOL_NAME, AppModel
 
 MAX_FULL_RATE_NODES = 8  # with more discovered nodes than this, each is polled less often
 STANDBY_SESSIONS = 2  # this many discovered nodes send every change over SSH; the others are polled
-BACKLOG_EVENTS = 500  # enough to explain the last failover of dozens of groups
+BACKLOG = EventsParams(limit=500)  # enough to explain the last failover of dozens of groups
 SUPERVISE_INTERVAL_S = 1.0
 PROMPT_AFTER_S = 2.0  # how long the other nodes get to provide a standby connection without a prompt
 
@@ -103,7 +103,7 @@ class StatusFeed:
         prompt = partial(self._check_host_key, "") if self._prompt_host_key is not None else None
         self._sessions = {
             target: ClientSession(
-                target or None, tool=TOOL_NAME, role=self._role, host_key_prompt=prompt, backlog_events=BACKLOG_EVENTS
+                target or None, tool=TOOL_NAME, role=self._role, host_key_prompt=prompt, backlog=BACKLOG
             )
             for target in targets
         }

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 
 from rich.cells import cell_len
 
+from hbcore.api.client import public as api
 from hbcore.api.schema import ClusterEvent, ClusterStatus
 from hbcore.messages.time_format import format_datetime, format_time
 from hbtui.views import formatting
@@ -48,26 +48,9 @@ def get_object_name(status: ClusterStatus, key: str) -> str:
 
 
 def select_related(events: Iterable[ClusterEvent], status: ClusterStatus, key: str) -> Iterator[ClusterEvent]:
-    """Yield the events that have the object with this row key as their subject, or name it in their text.
-
-    An event without a subject concerns the node on which it occurred. Pacemaker records operations by resource ID, so
-    those of a group's members or of a clone's instance are included.
-    """
+    """Yield the events that concern the object with this row key."""
     kind, __, name = key.partition(":")
-    label = get_object_name(status, key)
-    groups = [group for group in status.groups if group.kind and key == f"group:{group.name}"]
-    member_ids = {item.name.partition("@")[0] for group in groups for item in group.resources}
-    name = label if kind == "resource" else name
-    mention = re.compile(rf"(?<![\w.-])(?:{re.escape(name)}|{re.escape(label)})(?![\w-]|\.\w)", re.ASCII)
-    for event in events:
-        text, resource_id = event.text, event.subject.partition(":")[0]  # an instance of a unique clone is ID:NUMBER
-        if (
-            (event.subject or event.node) == name
-            or resource_id in member_ids
-            or f"{resource_id}@{event.node}" == name
-            or ((name in text or label in text) and mention.search(text))
-        ):
-            yield event
+    return api.select_related(events, status, kind, name.partition("/")[2] if kind == "resource" else name)
 
 
 def build_columns(width: int, nodes: Sequence[str]) -> tuple[Column, ...]:

@@ -1,15 +1,20 @@
-"""The page that shows the script output of a resource, or of a whole group, from all nodes."""
+"""The page that shows the script output of a resource, or of a whole group, and follows the journals of its units."""
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Sequence
 
-from hbcore.api.client.public import ApiClient
+from hbcore.api.client.public import ApiClient, ControlError, JournalFollower
+from hbcore.api.schema import JournalExcerpt, JournalParams
 from hbcore.messages import format_message
+from hbcore.messages.time_format import format_datetime
 from hbtui.state.model import AppModel
 from hbtui.views import detail
-from hbtui.views.rows import ViewContext
+from hbtui.views.rows import Cell, ViewContext
 from screens.view_types import TextView
+
+MAX_JOURNAL_LINES = 500
 
 
 class OutputPage(TextView):
@@ -20,10 +25,49 @@ class OutputPage(TextView):
         super().__init__(model, format_message("tui-output-title", name=name))
         self.group, self.resources = group, resources
         self.output_lines: detail.Lines = [((format_message("tui-output-loading"), "muted"),)]
+        self._follower = JournalFollower(group, resources, self._ask_node)
+        self._journal_lines: deque[Cell] = deque(maxlen=MAX_JOURNAL_LINES)
+        self._journal_notes: detail.Lines = []
 
     async def fetch(self, client: ApiClient) -> None:
-        outputs = [output for resource in self.resources for output in await client.get_output(self.group, resource)]
-        self.output_lines = detail.render_output(outputs, self.model.shorten_names)
+        status = self.model.status
+        excerpts = await self._follower.fetch(client, status) if status is not None else []
+        self._add_excerpts(excerpts)
+        if self.model.source.supports("output"):
+            outputs = [output for name in self.resources for output in await client.get_output(self.group, name)]
+            self.output_lines = detail.render_output(outputs, self.model.shorten_names)
+        else:
+            self.output_lines = [] if excerpts else [((format_message("output-unsupported"), "muted"),)]
+
+    async def _ask_node(self, params: JournalParams) -> JournalExcerpt:
+        for source in self.model.store.sources.values():
+            if source.node == params.node and (client := self.model.find_client(source.target)) is not None:
+                return await client.get_journal(params)
+        raise ControlError("journal-other-node", node=params.node)
+
+    def _add_excerpts(self, excerpts: Sequence[JournalExcerpt]) -> None:
+        entries = [(entry, excerpt.node) for excerpt in excerpts for entry in excerpt.entries]
+        for entry, node in sorted(entries, key=lambda item: item[0].at):
+            prefix = f"{format_datetime(entry.at)} {self.model.short_name(node)} {entry.source}: "
+            self._journal_lines.append(((prefix, "muted"), (entry.text, "text")))
+        self._journal_notes = []
+        for excerpt in excerpts:
+            if excerpt.error is not None:
+                self._journal_notes.append(((excerpt.error.text, "warn"),))
+            elif not excerpt.cursor:
+                text = format_message("journal-empty", resource=excerpt.resource, node=excerpt.node)
+                self._journal_notes.append(((text, "muted"),))
+
+    def update_content(self) -> None:
+        """Keep the end of the journal in view, unless the user has scrolled away from it."""
+        was_at_end = self.text_pane.is_vertical_scroll_end
+        super().update_content()
+        if was_at_end and self._journal_lines:
+            self.text_pane.scroll_end(animate=False)
 
     def build_lines(self, view: ViewContext) -> detail.Lines:
-        return [((self.error, "warn"),)] if self.error else self.output_lines
+        if self.error:
+            return [((self.error, "warn"),)]
+        journal = [*self._journal_lines, *self._journal_notes]
+        heading: detail.Lines = [((format_message("tui-journal-heading"), "strong"),)] if journal else []
+        return [*self.output_lines, *heading, *journal]

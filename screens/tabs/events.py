@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from hbcore.api.client.public import SEVERITIES
 from hbcore.api.schema import ClusterEvent
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
@@ -13,8 +14,6 @@ from hbtui.views.rows import Column, Row, ViewContext
 from hbtui.widgets.live_table import LiveTable
 from screens.base import BaseApp, UiAction
 from screens.view_types import TableDetailView
-
-SEVERITIES = ("info", "warning", "error")
 
 
 def open_history(app: BaseApp) -> None:

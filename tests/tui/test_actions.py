@@ -494,7 +494,7 @@ async def test_only_the_actions_of_the_backend_are_offered() -> None:
         assert "ui.output" in offered_ids(tui) and not pacemaker_only & offered_ids(tui)
         assert [name for name, *_ in iter_commands(tui.app, "move") if name.startswith(f"move {GROUP} {NODE2}")]
         get_connection(tui.app.model).capabilities = PACEMAKER_ABILITIES
-        assert "ui.output" not in offered_ids(tui) and pacemaker_only <= offered_ids(tui)
+        assert {"ui.output", *pacemaker_only} <= offered_ids(tui)
         await tui.press("B")
         assert (await tui.wait_for_preview()).operation.command == Action(verb="group-ban", group=GROUP, node=NODE1)
         await tui.press("escape")

@@ -52,6 +52,7 @@ from hbcore.api.schema import (
     DraftParams,
     DraftResult,
     EmptyPayload,
+    EventSeverity,
     EventsParams,
     ExclusionAnswer,
     ExclusionParams,
@@ -68,6 +69,8 @@ from hbcore.api.schema import (
     InventoryParams,
     JobParams,
     JobStatus,
+    JournalExcerpt,
+    JournalParams,
     LvsDirector,
     NodeChange,
     NodeInventory,
@@ -156,9 +159,21 @@ class ApiClient:
     async def get_status(self) -> ClusterStatus:
         return await self._call("status", EmptyPayload(), ClusterStatus)
 
-    async def get_events(self, since: float | None = None, limit: int = 100) -> list[ClusterEvent]:
-        """Return the newest `limit` events at or after the Unix time `since`, oldest first."""
-        return await self._call("events", EventsParams(since=since, limit=limit), list[ClusterEvent])
+    async def get_events(
+        self,
+        since: float | None = None,
+        limit: int = 100,
+        *,
+        group: str = "",
+        node: str = "",
+        severity: EventSeverity = "info",
+    ) -> list[ClusterEvent]:
+        """Return the newest `limit` events that match, oldest first. The arguments are as in `EventsParams`."""
+        params = EventsParams(since=since, limit=limit, group=group, node=node, severity=severity)
+        return await self._call("events", params, list[ClusterEvent])
+
+    async def get_journal(self, params: JournalParams) -> JournalExcerpt:
+        return await self._call("journal", params, JournalExcerpt, HISTORY_TIMEOUT_S)
 
     async def get_output(self, group: str, resource: str, operation: Operation | None = None) -> list[OperationOutput]:
         """Return the output of a resource's latest `operation`, or of each operation if that is None."""

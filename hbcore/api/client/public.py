@@ -5,6 +5,7 @@
 
 from hbcore.api.action_commands import format_action
 from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
+from hbcore.api.analysis.event_filter import SEVERITIES, select_related
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.outages import Outage, OutageStep, StepKind, find_outages, format_downtime
 from hbcore.api.analysis.replicas import find_worst_replica, format_progress, list_replica_notes, list_resource_replicas
@@ -42,6 +43,7 @@ from hbcore.api.client.connection import (
     connect,
     query_node,
 )
+from hbcore.api.client.journal import JournalFollower
 from hbcore.api.client.peer_sessions import (
     POLL_INTERVAL_S,
     PeerSession,
@@ -62,6 +64,7 @@ __all__ = [
     "MASK",
     "POLL_INTERVAL_S",
     "RELOAD_TIMEOUT_S",
+    "SEVERITIES",
     "SUDO_PREFIX",
     "ApiClient",
     "ClientSession",
@@ -73,6 +76,7 @@ __all__ = [
     "Disconnected",
     "EventUpdate",
     "HostKeyPrompt",
+    "JournalFollower",
     "NodeView",
     "Notification",
     "Outage",
@@ -132,5 +136,6 @@ __all__ = [
     "recommend_survivor",
     "replay_records",
     "resolve_node_target",
+    "select_related",
     "split_parameters",
 ]

@@ -14,13 +14,14 @@ from collections import deque
 from collections.abc import AsyncGenerator, Sequence
 
 from msgspec import Struct
+from msgspec.structs import asdict, replace
 
 from hbcore.api.client import target as targets
 from hbcore.api.client.connection import ApiClient, EventUpdate, StatusUpdate, connect
 from hbcore.api.client.target import ConnectionTarget
 from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import ClusterEvent, Role, ServerHello
+from hbcore.api.schema import ClusterEvent, EventsParams, Role, ServerHello
 
 BACKOFF_S = (0.5, 1.0, 2.0, 5.0, 10.0)
 BACKOFF_LOCAL_S = (0.2, 0.4, 0.6, 0.8, 1.0)
@@ -43,6 +44,7 @@ MANUAL_RETRY_CODES = frozenset(
 PING_AFTER_IDLE_S = 20.0  # SSH only: a hung local daemon stays connected, and the TUI shows the status's age
 _PING_TIMEOUT_S = 3.0
 _MAX_QUEUED_UPDATES = 2000
+DEFAULT_BACKLOG = EventsParams(limit=200)
 _MAX_SEEN_EVENTS = 4000
 
 
@@ -85,7 +87,7 @@ class ClientSession:
         tool: str = "",
         role: Role | None = None,
         host_key_prompt: HostKeyPrompt | None = None,
-        backlog_events: int = 200,
+        backlog: EventsParams = DEFAULT_BACKLOG,
         backoff_s: Sequence[float] = (),
     ) -> None:
         """Create a session without connecting yet.
@@ -95,7 +97,7 @@ class ClientSession:
             tool: As in `connect`.
             role: As in `connect`.
             host_key_prompt: As in `connect`.
-            backlog_events: The maximum number of earlier events to fetch after each connection.
+            backlog: Which earlier events to fetch after each connection. Later events are not filtered.
             backoff_s: The delays between attempts, of which the last repeats. The default depends on whether the target
                 is local.
 
@@ -107,7 +109,7 @@ class ClientSession:
         self._tool = tool
         self._role = role
         self._host_key_prompt = host_key_prompt
-        self._backlog_events = backlog_events
+        self._backlog = backlog
         self._backoff_s = backoff_s or (BACKOFF_LOCAL_S if self.target.is_local else BACKOFF_S)
         self._updates: deque[SessionUpdate] = deque()
         self._ready = asyncio.Event()
@@ -184,7 +186,8 @@ class ClientSession:
             async for notification in client.subscribe():
                 if not caught_up:
                     caught_up = True
-                    for event in await client.get_events(self._last_event_at, self._backlog_events):
+                    backlog = replace(self._backlog, since=self._last_event_at)
+                    for event in await client.get_events(**asdict(backlog)):
                         self._enqueue_event(event)
                 if isinstance(notification, EventUpdate):
                     self._enqueue_event(notification.event)

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from hbcore import __version__
+from hbcore.api.analysis.event_filter import filter_events
 from hbcore.api.errors import ControlError
 from hbcore.api.methods import (
     ADMIN_VERBS,
@@ -40,6 +41,7 @@ from hbcore.api.schema import (
     ApiStruct,
     ApplyParams,
     ChecksParams,
+    ClusterEvent,
     ClusterStatus,
     DirectorsParams,
     EmptyPayload,
@@ -48,6 +50,7 @@ from hbcore.api.schema import (
     FullStatusParams,
     HelloParams,
     HistoryParams,
+    JournalParams,
     OutputParams,
     RequestParams,
     Role,
@@ -96,8 +99,9 @@ _PARSE_ERROR, _INVALID_REQUEST, _METHOD_NOT_FOUND, _INVALID_PARAMS, _INTERNAL_ER
 )
 _REFUSED, _NOT_PERMITTED, _BUSY = -32000, -32001, -32002
 MAX_EVENTS = 1000
+MAX_FILTERED_EVENTS = 20_000  # the newest ones are searched; all that ten nodes retain
 # Methods that may wait. Each request runs in its own task.
-_QUERY_METHODS = ("full-status", "output", "checks", "directors", "history", "agents", "agent")
+_QUERY_METHODS = ("full-status", "output", "journal", "checks", "directors", "history", "agents", "agent")
 ASYNC_METHODS = ("plan", "act", "wait", "fence-peer", *_QUERY_METHODS, *CONFIG_METHODS)
 MAX_WAIT_S = 3600.0
 FLUSH_TIMEOUT_S = 2.0
@@ -339,14 +343,20 @@ class ClientConnection:
                 self.from_node = self.from_node or sanitize_text(params.node, MAX_NAME)
                 return self._build_hello()
             case EventsParams():
-                return self._backend.get_events(
-                    params.since, max(1, min(params.limit, MAX_EVENTS)), local_only=bool(self.from_node)
-                )
+                return self._list_events(params)
             case _ if method == "ping":
                 return EmptyPayload()
             case _:
                 self.subscribed |= method == "subscribe"
                 return self._status_cache.get(self._last_request_at)
+
+    def _list_events(self, params: EventsParams) -> list[ClusterEvent]:
+        limit = max(1, min(params.limit, MAX_EVENTS))
+        local_only = bool(self.from_node)
+        if params == EventsParams(since=params.since, limit=params.limit):
+            return self._backend.get_events(params.since, limit, local_only=local_only)
+        events = self._backend.get_events(params.since, MAX_FILTERED_EVENTS, local_only=local_only)
+        return filter_events(events, self._status_cache.get(self._last_request_at), params)[-limit:]
 
     async def _run_async(self, request: RpcRequest, params: ApiStruct) -> None:
         """Handle a request for a slow method (ASYNC_METHODS) and send the response.
@@ -373,6 +383,9 @@ class ClientConnection:
                     result = await self._run_action(request.method, self._sanitize_action(params))
                 case OutputParams():
                     result = await self._backend.get_output(params, local_only=bool(self.from_node))
+                case JournalParams():
+                    journal_params = msgspec.structs.replace(params, node="") if self.from_node else params
+                    result = await self._backend.get_journal(journal_params)
                 case FullStatusParams():
                     result = await self._backend.get_full_status()
                 case ChecksParams():

@@ -1,30 +1,55 @@
 """`hbctl resource logs` and `hbctl agent`: show the output of resource agents, and list or describe the agents.
 
 `agent` also works without hbcored, because haresources is written before the first start. With --json, stdout has
-exactly one JSON value. An agent's own output is not translated or reworded.
+exactly one JSON value, or one per batch with --follow. An agent's own output is not translated or reworded.
 """
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterator
+import asyncio
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from fnmatch import fnmatchcase
 from typing import Literal, TypeVar, get_args
 
 import click
+from msgspec import Struct
 
 from hbcore.admin import name_matching
-from hbcore.api.client.connection import ApiClient
+from hbcore.api.client.connection import ApiClient, connect
+from hbcore.api.client.journal import JournalFollower
+from hbcore.api.client.peer_sessions import resolve_node_target
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import HOOKS_RESOURCE, AgentClass, AgentDetails, AgentParameter, Operation, OperationOutput
+from hbcore.api.schema import (
+    HOOKS_RESOURCE,
+    MAX_JOURNAL_ENTRIES,
+    AgentClass,
+    AgentDetails,
+    AgentParameter,
+    ClusterStatus,
+    JournalExcerpt,
+    JournalParams,
+    Operation,
+    OperationOutput,
+)
 from hbcore.cli import render
 from hbcore.cli.command import Invocation, argument, command, option
-from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, print_json, print_lines, print_notice
+from hbcore.cli.output import EXIT_FAILURE, EXIT_NOT_PERMITTED, EXIT_OK, print_json, print_lines, print_notice
+from hbcore.cli.prompts import get_host_key_prompt
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_datetime
 
 T = TypeVar("T")
 HOOK_EVENTS = ("active", "standby", "fault", "stop")
+FOLLOW_INTERVAL_S = 1.0
+
+
+class _Logs(Struct, frozen=True):
+    status: ClusterStatus
+    resource: str
+    outputs: list[OperationOutput]
+    journals: list[JournalExcerpt]
+    follower: JournalFollower
 
 
 @command
@@ -32,15 +57,19 @@ HOOK_EVENTS = ("active", "standby", "fault", "stop")
 @option("--group", metavar="GROUP", help="help-resource-group")
 @option("--operation", type=click.Choice(get_args(Operation)), help="help-operation")
 @option("--event", type=click.Choice(HOOK_EVENTS), help="help-output-event")
+@option("--follow", "-f", is_flag=True, help="help-logs-follow")
 def logs(
-    invocation: Invocation, resource: str, group: str | None, operation: Operation | None, event: str | None
+    invocation: Invocation,
+    resource: str,
+    group: str | None,
+    operation: Operation | None,
+    event: str | None,
+    follow: bool,
 ) -> int:
-    """Print the stored output of a resource's operations, or of hooks. It fails if there is none."""
+    """Print the stored output of a resource's operations or of hooks, and a unit's journal. Fail if there is none."""
 
-    async def fetch_outputs(client: ApiClient) -> tuple[str, str, list[OperationOutput]]:
-        status, capabilities = await client.get_status(), client.hello.capabilities
-        if capabilities is not None and "output" not in capabilities.queries:
-            raise ControlError("output-unsupported")
+    async def fetch_logs(client: ApiClient) -> _Logs:
+        status = await client.get_status()
         if resource != HOOKS_RESOURCE:
             parent, name = name_matching.resolve_resource(resource, group, status)
             groups = [parent]
@@ -48,16 +77,70 @@ def logs(
             name, all_groups = HOOKS_RESOURCE, [item.name for item in status.groups]
             groups = [name_matching.resolve_cluster_group(group, status)] if group else all_groups
         outputs = [output for parent in groups for output in await client.get_output(parent, name, operation)]
-        return status.node, name, [output for output in outputs if event in (None, output.event)]
+        follower = JournalFollower(groups[0] if groups else "", [name], ask_node)
+        journals = await follower.fetch(client, status) if follow or not (operation or event) else []
+        return _Logs(status, name, [output for output in outputs if event in (None, output.event)], journals, follower)
 
-    node, name, outputs = invocation.query_api(fetch_outputs)
+    async def ask_node(params: JournalParams) -> JournalExcerpt:
+        target = invocation.target
+        if target is None or target.is_local:
+            raise ControlError("journal-other-node", node=params.node)
+        route = resolve_node_target(params.node, target)
+        async with connect(route, tool=invocation.tool, host_key_prompt=get_host_key_prompt()) as client:
+            return await client.get_journal(params)
+
+    found = invocation.query_api(fetch_logs)
+    has_logs = bool(found.outputs) or any(excerpt.entries for excerpt in found.journals)
+    if follow and not found.journals:
+        raise ControlError("journal-none", resource=found.resource)
     if invocation.json:
-        print_json(outputs)
-    elif not outputs:
-        raise ControlError("output-none", resource=name)
+        print_json({"operations": found.outputs, "journals": found.journals})
+    elif found.outputs or found.journals:
+        node = found.status.node
+        print_lines([line for output in found.outputs for line in format_output(output, output.node or node)])
+        _print_journals(found.journals)
     else:
-        print_lines([line for output in outputs for line in format_output(output, output.node or node)])
-    return EXIT_OK if outputs else EXIT_FAILURE
+        raise ControlError(
+            "output-unsupported" if found.status.is_pacemaker else "output-none", resource=found.resource
+        )
+    errors = [excerpt.error for excerpt in found.journals if excerpt.error is not None]
+    if errors and errors[0].code == "role-too-low" and (follow or not has_logs):
+        return EXIT_NOT_PERMITTED
+    if follow:
+        _follow_journals(invocation, found)
+    return EXIT_OK if has_logs else EXIT_FAILURE
+
+
+def _follow_journals(invocation: Invocation, found: _Logs) -> None:
+    """Print new journal entries until interrupted, from whichever node the resource moves to."""
+    reported = {excerpt.error.text for excerpt in found.journals if excerpt.error is not None}
+
+    async def poll(client: ApiClient) -> None:
+        nonlocal reported
+        while True:
+            excerpts = await found.follower.fetch(client, await client.get_status())
+            news = [item for item in excerpts if item.entries or (item.error and item.error.text not in reported)]
+            reported = {excerpt.error.text for excerpt in excerpts if excerpt.error is not None}
+            if invocation.json and news:
+                print_json({"operations": [], "journals": news})
+            elif news:
+                _print_journals(news)
+            if all(len(excerpt.entries) < MAX_JOURNAL_ENTRIES for excerpt in excerpts):
+                await asyncio.sleep(FOLLOW_INTERVAL_S)
+
+    invocation.query_api(poll)
+
+
+def _print_journals(excerpts: Sequence[JournalExcerpt]) -> None:
+    """Print the entries of all nodes in time order, in the format of journalctl, and what is missing."""
+    entries = [(entry, excerpt.node) for excerpt in excerpts for entry in excerpt.entries]
+    entries.sort(key=lambda item: item[0].at)
+    print_lines([f"{format_datetime(entry.at)}  {node}  {entry.source}: {entry.text}" for entry, node in entries])
+    for excerpt in excerpts:
+        if excerpt.error is not None:
+            print_notice(excerpt.error.text)
+        elif not excerpt.cursor:
+            print_notice(format_message("journal-empty", resource=excerpt.resource, node=excerpt.node))
 
 
 def format_output(output: OperationOutput, node: str) -> Iterator[str]:

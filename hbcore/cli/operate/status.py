@@ -9,12 +9,13 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, get_args
 
 import click
+from msgspec.structs import asdict, replace
 
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import ClusterEvent, ClusterStatus
+from hbcore.api.schema import ClusterEvent, ClusterStatus, EventSeverity, EventsParams
 from hbcore.cli import render, status_text
 from hbcore.cli.command import Invocation, command, option
 from hbcore.cli.output import EXIT_OK, print_json, print_lines, print_notice
@@ -110,27 +111,51 @@ def _watch_status(invocation: Invocation, *, wide: bool) -> None:
 @option("--follow", "-f", is_flag=True, help="help-follow")
 @option("--since", metavar="TIME", help="help-since")
 @option("--limit", "-n", metavar="N", type=click.IntRange(1, MAX_EVENTS), help="help-limit")
-def events(invocation: Invocation, follow: bool, since: str | None, limit: int | None) -> int:
+@option("--group", metavar="GROUP", help="help-events-group")
+@option("--node", metavar="NODE", help="help-events-node")
+@option("--severity", type=click.Choice(get_args(EventSeverity)), default="info", help="help-events-severity")
+def events(
+    invocation: Invocation,
+    follow: bool,
+    since: str | None,
+    limit: int | None,
+    group: str | None,
+    node: str | None,
+    severity: EventSeverity,
+) -> int:
     start = parse_time_option(since, time.time()) if since else None
     count = limit or (DEFAULT_FOLLOWED_EVENTS if follow and start is None else DEFAULT_EVENTS)
+    params = EventsParams(since=start, limit=count, severity=severity)
+    if group or node:
+        params = _resolve_names(params, group, node, invocation.query_api(lambda client: client.get_status()))
     if follow:
-        invocation.run_until_interrupted(_follow_events(invocation, start, count))
+        invocation.run_until_interrupted(_follow_events(invocation, params))
         return EXIT_OK
-    current, found = invocation.query_api(lambda client: _fetch_events(client, start, count))
+    current, found = invocation.query_api(lambda client: _fetch_events(client, params))
     width = max((len(event.node) for event in found), default=0)
     for event in found:
         print_json(event) if invocation.json else print_lines([render.format_event(event, width)])
-    for node in current.nodes:
-        if node.unreachable is not None and node.state != "offline":
-            text = format_message("events-unavailable", node=node.name, reason=node.unreachable.text)
+    for peer in current.nodes:
+        if peer.unreachable is not None and peer.state != "offline":
+            text = format_message("events-unavailable", node=peer.name, reason=peer.unreachable.text)
             print_notice(f"{invocation.tool}: {text}")
     return EXIT_OK
 
 
-async def _fetch_events(
-    client: ApiClient, since: float | None, limit: int
-) -> tuple[ClusterStatus, Sequence[ClusterEvent]]:
-    recent, current = await client.get_events(since, limit), await client.get_status()
+def _resolve_names(params: EventsParams, group: str | None, node: str | None, current: ClusterStatus) -> EventsParams:
+    from hbcore.admin import name_matching
+
+    if group:
+        params = replace(params, group=name_matching.resolve_cluster_group(group, current))
+    if node:
+        params = replace(params, node=name_matching.resolve_name("node", node, [item.name for item in current.nodes]))
+    return params
+
+
+async def _fetch_events(client: ApiClient, params: EventsParams) -> tuple[ClusterStatus, Sequence[ClusterEvent]]:
+    since = params.since
+    recent = await client.get_events(**asdict(params))
+    current = await client.get_status()
     capabilities = client.hello.capabilities
     has_history = capabilities is not None and "history" in capabilities.queries
     if current.is_pacemaker and not has_history:  # Pacemaker itself has only the last operation of each resource
@@ -139,10 +164,12 @@ async def _fetch_events(
         return current, recent
     # The stored history also has the events from before the daemons last started.
     from hbcore.admin.report.collect import collect_history
+    from hbcore.api.analysis.event_filter import filter_events
 
     history = await collect_history(client, current, since, time.time())
-    unique = {(event.node, event.id, event.text): event for event in (*history.events, *recent) if event.at >= since}
-    return current, sorted(unique.values(), key=lambda event: event.at)[-limit:]
+    stored = filter_events(history.events, current, params)
+    unique = {(event.node, event.id, event.text): event for event in (*stored, *recent) if event.at >= since}
+    return current, sorted(unique.values(), key=lambda event: event.at)[-params.limit :]
 
 
 def parse_time_option(text: str, now: float) -> float:
@@ -161,18 +188,22 @@ def parse_time_option(text: str, now: float) -> float:
     return timestamp
 
 
-async def _follow_events(invocation: Invocation, since: float | None, backlog: int) -> None:
+async def _follow_events(invocation: Invocation, params: EventsParams) -> None:
     """Print events and state changes until interrupted, reconnecting if the connection is lost.
+
+    State changes are printed only without a filter.
 
     Raises:
         ControlError: The connection failed before the first status arrived, or cannot be retried.
     """
+    from hbcore.api.analysis.event_filter import filter_events
     from hbcore.api.client.public import ClientSession, Connected, Disconnected, EventUpdate, StatusUpdate
     from hbcore.cli.prompts import get_host_key_prompt
 
     session = ClientSession(
-        invocation.target, tool=invocation.tool, host_key_prompt=get_host_key_prompt(), backlog_events=backlog
+        invocation.target, tool=invocation.tool, host_key_prompt=get_host_key_prompt(), backlog=params
     )
+    is_filtered = params != EventsParams(since=params.since, limit=params.limit)
     previous: ClusterStatus | None = None
     async for item in session.stream_updates():
         match item:
@@ -190,8 +221,13 @@ async def _follow_events(invocation: Invocation, since: float | None, backlog: i
                 _print_connection_event(
                     invocation, "lost", time.time(), f"{text} {format_message('watch-retry', seconds=f'{retry_s:.1f}')}"
                 )
-            case EventUpdate(event) if event.at >= (since or 0.0):
+            case EventUpdate(event) if event.at >= (params.since or 0.0):
+                # Events that precede the first status are from the backlog, which the server has filtered.
+                if previous is not None and not filter_events([event], previous, params):
+                    continue
                 print_json({"event": event}) if invocation.json else print_lines([render.format_event(event)])
+            case StatusUpdate(current, _) if is_filtered:
+                previous = current
             case StatusUpdate(current, _):
                 changes = diff_statuses(previous, current, by_name=not invocation.json) if previous is not None else ()
                 for kind, name, old, new in changes:

@@ -33,6 +33,7 @@ from hbcore.engine.engine import Engine
 from hbcore.engine.operator import config_forecast, planner
 from hbcore.engine.operator.repetition import Repetition, find_repetition
 from hbcore.history.event_log import ALARM_ACK_CODE, EventLog
+from hbcore.history.journal import JournalReader
 from hbcore.history.store import HistoryStore
 from hbcore.host import clock
 from hbcore.messages.coded_text import coded, split_first_sentence
@@ -97,6 +98,7 @@ class DaemonBackend:
         self._config_worker = config_worker
         self._last_ticket = int(time.time() * 1000)
         self._waiters = 0
+        self._journal = JournalReader()
         self._repetitions: dict[int, Repetition] = {}  # by command ID
 
     @property
@@ -132,6 +134,16 @@ class DaemonBackend:
             for output in outputs
         ]
         return msgspec.convert(fields, list[schema.OperationOutput])
+
+    async def get_journal(self, params: schema.JournalParams) -> schema.JournalExcerpt:
+        state = self._engine.state
+        if params.node not in ("", state.node_name):
+            return await self._peers.fetch_journal(params)
+        resources = [item for group in state.config.groups if group.name == params.group for item in group.resources]
+        resource = next((item for item in resources if item.name == params.resource), None)
+        if resource is None:
+            raise ControlError("journal-no-resource", resource=params.resource, group=params.group)
+        return await self._journal.read(state.node_name, await self._catalog.find_unit(resource), params.after)
 
     async def get_full_status(self) -> ClusterStatus:
         state = self._engine.state

@@ -32,6 +32,8 @@ from hbcore.api.errors import make_message
 from hbcore.api.schema import (
     ClusterEvent,
     HistoryParams,
+    JournalExcerpt,
+    JournalParams,
     LvsDirector,
     Message,
     OperationOutput,
@@ -54,6 +56,7 @@ RESTART_DELAY_S = 5.0  # before the tunnel process is restarted
 STABLE_UPTIME_S = 60.0  # after this much uptime, the tunnel's next exit is logged even if the reason is the same
 UNREACHABLE_AFTER_S = 10.0  # long enough for a peer's daemon to restart
 QUERY_TIMEOUT_S = 3.0
+JOURNAL_TIMEOUT_S = 6.0  # longer than the peer waits for journalctl
 STATUS_TIMEOUT_S = 1.0  # short, because `hbctl status` waits for this query
 # Delays between connection attempts. They start short because a configuration reload waits for the peer, and grow
 # because dozens of nodes may be down for a long time.
@@ -150,18 +153,23 @@ class PeerClients:
         Raises:
             ControlError: The peer is unreachable, did not respond in time, or returned an error.
         """
-        session = self._sessions.get(params.node)
+        return await self._query_node(params.node, lambda client: client.get_raw_history(params.at), QUERY_TIMEOUT_S)
+
+    async def fetch_journal(self, params: JournalParams) -> JournalExcerpt:
+        """Return journal entries from the peer `params.node`. Errors are as for `fetch_history`."""
+        return await self._query_node(params.node, lambda client: client.get_journal(params), JOURNAL_TIMEOUT_S)
+
+    async def _query_node(self, node: str, request: Callable[[ApiClient], Awaitable[T]], timeout_s: float) -> T:
+        session = self._sessions.get(node)
         if session is None or session.client is None:
-            raise ControlError("history-node-unreachable", node=params.node)
+            raise ControlError("history-node-unreachable", node=node)
         try:
-            async with asyncio.timeout(QUERY_TIMEOUT_S):
-                return await session.client.get_raw_history(params.at)
+            async with asyncio.timeout(timeout_s):
+                return await request(session.client)
         except TimeoutError:
-            raise ControlError("history-node-unreachable", node=params.node) from None
+            raise ControlError("history-node-unreachable", node=node) from None
         except ControlError as error:
-            raise (
-                ControlError("history-node-unreachable", node=params.node) if error.code == "lost" else error
-            ) from None
+            raise (ControlError("history-node-unreachable", node=node) if error.code == "lost" else error) from None
 
     async def fetch_directors(self) -> list[LvsDirector]:
         """Return the load balancer statuses of all peers that respond."""

@@ -40,6 +40,11 @@ MESSAGES: dict[str, str] = {
     "config-dir-not-accepted": "The daemon manages only its own configuration directory. Omit --config, or use it "
     "without --socket and without a forced SSH command.",
     "not-permitted": "Permission denied. Use sudo, or join the group {group}.",
+    "journal-no-resource": "{group} has no resource {resource}.",
+    "journal-unreadable": "Cannot read the journal on {node}: {reason}.",
+    "journal-other-node": "With Pacemaker, this needs a connection to that node: use --host {node}.",
+    "journal-missing": "The journal of {resource} on {node} is not shown. {reason}",
+    "journal-empty": "The journal of {resource} on {node} is empty.",
     "role-too-low": "Permission denied: this request ({method}) requires the role {required_role}, and your role is "
     "{role}. Members of haclient are operators; root is an admin (--sudo).",
     "too-many-clients": "The daemon has reached its limit of {max} clients. Close one and try again.",

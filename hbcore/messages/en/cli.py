@@ -267,6 +267,7 @@ MESSAGES: dict[str, str] = {
     "events-unavailable": "Events from {node} are unavailable. {reason}",
     "output-none": "No output is recorded for {resource}. Each node keeps output only until hbcored is reloaded, which "
     "includes every configuration change.",
+    "journal-none": "{resource} has no journal to follow, because it is not a systemd unit.",
     "output-header": "{at}  {operation} of {resource} on {node}: {outcome} after {duration}",
     "output-header-exit": "{at}  {operation} of {resource} on {node}: {outcome} (exit code {exit}) after {duration}",
     "agent-header": "{name}   {kind}   {path}",

@@ -42,8 +42,9 @@ MESSAGES: dict[str, str] = {
     "tui-copied": "Copied: {text}",
     "tui-ime": "An input method is active. Turn it off (Shift or Ctrl+Space), or use the mouse or Ctrl+P.",
     # The confirmation dialog
-    "tui-output-loading": "Fetching script output from all nodes ...",
+    "tui-output-loading": "Fetching logs ...",
     "tui-node-safe-to-stop": "This node can be safely rebooted or powered off.",
+    "tui-journal-heading": "JOURNAL",
     "tui-output-none": "No script has run since the daemons started.",
     "tui-change-validating": "Validating the change on all nodes ...",
     "tui-change-errors": "Validation failed: the change cannot be applied.",

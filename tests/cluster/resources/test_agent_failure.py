@@ -36,7 +36,7 @@ def test_failed_start_shows_script_output_and_cleanup_allows_failback(c: Cluster
         *(f"  {n}" for n in range(1, 10)),
         "  port 80 is taken",
     ]  # node2's output may follow
-    runs = json.loads(c.hbctl("node2", "output", "httpd", "--operation", "start", "--json").out)
+    runs = json.loads(c.hbctl("node2", "output", "httpd", "--operation", "start", "--json").out)["operations"]
     (node2_run,) = (run for run in runs if run["node"] == HOST["node2"])
     assert (node2_run["exit_code"], node2_run["outcome"]) == (0, "ok") and "httpd started" in node2_run["lines"][0]
 

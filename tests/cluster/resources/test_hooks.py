@@ -44,7 +44,7 @@ def test_hooks_follow_the_group_but_not_a_restart() -> None:
         c.start()
         until(lambda: read_events(c, "node1") == ["standby", "active"], 60)
         assert "alarm-hook-failed" in [alarm["code"] for alarm in c.status("node1", 10)["alarms"]]
-        runs = json.loads(c.hbctl("node1", "output", "hooks", "--event", "active", "--json").out)
+        runs = json.loads(c.hbctl("node1", "output", "hooks", "--event", "active", "--json").out)["operations"]
         assert [(run["outcome"], run["lines"]) for run in runs] == [
             ("failed", ["too slow"]),
             ("ok", ["nobody"]),
@@ -53,7 +53,7 @@ def test_hooks_follow_the_group_but_not_a_restart() -> None:
 
         restart = json.loads(c.hbctl("node2", "group", "restart", "web", "httpd", "--json").out)
         assert restart["result"]["ok"]
-        runs = json.loads(c.hbctl("node1", "output", "httpd", "--json").out)
+        runs = json.loads(c.hbctl("node1", "output", "httpd", "--json").out)["operations"]
         own = [run["operation"] for run in runs if run["node"] == HOST["node1"] and run["operation"] != "status"]
         assert own == ["stop", "start"]
         assert [resource["failcount"] for resource in group_status(c, "node1")["resources"]] == [0, 0]

@@ -188,7 +188,7 @@ def test_output_and_agents_commands_print_text_and_json(served: ServerThread) ->
     output_lines = served.hbctl("output", "httpd").stdout.splitlines()
     assert f"start of httpd on {NODE1}: failed (exit code 7) after 12.0 ms" in output_lines[0]
     assert output_lines[1:] == ["  Starting httpd", "  ", "  port 80 is taken"]
-    (record,) = json.loads(served.hbctl("output", "httpd", "--json").stdout)
+    (record,) = json.loads(served.hbctl("output", "httpd", "--json").stdout)["operations"]
     assert (record["lines"][-1], record["exit_code"]) == ("port 80 is taken", 7)
     assert served.hbctl("agents", "--class", "ocf").stdout == "ocf:heartbeat:Filesystem\n"
     assert json.loads(served.hbctl("agents", "--json").stdout) == ["Filesystem", "ocf:heartbeat:Filesystem"]

@@ -111,6 +111,9 @@ class FakeBackend:
     async def get_full_status(self) -> schema.ClusterStatus:
         return self.get_status()
 
+    async def get_journal(self, params: schema.JournalParams) -> schema.JournalExcerpt:
+        return schema.JournalExcerpt(node=params.node)
+
     async def get_directors(self, *, local_only: bool) -> list[schema.LvsDirector]:
         server = schema.LvsServer(endpoint="10.0.0.1:80", state="up", since=1000.0, detail="Check passed.")
         return [

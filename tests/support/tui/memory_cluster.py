@@ -37,6 +37,8 @@ from hbcore.api.schema import (
     HistoryParams,
     HistoryRecord,
     HistorySegment,
+    JournalExcerpt,
+    JournalParams,
     LinkStatus,
     LocationOverride,
     LvsDirector,
@@ -207,6 +209,9 @@ class FakeCluster:
 
     async def get_full_status(self) -> ClusterStatus:
         return self.get_status()
+
+    async def get_journal(self, params: JournalParams) -> JournalExcerpt:
+        return JournalExcerpt(node=params.node)
 
     async def get_directors(self, *, local_only: bool) -> list[LvsDirector]:
         return self.lvs_directors
