@@ -14,13 +14,38 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from functools import lru_cache
 from string import Formatter
-from typing import TypedDict
+from typing import Literal, TypedDict, get_args
 
 from hbcore.messages import CATALOG, format_message, i18n
 
 MAX_DEPTH = 12  # of nested messages; an alert about a failed load balancer reaches 9
 MAX_SIZE = 8192  # characters in a reference, and in each text that is rendered from one
 _ARGUMENT_SIZE = 8  # counted for each argument, so that empty ones are limited too
+
+# The arguments that code may read back with `get_argument`. A message keeps them even if its template does not mention
+# them, so that rewording a text cannot change behavior.
+DataArgument = Literal[
+    "action",
+    "by",
+    "cause",
+    "detail",
+    "device",
+    "error",
+    "group",
+    "last",
+    "node",
+    "nodes",
+    "peer",
+    "reason",
+    "replica_node",
+    "resource",
+    "seconds",
+    "state",
+    "task",
+    "to",
+    "why",
+]
+_DATA_ARGUMENTS = frozenset(get_args(DataArgument))
 
 
 class MessageRef(TypedDict):
@@ -54,6 +79,9 @@ def coded(code: str, /, **args: object) -> str:
     text = format_message(code, **args)
     if text in used.values():  # the template adds nothing to translate, as in the status of thousands of addresses
         return text
+    for name, value in args.items():
+        if name in _DATA_ARGUMENTS and name not in used and value is not None:
+            used[name] = ref_of(value) or str(value)
     return with_ref(text, {"code": code, "args": used})
 
 
@@ -116,7 +144,7 @@ def localize(text: str) -> str:
     return text if translated is None else with_ref(translated, ref)
 
 
-def get_argument(text: str, name: str) -> str | None:
+def get_argument(text: str, name: DataArgument) -> str | None:
     """Return an argument of a `CodedText`, or None if it is not available."""
     value = text.ref["args"].get(name) if isinstance(text, CodedText) else None
     if value is None or isinstance(value, str):

@@ -13,46 +13,26 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Literal
 
-from msgspec import Struct
+from msgspec import UNSET, Struct, UnsetType
 
-from hbcore.api.schema import Alarm, ClusterStatus, GroupStatus
-from hbcore.messages import format_message
-from hbcore.messages.coded_text import coded
+from hbcore.api.analysis.alarms import GROUP_DOWN, GROUP_OWNER_LOST, GROUP_PENDING, get_alarm_kind
+from hbcore.api.schema import Alarm, ClusterStatus, GroupStatus, TextStruct
+from hbcore.messages.coded_text import MessageRef, coded
 from hbcore.messages.i18n import _
 
 HealthState = Literal["ok", "warning", "critical", "unknown"]
 WORST_FIRST: tuple[HealthState, ...] = ("critical", "warning", "unknown", "ok")
 MAX_STATUS_AGE_S = 30.0  # of a status that was requested; a working daemon builds a new one for each request
 
-# Problem codes for a group that should be running but is not confirmed to be.
-GROUP_DOWN = "health-group-down"
-GROUP_OWNER_LOST = "health-group-owner-lost"
-GROUP_PENDING = "health-group"  # starting, stopping or being probed
 
-# These alarms are urgent, but by themselves they mean only that redundancy is lost. If a service is affected too, the
-# state of its group makes the result critical.
-LOST_REDUNDANCY_CODES = frozenset(
-    {
-        "alarm-lost-node",
-        "alarm-lost-node-quorum",
-        "alarm-node-not-seen",
-        "alarm-no-heartbeat",
-        "alarm-disk",
-        "alarm-disk-lock",
-        "alarm-restart-would-fail",
-        "split-partial-partition",
-        "why-start-failed-here",
-    }
-)
-
-
-class HealthProblem(Struct, frozen=True):
+class HealthProblem(TextStruct, frozen=True, kw_only=True):
     """One reason why the cluster is not healthy. `subject` names a node, group or link, or is empty."""
 
     state: HealthState
     code: str
     subject: str
     text: str
+    text_ref: MessageRef | UnsetType = UNSET
 
 
 class ClusterHealth(Struct, frozen=True):
@@ -73,17 +53,12 @@ class ClusterHealth(Struct, frozen=True):
 def evaluate_health(status: ClusterStatus, *, stale: bool = False) -> ClusterHealth:
     """Evaluate a status. If the caller knows that it is `stale`, the result is always "unknown"."""
     if stale:
-        return ClusterHealth(
-            "unknown", [HealthProblem("unknown", "health-stale", status.node, format_message("health-stale"))]
-        )
-    problems = [
-        HealthProblem(classify_alarm(alarm), alarm.code, alarm.subject, alarm.text) for alarm in status.all_alarms
-    ]
+        return ClusterHealth("unknown", [_make_problem("unknown", "health-stale", status.node, coded("health-stale"))])
+    problems = [describe_alarm(alarm) for alarm in status.all_alarms]
     explained = {(problem.subject, problem.state) for problem in problems}
     problems += [
         problem
-        for find in (find_group_problems, _find_cluster_problems, _find_replica_problems, _find_failover_problems)
-        for problem in find(status)
+        for problem in find_status_problems(status)
         if explained.isdisjoint({(problem.subject, problem.state), (problem.subject, "critical")})
     ]
     problems.sort(key=lambda problem: WORST_FIRST.index(problem.state))
@@ -95,7 +70,21 @@ def evaluate_health(status: ClusterStatus, *, stale: bool = False) -> ClusterHea
 
 def classify_alarm(alarm: Alarm) -> HealthState:
     """Return the health state that an alarm implies."""
-    return "warning" if alarm.code in LOST_REDUNDANCY_CODES else alarm.severity
+    return "warning" if get_alarm_kind(alarm.code).is_redundancy_only else alarm.severity
+
+
+def describe_alarm(alarm: Alarm) -> HealthProblem:
+    return _make_problem(classify_alarm(alarm), alarm.code, alarm.subject, alarm.coded)
+
+
+def find_status_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
+    """Yield the problems that the status shows apart from its alarms, including those that an alarm explains."""
+    for find in (find_group_problems, _find_cluster_problems, _find_replica_problems, _find_failover_problems):
+        yield from find(status)
+
+
+def _make_problem(state: HealthState, code: str, subject: str, text: str) -> HealthProblem:
+    return HealthProblem(state=state, code=code, subject=subject, text=text)
 
 
 def find_group_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
@@ -117,36 +106,32 @@ def _is_being_applied(status: ClusterStatus, group: GroupStatus) -> bool:
 
 
 def _make_group_problem(state: HealthState, code: str, group: GroupStatus) -> HealthProblem:
-    return HealthProblem(state, code, group.name, str(describe_group_problem(code, group)))
-
-
-def describe_group_problem(code: str, group: GroupStatus) -> str:
-    """Return the translatable message for one of a group's problems. `code` comes from `find_group_problems`."""
-    return coded(code, group=group.display_name, state=group.state, node=group.node)
+    text = coded(code, group=group.display_name, state=group.state, node=group.node)
+    return _make_problem(state, code, group.name, text)
 
 
 def _find_cluster_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
     """Yield the problems of quorum, nodes, heartbeat links and ping nodes, and the disabled resources."""
     quorum = status.quorum
     if not quorum.quorate:
-        text = format_message("health-quorum", votes=quorum.votes, expected=quorum.expected)
-        yield HealthProblem("critical", "health-quorum", "", text)
+        text = coded("health-quorum", votes=quorum.votes, expected=quorum.expected)
+        yield _make_problem("critical", "health-quorum", "", text)
     for node in status.nodes:
         if node.state != "online":
             code = f"health-{node.state}" if node.state in ("standby", "maintenance") else "health-node"
-            yield HealthProblem("warning", code, node.name, format_message(code, node=node.name, state=node.state))
+            yield _make_problem("warning", code, node.name, coded(code, node=node.name, state=node.state))
     offline = {node.name for node in status.nodes if node.state == "offline"}
     for link in status.links:
         if link.state != "up" and link.peer not in offline:
-            text = format_message("health-link", link=link.name, node=link.peer, state=link.state)
-            yield HealthProblem("warning", "health-link", link.name, text)
+            text = coded("health-link", link=link.name, node=link.peer, state=link.state)
+            yield _make_problem("warning", "health-link", link.name, text)
     for ping in status.pings:
         if ping.state == "down":
-            yield HealthProblem("warning", "health-ping", ping.name, format_message("health-ping", ping=ping.name))
+            yield _make_problem("warning", "health-ping", ping.name, coded("health-ping", ping=ping.name))
     for group in status.groups:
         if group.target_state == "started" and (first := next((r for r in group.resources if r.disabled), None)):
-            text = format_message("health-resource-disabled", resource=first.name, group=group.display_name)
-            yield HealthProblem("warning", "health-resource-disabled", group.name, text)
+            text = coded("health-resource-disabled", resource=first.name, group=group.display_name)
+            yield _make_problem("warning", "health-resource-disabled", group.name, text)
 
 
 def _find_replica_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
@@ -154,8 +139,8 @@ def _find_replica_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
     for replica in status.replicas:
         if replica.is_own_report and replica.state not in ("in-sync", "unknown"):  # "unknown" is an unverified check
             state: HealthState = "critical" if replica.state in ("split-brain", "io-suspended") else "warning"
-            text = format_message("health-drbd", resource=replica.resource, node=replica.node, state=_(replica.state))
-            yield HealthProblem(state, "health-drbd", replica.group, text)
+            text = coded("health-drbd", resource=replica.resource, node=replica.node, state=_(replica.state))
+            yield _make_problem(state, "health-drbd", replica.group, text)
 
 
 def _find_failover_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
@@ -163,10 +148,10 @@ def _find_failover_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
     for group in status.groups:
         if group.kind == "fencing":
             if group.state != "started":
-                text = format_message("health-fence-device", device=group.display_name, state=group.state)
-                yield HealthProblem("warning", "health-fence-device", group.name, text)
+                text = coded("health-fence-device", device=group.display_name, state=group.state)
+                yield _make_problem("warning", "health-fence-device", group.name, text)
         elif (blocker := group.failover_blocker) and not _is_being_applied(status, group):
-            yield HealthProblem("warning", blocker.code, group.name, blocker.text)
+            yield _make_problem("warning", blocker.code, group.name, blocker.coded)
     for node in status.nodes:
         for check in node.unverified:
-            yield HealthProblem("unknown", check.code, node.name, check.text)
+            yield _make_problem("unknown", check.code, node.name, check.coded)

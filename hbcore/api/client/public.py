@@ -6,6 +6,7 @@
 from hbcore.api.action_commands import format_action
 from hbcore.api.analysis.failover import Failover, FailoverStep, FailoverTracker
 from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.analysis.incidents import Incident, NextAction, list_incidents
 from hbcore.api.analysis.replicas import find_worst_replica, format_progress, list_replica_notes, list_resource_replicas
 from hbcore.api.analysis.risks import Risk, describe_acceptance, describe_risk, list_open_risks, list_risks
 from hbcore.api.analysis.split_brain import Contradiction, NodeView, build_node_view, find_contradictions
@@ -75,6 +76,8 @@ __all__ = [
     "FailoverStep",
     "FailoverTracker",
     "HostKeyPrompt",
+    "Incident",
+    "NextAction",
     "NodeView",
     "Notification",
     "PeerSession",
@@ -112,6 +115,7 @@ __all__ = [
     "get_fencing_state",
     "is_secret_name",
     "list_addresses",
+    "list_incidents",
     "list_links",
     "list_open_risks",
     "list_recovery_options",

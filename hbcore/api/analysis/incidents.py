@@ -1,0 +1,846 @@
+"""Group a cluster's problems by cause into incidents, each with a title, an impact, details and a next action.
+
+`list_incidents` is the only such grouping. The TUI, hbctl, alerts and reports use it, with both backends. Every problem
+of the health verdict belongs to exactly one incident. `hbcore.api.analysis.alarms` says which.
+
+An incident states only what the nodes have observed. For example, they cannot tell a power loss from a cut cable, so
+both are "lost contact". The functions are pure.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from msgspec import Struct, field
+
+from hbcore.api.action_commands import format_action
+from hbcore.api.analysis.alarms import (
+    ALARMS,
+    CAUSES,
+    GROUP_OWNER_LOST,
+    UNAVAILABLE_CODES,
+    AlarmKind,
+    Cause,
+    IncidentView,
+    get_alarm_kind,
+)
+from hbcore.api.analysis.health import WORST_FIRST, HealthProblem, HealthState, describe_alarm, find_status_problems
+from hbcore.api.analysis.node_losses import TAKEN_OVER, NodeLoss, find_node_losses, is_stop_failure
+from hbcore.api.analysis.outages import Outage, find_outages, format_downtime
+from hbcore.api.schema import Action, Alarm, ApiStruct, ClusterEvent, ClusterStatus, GroupStatus, Message
+from hbcore.messages.coded_text import coded, get_argument, join_reasons, ref_of
+from hbcore.messages.short_names import build_short_names
+from hbcore.messages.text_width import display_width
+
+MAX_TITLE_CELLS = 68  # leaves room for a prefix such as "CRITICAL: " in 80 columns
+NAME_LIMITS = (40, 20, 14, 10, 7)  # characters; names are cut further until the title fits
+REPAIRED_RETENTION_S = 600.0  # a node that was fenced, or lost its groups, is reported for this long after its return
+SAME_FAULT_S = 5.0  # the nodes notice one fault within this time of each other
+FAILURES_COUNTED = "failures-counted"
+
+_FAILURE_EVENTS = ("resource-failed", "start-failed", "stop-failed", "pcmk-failed")
+_FIREWALL_DIAGNOSES = ("link-firewall-in", "link-firewall-out")
+_DEPENDENCY_REASONS = ("why-waits-for-group", "why-follows-group")
+_CONFIRMATION_REASONS = ("why-waits-for-fencing", "why-unfenced")
+# The causes that keep a node from taking over, which explains why a group has no redundancy.
+_LOST_STANDBY_CAUSES = ("node-stopped", "node-joining", "standby", "maintenance", "disk", "disk-lock", "no-carrier")
+_EFFECTS = ("down", "blocked", "unknown", "answers", "stopping", "starting")  # on a group, the worst first
+_CAUSE_RANKS = {kind: rank for rank, kind in enumerate(CAUSES)}
+_CODE_RANKS = {code: rank for rank, code in enumerate(ALARMS)}
+
+
+class NextAction(ApiStruct, frozen=True, kw_only=True):
+    """What an operator should do next about an incident.
+
+    Attributes:
+        text: The advice in words.
+        command: The hbctl command line for `action`, or else one that helps with the advice; "" if there is none.
+        action: The command that completes the advice, to be previewed and confirmed; null if there is none.
+        view: What to look at first: the "logs" of `resource`, the "events", the "links" or the "fencing"; or "".
+        group: The ID of the group concerned; "" if there is none.
+        node: The node concerned; "" if there is none.
+    """
+
+    text: Message
+    command: str = ""
+    action: Action | None = None
+    view: IncidentView = ""
+    group: str = ""
+    resource: str = ""
+    node: str = ""
+
+
+class Incident(ApiStruct, frozen=True, kw_only=True):
+    """One fault with all its consequences.
+
+    Attributes:
+        key: Identifies the incident for as long as it lasts. It is the same on all nodes that are in contact.
+        kind: What has happened, such as "node-fenced". It may change as more becomes known.
+        state: The worst health state of its problems. "ok" if the cluster has repaired the fault.
+        since: Unix time at which it began; null if unknown.
+        cause: What has happened, in a few words.
+        title: `cause` and, if that fits in MAX_TITLE_CELLS, its effect on the groups. Long names are shortened.
+        impact: What it means for the services.
+        details: Its health problems, the most telling first, followed by the events that belong to it.
+        alarms: Its alarms, from every node that reports them.
+        nodes: The nodes that have lost contact, or else the node on which the fault lies, if there is one.
+        groups: The IDs of the groups that have failed or were interrupted.
+        is_contact_loss: It is about `nodes` having lost contact.
+    """
+
+    key: str
+    kind: str
+    state: HealthState
+    since: float | None
+    cause: Message
+    title: Message
+    impact: Message
+    action: NextAction
+    details: list[HealthProblem] = []
+    alarms: list[Alarm] = []
+    nodes: list[str] = []
+    groups: list[str] = []
+    is_contact_loss: bool = False
+
+
+def list_incidents(status: ClusterStatus, events: Sequence[ClusterEvent] = ()) -> list[Incident]:
+    """Return the current incidents, and the repaired ones that are still of interest, worst first.
+
+    Args:
+        status: Normally the merged view. With a single node's status, its peers' alarms lack their details.
+        events: The recent events of all nodes, in any order. They supply fencing, failures and downtime.
+    """
+    cluster = _Cluster(status, events)
+    drafts = _Grouping(cluster).list_drafts()
+    outages = find_outages(events, status) if drafts else []
+    ranked = [(_Narrator(cluster, draft, outages).build_incident(), draft.rank) for draft in drafts]
+    ranked.sort(key=lambda item: (WORST_FIRST.index(item[0].state), item[1], item[0].key))
+    return [incident for incident, _ in ranked]
+
+
+# -- Observations ------------------------------------------------------------------------------------------------------
+
+
+class _Finding(Struct, frozen=True):
+    """A health problem with its definition. `group` is the ID of the group that it concerns, or ""."""
+
+    problem: HealthProblem
+    kind: AlarmKind
+    group: str = ""
+    alarm: Alarm | None = None
+
+    @property
+    def code(self) -> str:
+        return self.problem.code
+
+    @property
+    def reporter(self) -> str:
+        return self.alarm.node if self.alarm is not None else ""
+
+    @property
+    def node(self) -> str:
+        """The node that its text names, or else the one that reports it."""
+        return get_argument(self.problem.coded, "node") or self.reporter
+
+    @property
+    def rank(self) -> tuple[bool, int, bool, bool, int]:
+        """A key that sorts the most likely cause first."""
+        kind = self.kind
+        is_minor = self.problem.state != "critical" if self.alarm is None else self.alarm.severity != "critical"
+        is_weak = kind.is_summary or self.problem.state == "ok"
+        return is_weak, _CAUSE_RANKS[kind.cause], kind.is_restatement, is_minor, _CODE_RANKS.get(self.code, 0)
+
+
+class _Cluster:
+    """The status and the events, indexed."""
+
+    def __init__(self, status: ClusterStatus, events: Sequence[ClusterEvent]) -> None:
+        self.status = status
+        self.nodes = {node.name: node for node in status.nodes}
+        self.groups = {group.name: group for group in status.groups}
+        self.short_names = build_short_names(list(self.nodes))
+        self.losses = find_node_losses(events)
+        # Pacemaker's failures name a resource, or a resource of a clone without its "@NODE".
+        self._parents = {r.name.partition("@")[0]: g.name for g in status.groups if g.kind for r in g.resources}
+        self.failures: dict[str, ClusterEvent] = {}  # the latest, by group
+        for event in sorted((event for event in events if event.code in _FAILURE_EVENTS), key=lambda event: event.at):
+            self.failures[self.find_group(event.subject)] = event
+        services = [group for group in status.groups if not _is_device(group)]
+        self.is_serving = bool(services) and all(group.state == "started" for group in services)
+
+    def find_group(self, subject: str) -> str:
+        """Return the ID of the group that is or contains `subject`, or ""."""
+        return subject if subject in self.groups else self._parents.get(subject, "")
+
+    def sort_nodes(self, names: Iterable[str]) -> list[str]:
+        """Return the known nodes among `names`, in the order of the configuration."""
+        wanted = set(names)
+        return [name for name in self.nodes if name in wanted]
+
+    def list_findings(self) -> Iterator[_Finding]:
+        """Yield every problem. The result does not depend on which node of a partition has merged the status."""
+        status = self.status
+        alarms = [*status.alarms, *(alarm for node in status.nodes for alarm in node.alarms)]
+        for alarm in sorted(alarms, key=lambda alarm: (alarm.node, alarm.subject, alarm.text)):
+            yield self._make_finding(describe_alarm(alarm), alarm)
+        for problem in find_status_problems(status):
+            yield self._make_finding(problem)
+
+    def _make_finding(self, problem: HealthProblem, alarm: Alarm | None = None) -> _Finding:
+        kind = get_alarm_kind(problem.code)
+        group = self.find_group(problem.subject)
+        if problem.code == "pcmk-failed" and group and _is_device(self.groups[group]):
+            kind = ALARMS["alarm-fence-device"]
+        elif problem.code == "pcmk-failed" and get_argument(problem.coded, "task") == "stop":
+            kind = ALARMS["why-stop-fails"]
+        elif problem.code == "health-node" and self.nodes[problem.subject].state == "joining":
+            kind = AlarmKind("node-joining", "warning", "", None, "node")
+        is_about_group = CAUSES[kind.cause].scope == "group" or kind.flag == "group" or kind.follows == "redundancy"
+        return _Finding(problem, kind, group if is_about_group else "", alarm)
+
+    def list_failure_counts(self) -> Iterator[_Finding]:
+        """Yield a finding for each group whose failures have not been cleared."""
+        for group in self.status.groups:
+            if (failed := [item for item in group.resources if item.failcount]) and not _is_device(group):
+                count = sum(item.failcount for item in failed)
+                text = coded(FAILURES_COUNTED, group=group.display_name, resource=failed[0].name, count=count)
+                problem = HealthProblem(state="ok", code=FAILURES_COUNTED, subject=group.name, text=text)
+                yield _Finding(problem, ALARMS[FAILURES_COUNTED], group.name)
+
+    def find_stop_group(self, loss: NodeLoss | None) -> str:
+        """Return the ID of the group for whose failed stop a node was fenced, or ""."""
+        if loss is None or loss.stop_failure is None or not is_stop_failure(loss.stop_failure):
+            return ""
+        return self.find_group(loss.stop_failure.subject)
+
+
+def _is_device(group: GroupStatus) -> bool:
+    return group.kind == "fencing"
+
+
+def _get_nested_code(text: str | None) -> str:
+    """Return the code of a message that is an argument of another, or ""."""
+    ref = ref_of(text)
+    return ref["code"] if ref is not None else ""
+
+
+def _get_diagnosis(alarm: Alarm) -> str:
+    """Return the message that says why the alarm's heartbeat link is silent, or ""."""
+    if alarm.code not in ("alarm-no-heartbeat", "alarm-link"):
+        return ""
+    return get_argument(alarm.coded, "reason") or ""
+
+
+# -- Grouping ----------------------------------------------------------------------------------------------------------
+
+
+class _Draft(Struct):
+    """The findings of one incident.
+
+    Attributes:
+        lost: The nodes whose loss it is about.
+        loss: What the events say about the first of them that they mention.
+        is_contact_loss: It is about `lost`, or about the loss of quorum.
+        is_repaired: Those nodes are back.
+    """
+
+    key: str
+    findings: list[_Finding] = field(default_factory=list)
+    lost: list[str] = field(default_factory=list)
+    loss: NodeLoss | None = None
+    is_contact_loss: bool = False
+    is_repaired: bool = False
+
+    @property
+    def rank(self) -> int:
+        if self.is_contact_loss:
+            return _CAUSE_RANKS["node-lost"]
+        return min(_CAUSE_RANKS[finding.kind.cause] for finding in self.findings)
+
+
+class _Grouping:
+    """Assigns each finding to an incident: first the causes, and then what follows from them."""
+
+    def __init__(self, cluster: _Cluster) -> None:
+        self._cluster = cluster
+        self._status = cluster.status
+        self._drafts: dict[str, _Draft] = {}
+        self._contact_losses: list[_Draft] = []
+        self._first_by_cause: dict[str, _Draft] = {}
+        self._unstoppable: set[str] = set()  # the groups that fail to stop
+
+    def list_drafts(self) -> list[_Draft]:
+        contact: list[_Finding] = []
+        others: list[_Finding] = []
+        for finding in self._cluster.list_findings():
+            (contact if CAUSES[finding.kind.cause].scope == "contact" else others).append(finding)
+        self._add_contact_losses(contact)
+        self._unstoppable = {finding.group for finding in others if finding.kind.cause == "stop-failed"}
+        self._add_logged_losses()
+        for finding in sorted(others, key=_order_by_dependence):
+            draft = self._find_explanation(finding) or self._get_draft(self._choose_key(finding))
+            draft.findings.append(finding)
+            if not finding.kind.is_summary and draft.key == self._choose_key(finding):
+                self._first_by_cause.setdefault(finding.kind.cause, draft)
+        for finding in self._cluster.list_failure_counts():
+            self._get_draft(self._get_group_key(finding.group)).findings.append(finding)
+        for draft in self._drafts.values():
+            draft.findings.sort(key=lambda finding: finding.rank)
+        return list(self._drafts.values())
+
+    def _get_draft(self, key: str) -> _Draft:
+        if key not in self._drafts:
+            self._drafts[key] = _Draft(key)
+        return self._drafts[key]
+
+    def _add_contact_losses(self, findings: Sequence[_Finding]) -> None:
+        """Form one incident for the nodes that were lost together. Without quorum, there is only one."""
+        cluster = self._cluster
+        lost_at: dict[str, float] = {}
+        for finding in findings:
+            if finding.alarm is not None and (node := self._get_lost_node(finding)):
+                lost_at[node] = min(finding.alarm.since, lost_at.get(node, finding.alarm.since))
+        if not self._status.quorum.quorate or any(not self._get_lost_node(finding) for finding in findings):
+            # The other side names the incident after these nodes too, so that only one of them reports its end.
+            reachable = [node.name for node in self._status.nodes if node.contact in ("self", "two-way")]
+            self._add_contact_loss(self._get_contact_key(reachable), list(lost_at), findings)
+            return
+        cohorts: list[list[str]] = []
+        for node in sorted(lost_at, key=lost_at.__getitem__):
+            if not cohorts or lost_at[node] - lost_at[cohorts[-1][0]] > SAME_FAULT_S:
+                cohorts.append([])
+            cohorts[-1].append(node)
+        for cohort in cohorts:
+            nodes = cluster.sort_nodes(cohort)
+            losses = (cluster.losses[node] for node in nodes if node in cluster.losses)
+            loss = next((loss for loss in losses if loss.last_at > lost_at[cohort[0]] - SAME_FAULT_S), None)
+            own = [finding for finding in findings if self._get_lost_node(finding) in cohort]
+            self._add_contact_loss(self._get_contact_key(nodes, loss), nodes, own).loss = loss
+
+    def _add_contact_loss(self, key: str, nodes: Sequence[str], findings: Sequence[_Finding]) -> _Draft:
+        draft = self._get_draft(key)
+        draft.is_contact_loss = True
+        draft.lost = self._cluster.sort_nodes([*draft.lost, *nodes])
+        draft.findings += findings
+        self._contact_losses.append(draft)
+        return draft
+
+    def _get_lost_node(self, finding: _Finding) -> str:
+        """Return the node that a finding about contact says is lost; "" if it says that this side has no quorum."""
+        if finding.kind.cause == "no-quorum":
+            return "" if finding.problem.subject in ("", self._status.node) else finding.problem.subject
+        if finding.problem.subject in self._cluster.nodes:
+            return finding.problem.subject
+        return finding.node or finding.problem.subject
+
+    def _get_contact_key(self, nodes: Sequence[str], loss: NodeLoss | None = None) -> str:
+        if group := self._cluster.find_stop_group(loss):
+            return f"stop {group}"  # the incident began before the node was fenced
+        if len(self._cluster.nodes) == 2:
+            return "contact " + " - ".join(sorted(self._cluster.nodes))
+        return f"contact {next(iter(nodes), '')}"
+
+    def _add_logged_losses(self) -> None:
+        """Add the losses that only the events show: those that have ended, and nodes that are being fenced."""
+        lost = {node for draft in self._contact_losses for node in draft.lost}
+        for node in self._cluster.sort_nodes(self._cluster.losses.keys() - lost):
+            loss = self._cluster.losses[node]
+            if self._status.at - (loss.until or loss.last_at) > REPAIRED_RETENTION_S:
+                continue
+            if loss.until is None and not self._status.is_pacemaker and loss.fence_state:
+                self._unstoppable.add(self._cluster.find_stop_group(loss))  # its heartbeats are not overdue yet
+                continue
+            was_harmed = loss.fence_state == "fenced" or any(event.code == TAKEN_OVER for event in loss.events)
+            is_back = self._cluster.nodes[node].contact in ("self", "two-way")
+            key = self._get_contact_key([node], loss)
+            is_free = key not in self._drafts and self._cluster.find_stop_group(loss) not in self._unstoppable - {""}
+            if was_harmed and is_back and is_free and not loss.is_requested:
+                self._drafts[key] = _Draft(key, lost=[node], loss=loss, is_contact_loss=True, is_repaired=True)
+
+    def _get_group_key(self, group: str) -> str:
+        return f"stop {group}" if group in self._unstoppable else f"group {group}"
+
+    def _choose_key(self, finding: _Finding) -> str:
+        """Return the key of the incident that the finding forms if nothing else explains it."""
+        cause = CAUSES[finding.kind.cause]
+        if cause.scope == "group":
+            return self._get_group_key(finding.group or finding.problem.subject)
+        if cause.scope == "node":
+            return f"{cause.kind} {finding.node or finding.problem.subject}"
+        if cause.scope == "subject":
+            return f"{cause.kind} {finding.problem.subject}"
+        return "links" if cause.scope == "links" else cause.kind
+
+    def _find_explanation(self, finding: _Finding) -> _Draft | None:
+        """Return the incident of which the finding is only a consequence, if there is one."""
+        latest_loss = self._contact_losses[-1] if self._contact_losses else None
+        own_fault = self._drafts.get(self._get_group_key(finding.group)) if finding.group else None
+        match finding.kind.follows:
+            case "contact":
+                return self._find_loss_of_owner(finding.group) or latest_loss
+            case "isolation":
+                return self._find_isolation(finding)
+            case "replica":
+                return self._find_loss(item.node for item in self._status.replicas if item.group == finding.group)
+            case "node":
+                return self._find_loss([finding.problem.subject]) or self._first_by_cause.get("unmanaged-node")
+            case "outage":
+                explanation = own_fault or self._find_loss_of_owner(finding.group) or latest_loss
+                return explanation or self._find_cause("migration", "cluster-blocked") or self._find_dependency(finding)
+            case "redundancy":
+                return own_fault or latest_loss or self._find_cause(*_LOST_STANDBY_CAUSES, "ping")
+            case "group":
+                return self._find_group_fault() or self._find_cause("maintenance", "no-carrier") or latest_loss
+        return None
+
+    def _find_loss(self, nodes: Iterable[str]) -> _Draft | None:
+        wanted = set(nodes)
+        return next((draft for draft in self._contact_losses if not wanted.isdisjoint(draft.lost)), None)
+
+    def _find_loss_of_owner(self, group: str) -> _Draft | None:
+        return self._find_loss(self._cluster.groups[group].nodes) if group else None
+
+    def _find_cause(self, *causes: str) -> _Draft | None:
+        return next((self._first_by_cause[cause] for cause in causes if cause in self._first_by_cause), None)
+
+    def _find_group_fault(self) -> _Draft | None:
+        return self._find_cause(*(cause.kind for cause in CAUSES.values() if cause.scope == "group"))
+
+    def _find_dependency(self, finding: _Finding) -> _Draft | None:
+        """Return the fault of another group, if the finding's group waits for one. The status does not say for which."""
+        reasons = self._cluster.groups[finding.group].reasons if finding.group else []
+        return self._find_group_fault() if any(reason.code in _DEPENDENCY_REASONS for reason in reasons) else None
+
+    def _find_isolation(self, finding: _Finding) -> _Draft | None:
+        """Return the incident that explains why a node does not reach a host or device, or has no carrier."""
+        is_alone = all(node.contact != "two-way" for node in self._status.nodes)
+        if self._contact_losses and (is_alone or not self._status.quorum.quorate):
+            return self._contact_losses[-1]
+        if finding.kind.flag == "fence-device":  # a management controller loses power along with its node
+            return self._find_loss([finding.node])
+        unplugged = self._first_by_cause.get("no-carrier")
+        if unplugged is not None and finding.reporter in ("", *(item.reporter for item in unplugged.findings)):
+            return unplugged
+        return None
+
+
+def _order_by_dependence(finding: _Finding) -> tuple[int, int]:
+    """Return a key that sorts a finding after those that can explain it."""
+    stages = {"": 0, "outage": 2, "redundancy": 3, "group": 4}
+    return stages.get(finding.kind.follows, 1), _CAUSE_RANKS[finding.kind.cause]
+
+
+# -- Narration ---------------------------------------------------------------------------------------------------------
+
+
+class _Phrase(Struct, frozen=True):
+    """A message whose `names`, each a list, may be shortened for a title. Its `values` are inserted as they are."""
+
+    code: str
+    names: Mapping[str, Sequence[str]] = {}
+    values: Mapping[str, object] = {}
+
+    def format(self) -> str:
+        return coded(self.code, **{key: ", ".join(names) for key, names in self.names.items()}, **self.values)
+
+    def shorten(self, short_names: Mapping[str, str], limit: int) -> str:
+        args = {}
+        for key, names in self.names.items():
+            shown = [_cut_name(short_names.get(name, name), limit) for name in names]
+            is_listed = len(shown) < 2 or len(", ".join(shown)) <= limit
+            args[key] = ", ".join(shown) if is_listed else f"{shown[0]} +{len(shown) - 1}"
+        return coded(self.code, **args, **self.values)
+
+
+def _cut_name(name: str, limit: int) -> str:
+    """Shorten a name to `limit` cells. Its end is kept, because that is where similar names differ."""
+    if display_width(name) <= limit:
+        return name
+    head, tail = name[: limit - 4], name[-2:]
+    while head and display_width(head + tail) > limit - 2:
+        head = head[:-1]
+    return f"{head}..{tail}"
+
+
+def _to_message(text: str) -> Message:
+    return Message(code=_get_nested_code(text), text=text)
+
+
+class _Story(Struct, frozen=True):
+    """What depends on the kind of incident. `impact` is what it means while no group is down."""
+
+    kind: str
+    cause: _Phrase
+    impact: str
+    action: NextAction
+    nodes: Sequence[str] = ()
+    events: Sequence[ClusterEvent] = ()
+
+
+class _Narrator:
+    """Describes one incident."""
+
+    def __init__(self, cluster: _Cluster, draft: _Draft, outages: Sequence[Outage]) -> None:
+        self._cluster = cluster
+        self._status = cluster.status
+        self._draft = draft
+        self._findings = draft.findings
+        self._codes = {finding.code for finding in draft.findings}
+        self._alarms = [finding.alarm for finding in draft.findings if finding.alarm is not None]
+        self._all_outages = outages
+
+    def build_incident(self) -> Incident:
+        story = self._tell_contact_loss() if self._draft.is_contact_loss else self._tell_fault()
+        outages = self._select_outages(story)
+        effect = self._describe_effect(outages)
+        cause, title = self._fit_title(story.cause, effect)
+        states = {finding.problem.state for finding in self._findings}
+        times = [*(alarm.since for alarm in self._alarms), *(item.since for item in outages)]
+        times += (event.at for event in story.events)
+        failed = (item.group for item in self._findings if CAUSES[item.kind.cause].scope == "group" and item.group)
+        return Incident(
+            key=self._draft.key,
+            kind=story.kind,
+            state=next((state for state in WORST_FIRST if state in states), "ok"),
+            since=min(times, default=None),
+            cause=_to_message(cause),
+            title=_to_message(title),
+            impact=Message(code="impact", text=self._describe_impact(story, effect, outages)),
+            action=story.action,
+            details=self._list_details(story.events),
+            alarms=self._alarms,
+            nodes=list(story.nodes),
+            groups=list(dict.fromkeys((*failed, *(outage.group for outage in outages)))),
+            is_contact_loss=self._draft.is_contact_loss,
+        )
+
+    def _fit_title(self, cause: _Phrase, effect: _Phrase | None) -> tuple[str, str]:
+        """Return the cause and the title. The effect is left out of the title before any name becomes unreadable."""
+        short_names = self._cluster.short_names
+        if effect is not None:
+            for limit in NAME_LIMITS[:3]:
+                text = cause.shorten(short_names, limit)
+                title = join_reasons([text, effect.shorten(short_names, limit)])
+                if display_width(title) <= MAX_TITLE_CELLS:
+                    return text, title
+        for limit in NAME_LIMITS:
+            text = cause.shorten(short_names, limit)
+            if display_width(text) <= MAX_TITLE_CELLS:
+                break
+        return text, text
+
+    def _list_details(self, events: Sequence[ClusterEvent]) -> list[HealthProblem]:
+        details: dict[str, HealthProblem] = {}
+        for finding in self._findings:
+            if not (finding.kind.is_restatement and self._alarms):
+                details.setdefault(finding.problem.text, finding.problem)
+        for event in events:
+            entry = HealthProblem(state="ok", code=event.code, subject=event.subject, text=event.coded)
+            details.setdefault(event.text, entry)
+        return list(details.values())
+
+    def _advise(
+        self, step: str, *, action: Action | None = None, command: str = "", view: IncidentView = "", **args: str
+    ) -> NextAction:
+        if action is not None:
+            command = format_action(action, self._status.display_names)
+        text = _to_message(coded(f"step-{step}", **args))
+        return NextAction(text=text, command=command, action=action, view=view)
+
+    # -- Impact --------------------------------------------------------------------------------------------------------
+
+    def _select_outages(self, story: _Story) -> list[Outage]:
+        """Return the latest outage that the incident has caused for each group."""
+        draft = self._draft
+        times = [*(alarm.since for alarm in self._alarms), *(event.at for event in story.events)]
+        began_at = min(times, default=self._status.at) - SAME_FAULT_S
+        groups = {finding.group for finding in self._findings if finding.code in UNAVAILABLE_CODES}
+        failed = {self._cluster.find_group(event.subject) for event in story.events if event.code in _FAILURE_EVENTS}
+        selected: dict[str, Outage] = {}
+        for outage in self._all_outages:
+            if outage.until is None:
+                is_caused = outage.group in groups
+            elif draft.is_contact_loss:
+                is_caused = outage.source in draft.lost and outage.until > began_at and not outage.is_planned
+            else:
+                is_caused = outage.group in failed and any(outage.since <= e.at <= outage.until for e in story.events)
+            if is_caused and outage.group in self._cluster.groups:
+                selected[outage.group] = outage
+        return list(selected.values())
+
+    def _describe_effect(self, outages: Sequence[Outage]) -> _Phrase | None:
+        """Return the worst that is happening, or has happened, to the groups."""
+        groups = self._cluster.groups
+        answering = {finding.group for finding in self._findings if finding.kind.is_peer_alive and finding.group}
+        by_effect: dict[str, dict[str, GroupStatus]] = {effect: {} for effect in _EFFECTS}
+        for finding in self._findings:
+            if finding.group in answering:
+                by_effect["answers"][finding.group] = groups[finding.group]
+            elif finding.code in UNAVAILABLE_CODES and groups[finding.group].state != "maintenance":
+                by_effect[_classify_effect(finding.code, groups[finding.group])][finding.group] = groups[finding.group]
+        for effect, affected in by_effect.items():
+            if len(affected) > 1:
+                return _Phrase(f"effect-{effect}-many", values={"count": len(affected)})
+            if affected:
+                return _Phrase(f"effect-{effect}", {"group": [group.display_name for group in affected.values()]})
+        finished = [outage for outage in outages if outage.until is not None]
+        if not finished:
+            return None
+        longest = max(finished, key=lambda outage: outage.downtime_s or 0.0)
+        values = {"count": len(finished), "downtime": format_downtime(longest)}
+        if len(finished) > 1:
+            return _Phrase("effect-was-down-many", values=values)
+        return _Phrase("effect-was-down", {"group": [groups[longest.group].display_name]}, values)
+
+    def _describe_impact(self, story: _Story, effect: _Phrase | None, outages: Sequence[Outage]) -> str:
+        parts = [effect.format()] if effect is not None else []
+        is_interrupted = not self._codes.isdisjoint(UNAVAILABLE_CODES)
+        affected = {finding.group for finding in self._findings if finding.code in UNAVAILABLE_CODES}
+        if len(affected := affected or {outage.group for outage in outages}) == 1:
+            group = self._cluster.groups[affected.pop()]
+            if group.state == "started" and group.node:
+                parts.append(coded("impact-runs-on", node=group.node))
+            elif group.reasons and story.kind in ("group-down", "node-lost", "node-fenced"):
+                parts.append(group.reasons[0].coded)
+        elif not parts and self._cluster.is_serving and story.impact not in ("clients", "data", "unknown"):
+            parts.append(coded("impact-serving"))
+        if not is_interrupted or story.impact in ("no-quorum", "blocked", "data"):
+            has_no_standby = any(finding.kind.follows == "redundancy" for finding in self._findings)
+            if has_no_standby and story.impact in ("redundancy", "failed-before"):
+                parts.append(coded("impact-no-standby"))
+            elif story.impact != "none" or not parts:
+                parts.append(coded(f"impact-{story.impact}"))
+        return join_reasons(parts or [coded("impact-no-failover")])
+
+    # -- Loss of contact -----------------------------------------------------------------------------------------------
+
+    def _tell_contact_loss(self) -> _Story:
+        draft, quorum = self._draft, self._status.quorum
+        loss = draft.loss
+        kind = self._classify_contact_loss()
+        names: dict[str, Sequence[str]] = {"node": draft.lost}
+        events = list(loss.events) if loss is not None else []
+        if loss is not None:
+            names["by"] = [loss.fenced_by]
+        if loss is not None and (group := self._cluster.find_stop_group(loss)):
+            assert loss.stop_failure is not None
+            events.insert(0, loss.stop_failure)
+            names["resource"] = [get_argument(loss.stop_failure.coded, "resource") or group]
+        diagnosed = self._find_diagnosis()
+        if kind in ("firewall", "no-heartbeat") and diagnosed is not None:
+            names |= {"reporter": [diagnosed.node], "link": [diagnosed.subject]}
+        elif kind == "partial-partition":
+            reporter = next((alarm.node for alarm in self._alarms if alarm.node != draft.lost[0]), "")
+            names = {"node": draft.lost[:1], "reporter": [reporter]}
+        elif kind == "no-quorum":
+            names = {"node": [node.name for node in self._status.nodes if node.contact in ("self", "two-way")]}
+        cause = _Phrase(f"incident-{kind}", names, {"votes": quorum.votes, "expected": quorum.expected})
+        impact = {"no-quorum": "no-quorum", "fence-failed": "blocked"}.get(kind, "redundancy")
+        if draft.is_repaired:
+            impact = "back"
+        return _Story(kind, cause, impact, self._advise_on_contact_loss(kind, diagnosed), draft.lost, events)
+
+    def _classify_contact_loss(self) -> str:
+        draft, nodes = self._draft, self._cluster.nodes
+        loss = draft.loss
+        state = loss.fence_state if loss is not None else ""
+        texts = {_get_nested_code(alarm.coded) for alarm in self._alarms}
+        if any(item.kind.cause == "no-quorum" and item.problem.subject not in draft.lost for item in self._findings):
+            return "no-quorum"
+        if loss is not None and state == "fenced" and len(draft.lost) == 1:
+            if loss.stop_failure is not None:
+                return "stop-fenced" if self._cluster.find_stop_group(loss) else "stop-fenced-unnamed"
+            if loss.is_requested:
+                return "fenced-on-request"
+            return "fenced-and-back" if draft.is_repaired else "node-fenced"
+        if draft.is_repaired:
+            return "node-back"
+        if not texts.isdisjoint(("alarm-fence-failed", "pcmk-alarm-not-fenced")):
+            return "fence-failed"
+        if state == "fencing" or "pcmk-node-fencing" in self._codes:
+            return "node-fencing"
+        if state == "confirmed":
+            return "node-confirmed-off"
+        if "pcmk-alarm-unclean-alive" in texts:
+            return "node-unclean"
+        diagnosed = self._find_diagnosis()
+        if diagnosed is not None and _get_nested_code(_get_diagnosis(diagnosed)) in _FIREWALL_DIAGNOSES:
+            return "firewall"
+        if any(nodes[name].contact == "one-way" for name in draft.lost):
+            return "one-way"
+        if diagnosed is not None and diagnosed.node not in draft.lost:
+            return "no-heartbeat"
+        if draft.lost and all(nodes[name].contact in ("self", "two-way") for name in draft.lost):
+            return "partial-partition"
+        if self._is_alive():
+            return "partition"
+        is_unseen = self._codes.isdisjoint(("alarm-lost-node", "alarm-lost-node-quorum"))
+        return "node-not-seen" if is_unseen and "alarm-node-not-seen" in self._codes else "node-lost"
+
+    def _is_alive(self) -> bool:
+        """True if a lost node has answered in some other way."""
+        answering = {node for partition in self._status.other_partitions for node in partition.nodes}
+        is_compared = not self._codes.isdisjoint(("split-partition", "split-partial-partition"))
+        is_probed = any(finding.kind.is_peer_alive for finding in self._findings)
+        return is_compared or is_probed or not answering.isdisjoint(self._draft.lost)
+
+    def _find_diagnosis(self) -> Alarm | None:
+        """Return an alarm of either side that says why all heartbeats between them are lost."""
+        partitions = (item for item in self._status.other_partitions if not set(item.nodes).isdisjoint(self._draft.lost))
+        alarms = (*self._alarms, *(alarm for partition in partitions for alarm in partition.alarms))
+        return next((a for a in alarms if a.code == "alarm-no-heartbeat" and a.severity == "critical"), None)
+
+    def _advise_on_contact_loss(self, kind: str, diagnosed: Alarm | None) -> NextAction:
+        draft = self._draft
+        node = ", ".join(draft.lost) or "-"
+        groups = [self._cluster.groups[item.group] for item in self._findings if item.code in UNAVAILABLE_CODES]
+        reasons = {reason.code for group in groups for reason in group.reasons}
+        is_deferred = not self._codes.isdisjoint(("why-takeover-delayed", "why-takeover-scheduled"))
+        if kind == "stop-fenced":
+            assert draft.loss is not None and draft.loss.stop_failure is not None
+            resource = get_argument(draft.loss.stop_failure.coded, "resource") or "-"
+            return self._advise("fix-stop" if draft.is_repaired else "fix-stop-and-start", view="events", node=node, resource=resource)
+        if draft.is_repaired:
+            return self._advise("investigate-node", command="hbctl report", view="events", node=node)
+        if diagnosed is not None:
+            reason = _get_diagnosis(diagnosed)
+            command = "hbctl system firewall" if _get_nested_code(reason).startswith(_FIREWALL_DIAGNOSES) else ""
+            return self._advise("on-node", command=command, view="links", node=diagnosed.node, reason=reason)
+        if kind == "one-way":
+            return self._advise("firewall", command="hbctl system firewall", view="links", node=node)
+        if kind == "partial-partition" or self._is_alive():
+            return self._advise("repair-network", view="links", node=node)
+        if kind == "no-quorum":
+            if self._status.is_pacemaker or self._cluster.nodes[self._status.node].witness:
+                return self._advise("restore-nodes", node=node)
+            return self._advise("restore-or-force", action=Action(verb="force-quorum"), node=node)
+        if kind == "node-unclean":
+            return NextAction(text=_to_message(self._alarms[0].coded))
+        is_unproven = not self._codes.isdisjoint(("alarm-not-confirmed-off", "maintenance-owner-lost"))
+        if kind == "fence-failed" or is_unproven or not reasons.isdisjoint(_CONFIRMATION_REASONS):
+            first = draft.lost[0]
+            return self._advise("confirm-off", action=Action(verb="fence", node=first, confirm_off=True), node=first)
+        if is_deferred and groups:
+            action = Action(verb="group-start", group=groups[0].name)
+            return self._advise("start-group", action=action, node=node, group=groups[0].display_name)
+        if kind == "node-fencing":
+            return self._advise("await-fencing", view="events", node=node)
+        is_off = kind in ("node-fenced", "fenced-on-request", "stop-fenced-unnamed", "node-confirmed-off")
+        return self._advise("power-on" if is_off else "check-node", view="events", node=node)
+
+    # -- Other faults --------------------------------------------------------------------------------------------------
+
+    def _tell_fault(self) -> _Story:
+        lead = self._findings[0]
+        if lead.kind.is_summary:
+            reported = _Phrase("incident-peer-report", {"node": [lead.problem.subject]}, {"alarm": coded(lead.code)})
+            return _Story("peer-report", reported, "unknown", self._advise("ask-peer", node=lead.problem.subject))
+        cause = CAUSES[lead.kind.cause]
+        group = self._cluster.groups.get(lead.group)
+        failure = self._cluster.failures.get(lead.group) if group is not None else None
+        if lead.code in UNAVAILABLE_CODES and FAILURES_COUNTED in self._codes and self._is_recovering(failure):
+            cause = CAUSES["service-failed"]
+        if group is not None and cause.kind in ("service-failed", "stop-failed"):
+            return self._tell_service_failure(cause, group, failure)
+        if cause.kind == "link":
+            return self._tell_link_failure(cause)
+        alike = [item for item in self._findings if item.kind.cause == cause.kind and not item.kind.is_summary]
+        alike = [item for item in alike if not item.kind.is_restatement] or alike
+        nodes = self._cluster.sort_nodes(name for item in alike for name in _list_named_nodes(item))
+        names = {
+            "node": nodes or [lead.node or lead.problem.subject or self._status.node],
+            "group": [group.display_name if group is not None else lead.problem.subject],
+            "subject": list(dict.fromkeys(item.problem.subject for item in alike)),
+            "device": [get_argument(lead.problem.coded, "device") or "-"],
+            "code": [lead.code],
+        }
+        kind = cause.kind
+        if kind == "fence-device" and lead.code not in ("alarm-fence-device", "pcmk-gap-node"):
+            kind = "fence-resource"  # Pacemaker names the device, not the node
+        resource = get_argument(lead.problem.coded, "resource") or ""
+        action = self._advise_by_table(cause, lead, group, names["node"][0], resource)
+        return _Story(kind, _Phrase(f"incident-{kind}", names), cause.impact, action, nodes)
+
+    def _is_recovering(self, failure: ClusterEvent | None) -> bool:
+        """True if the group has not run since that failure."""
+        if failure is None:
+            return False
+        group = self._cluster.find_group(failure.subject)
+        return any(item.group == group and item.until is None and item.since <= failure.at for item in self._all_outages)
+
+    def _advise_by_table(
+        self, cause: Cause, lead: _Finding, group: GroupStatus | None, node: str, resource: str
+    ) -> NextAction:
+        args = {
+            "group": group.display_name if group is not None else lead.problem.subject,
+            "node": node,
+            "resource": resource,
+            "subject": lead.problem.subject,
+            "problem": lead.problem.coded,
+        }
+        action, command = None, ""
+        if cause.verb:
+            action = Action(verb=cause.verb, group=group.name) if group else Action(verb=cause.verb, node=node)
+            command = format_action(action, {group.name: group.display_name} if group else {})
+        elif cause.command:
+            command = shlex.join(["hbctl", *(word.format_map(args) for word in cause.command.split())])
+        return NextAction(
+            text=_to_message(coded(f"step-{cause.step}", **args) if cause.step else lead.problem.coded),
+            command=command,
+            action=action,
+            view=cause.view,
+            group=group.name if group is not None else "",
+            resource=resource,
+            node=node if node in self._cluster.nodes else "",
+        )
+
+    def _tell_service_failure(self, cause: Cause, group: GroupStatus, failure: ClusterEvent | None) -> _Story:
+        """Name the resource, the node and the way in which it failed, from the latest failure if that is known."""
+        lead = self._findings[0]
+        text = failure.coded if failure is not None else lead.problem.coded
+        node = failure.node if failure is not None else next(iter(_list_named_nodes(lead)), group.node or "-")
+        counted = next((item.name for item in group.resources if item.failcount), group.display_name)
+        resource = get_argument(text, "resource") or counted
+        nodes = [node]
+        kind = cause.kind
+        if kind == "service-failed" and (_get_nested_code(text) == "start-failed" or get_argument(text, "task") == "start"):
+            kind = "start-failed"
+            refusing = (item.reporter for item in self._findings if item.code == "why-start-failed-here")
+            nodes = self._cluster.sort_nodes([node, *refusing]) or nodes
+        elif kind == "service-failed" and _get_nested_code(get_argument(text, "detail")).endswith("-timeout"):
+            kind = "service-hung"
+        elif kind == "service-failed" and failure is None and lead.code == FAILURES_COUNTED:
+            kind = "service-failed-earlier"  # the count does not say on which node
+        phrase = _Phrase(f"incident-{kind}", {"resource": [resource], "node": nodes})
+        action = self._advise_by_table(cause, lead, group, node, resource)
+        return _Story(kind, phrase, cause.impact, action, nodes, [failure] if failure is not None else [])
+
+    def _tell_link_failure(self, cause: Cause) -> _Story:
+        """Name the node at whose end the links fail, if a diagnosis or the pattern of the failures shows it."""
+        lead = self._findings[0]
+        alarms = [alarm for alarm in self._alarms if alarm.code == "alarm-link"]
+        ends = [{alarm.node, get_argument(alarm.coded, "node") or ""} for alarm in alarms]
+        diagnosed = next(filter(_get_diagnosis, alarms), None)
+        nodes = self._cluster.sort_nodes(set.intersection(*ends) or set.union(*ends)) if ends else []
+        action = self._advise_by_table(cause, lead, None, ", ".join(nodes), "")
+        if diagnosed is not None:
+            nodes = [diagnosed.node]
+            reason = _get_diagnosis(diagnosed)
+            action = self._advise("on-node", command=action.command, view="links", node=diagnosed.node, reason=reason)
+        link = diagnosed.subject if diagnosed is not None else lead.problem.subject
+        phrase = _Phrase("incident-link", {"link": [link], "node": nodes or _list_named_nodes(lead)})
+        return _Story("link", phrase, cause.impact, action, nodes)
+
+
+def _list_named_nodes(finding: _Finding) -> list[str]:
+    """Return the nodes that the finding's text names, or else the one that reports it."""
+    nodes = get_argument(finding.problem.coded, "nodes") or finding.node
+    return nodes.split(", ") if nodes else []
+
+
+def _classify_effect(code: str, group: GroupStatus) -> str:
+    """Return the entry of _EFFECTS for a group that has one of the UNAVAILABLE_CODES."""
+    if code == GROUP_OWNER_LOST:
+        return "unknown"
+    return group.state if group.state in _EFFECTS else "down"

@@ -1,0 +1,107 @@
+"""Find out from the events of either backend how each node was last lost: whether it was fenced, by whom, and why."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Literal
+
+from msgspec import Struct, field
+
+from hbcore.api.schema import ClusterEvent
+from hbcore.messages.coded_text import get_argument
+
+TAKEN_OVER = "taken-over"
+MANUAL_FENCE_CODES = ("asked-fence", "asked-power-off")
+MAX_FENCING_DELAY_S = 300.0  # an older failure to stop is not the reason for fencing a node
+MAX_LOSS_EVENTS = 20
+
+FenceState = Literal["", "fencing", "failed", "fenced", "confirmed"]
+
+_FENCE_STATES: dict[str, FenceState] = {
+    "fencing": "fencing",
+    "fencing-one-way": "fencing",
+    "fencing-replica": "fencing",
+    "fencing-stop-failed": "fencing",
+    "asked-power-off": "fencing",
+    "fence-canceled": "",
+    "fence-failed": "failed",
+    "fenced": "fenced",
+    "asked-fence": "confirmed",
+}
+
+
+class NodeLoss(Struct):
+    """The latest period in which a node was lost or being fenced. Times are Unix seconds.
+
+    Attributes:
+        since: When that was first logged.
+        last_at: When anything about it was last logged, except for its end.
+        until: When the node was in contact again; None if that has not been logged.
+        fence_state: How far fencing has come. "confirmed" means that an operator has declared the node off.
+        fenced_by: The node that fenced it.
+        is_requested: An operator had it fenced while it was in contact.
+        stop_failure: The event of the failed stop for which it was fenced.
+        events: The first events about its fencing, and the takeovers of its groups.
+    """
+
+    since: float
+    last_at: float
+    until: float | None = None
+    fence_state: FenceState = ""
+    fenced_by: str = ""
+    is_requested: bool = False
+    stop_failure: ClusterEvent | None = None
+    events: list[ClusterEvent] = field(default_factory=list)
+
+
+def find_node_losses(events: Iterable[ClusterEvent]) -> dict[str, NodeLoss]:
+    """Return the latest loss of each node that has had one. The events may be in any order."""
+    losses: dict[str, NodeLoss] = {}
+    stop_failures: dict[str, ClusterEvent] = {}  # the latest, by node
+
+    def record(node: str, event: ClusterEvent, *, is_new: bool) -> NodeLoss:
+        if is_new or node not in losses:
+            losses[node] = NodeLoss(event.at, event.at, is_requested=event.code in MANUAL_FENCE_CODES)
+        loss = losses[node]
+        loss.last_at = event.at
+        if event.code != "peer-lost" and len(loss.events) < MAX_LOSS_EVENTS:
+            loss.events.append(event)
+        return loss
+
+    for event in sorted(events, key=lambda event: event.at):
+        node = (get_argument(event.coded, "peer") or "") if event.code == TAKEN_OVER else event.subject
+        previous = losses.get(node)
+        has_ended = previous is not None and previous.until is not None
+        if is_stop_failure(event):
+            stop_failures[event.node] = event
+        elif event.code == "peer-two-way" and previous is not None and not has_ended:
+            previous.until = event.at
+        elif event.code == "peer-lost":
+            record(node, event, is_new=has_ended)
+        elif event.code == TAKEN_OVER:  # a fenced node can be back before its groups are taken over
+            record(node, event, is_new=False)
+        elif event.code in _FENCE_STATES:
+            state = _FENCE_STATES[event.code]
+            loss = record(node, event, is_new=has_ended and state in ("fencing", "confirmed"))
+            if loss.fence_state != "fenced":
+                loss.fence_state = state
+                loss.fenced_by = event.node
+            if event.code == "fencing-stop-failed":
+                loss.stop_failure = _get_recent(stop_failures.get(node), event.at) or event
+        elif event.code == "pcmk-fenced" and get_argument(event.coded, "action") != "on":
+            # Without hbtui's service, Pacemaker logs neither the loss of a node nor its return.
+            is_new = previous is not None and previous.fence_state == "fenced"
+            loss = record(node, event, is_new=is_new)
+            loss.fence_state = "fenced" if get_argument(event.coded, "state") == "success" else "failed"
+            loss.fenced_by = get_argument(event.coded, "by") or ""
+            loss.stop_failure = _get_recent(stop_failures.get(node), event.at)
+    return losses
+
+
+def is_stop_failure(event: ClusterEvent) -> bool:
+    """True if the event says that a resource failed to stop."""
+    return event.code == "stop-failed" or (event.code == "pcmk-failed" and get_argument(event.coded, "task") == "stop")
+
+
+def _get_recent(event: ClusterEvent | None, at: float) -> ClusterEvent | None:
+    return event if event is not None and at - event.at < MAX_FENCING_DELAY_S else None
