@@ -1,7 +1,7 @@
 """Compose alert messages, and define the requests and results of the delivery process.
 
-A message states the cause, then when the incident began, its effect on the services, and where to investigate. The
-functions are pure.
+A message has the incident's title, then when it began, its impact, the next action and the details. The functions are
+pure.
 """
 
 from __future__ import annotations
@@ -12,14 +12,16 @@ from typing import Literal
 
 from msgspec import Struct
 
-from hbcore.alerts.incidents import TAKEN_OVER, UNAVAILABLE_CODES, WARNING, Incident
+from hbcore.alerts.notifications import WARNING, Notification
+from hbcore.api.analysis.alarms import UNAVAILABLE_CODES
+from hbcore.api.analysis.incidents import Incident
 from hbcore.api.schema import ClusterStatus, GroupStatus
 from hbcore.messages.coded_text import MessageRef, coded, ref_of, split_first_sentence, with_ref
 from hbcore.messages.time_format import format_datetime, format_duration
 from hbcore.model.config import AlertTarget
 
 MAX_LISTED_GROUPS = 10
-MAX_RELATED_ALARMS = 5
+MAX_DETAILS = 5
 
 AlertKind = Literal["info", "success", "warning", "failure"]  # Apprise's notification types, least urgent first
 
@@ -28,7 +30,7 @@ class AlertMessage(Struct, frozen=True):
     """A notification that an incident has begun, escalated or ended.
 
     Attributes:
-        subject: The key of the incident, usually the name of a node or group.
+        subject: The key of the incident.
         title: The headline, in English.
         lines: The body, in English.
         at: Unix time in seconds at which it was composed.
@@ -85,41 +87,36 @@ class DeliveryResult(Struct, frozen=True):
     error_ref: MessageRef | None = None
 
 
-def format_cause(incident: Incident) -> str:
-    """Return the first sentence of the alarm that caused the incident."""
-    return split_first_sentence(incident.alarms[0].coded)[0]
-
-
-def compose_alert(incident: Incident, status: ClusterStatus) -> AlertMessage:
-    """Compose the notification for an incident, including the state of the affected groups in `status`."""
-    cause, advice = split_first_sentence(incident.alarms[0].coded)
-    if incident.resolved:
-        title = coded("alert-resolved", duration=format_duration(incident.until - incident.since), cause=cause)
-        lines = [coded("alert-between", since=format_datetime(incident.since), until=format_datetime(incident.until))]
+def compose_alert(entry: Notification, status: ClusterStatus) -> AlertMessage:
+    """Compose the message for a notification that is due, including the state of the affected groups in `status`."""
+    incident = entry.incident
+    if entry.resolved or incident is None:
+        title = coded("alert-resolved", duration=format_duration(entry.until - entry.since), cause=entry.cause)
+        lines = [coded("alert-between", since=format_datetime(entry.since), until=format_datetime(entry.until))]
+        if incident is not None and incident.state == "ok":
+            lines.append(coded("alert-impact", impact=incident.impact))
+        lines += _format_group_lines(incident, status)
+        kind: AlertKind = "success"
     else:
-        title = coded("alert-recurring", cause=cause) if incident.recurrences else cause
-        lines = [coded("alert-since", at=format_datetime(incident.since))]
-    lines += _format_group_lines(incident, status)
-    if not incident.resolved:
-        lines += [coded("full-stop", text=advice)] if advice and not _is_mentioned(advice, lines) else []
-        others = [alarm for alarm in incident.alarms[1:] if alarm.code not in (TAKEN_OVER, *UNAVAILABLE_CODES)]
-        related = [alarm.coded for alarm in others if not _is_mentioned(alarm.text, lines)]
-        lines += [coded("alert-also", text=text) for text in related[:MAX_RELATED_ALARMS]]
+        title = coded("alert-recurring", cause=incident.title) if entry.recurrences else incident.title.coded
+        lines = [coded("alert-since", at=format_datetime(entry.since)), coded("alert-impact", impact=incident.impact)]
+        lines += _format_group_lines(incident, status)
+        lines.append(coded("alert-next", action=incident.action.text))
+        if incident.action.command:
+            lines.append(coded("alert-command", command=incident.action.command))
+        details = [item for item in incident.details if item.code not in UNAVAILABLE_CODES]
+        details = [item for item in details if not any(item.text in line for line in lines)]
+        lines += [coded("alert-detail", text=item) for item in details[:MAX_DETAILS]]
+        kind = "warning" if entry.notified_level == WARNING else "failure"
     lines.append(coded("alert-footer", node=status.node))
     refs = tuple(map(ref_of, (title, *lines)))
-    kind: AlertKind = "success" if incident.resolved else "warning" if incident.level == WARNING else "failure"
-    return AlertMessage(
-        incident.subject, str(title), tuple(map(str, lines)), status.at, incident.resolved, refs=refs, kind=kind
-    )
+    return AlertMessage(entry.key, str(title), tuple(map(str, lines)), status.at, entry.resolved, refs=refs, kind=kind)
 
 
-def _is_mentioned(text: str, lines: list[str]) -> bool:
-    return any(text in line for line in lines)
-
-
-def _format_group_lines(incident: Incident, status: ClusterStatus) -> Iterator[str]:
+def _format_group_lines(incident: Incident | None, status: ClusterStatus) -> Iterator[str]:
     """Yield a line for each affected group, up to a limit, starting with those that are not running."""
-    affected = [group for group in status.groups if group.name == incident.subject] or status.groups
+    names = set(incident.groups if incident is not None else ())
+    affected = [group for group in status.groups if group.name in names] or status.groups
     ranked = sorted(affected, key=lambda group: group.state in ("started", "starting"))
     yield from map(_format_group_line, ranked[:MAX_LISTED_GROUPS])
     if len(ranked) > MAX_LISTED_GROUPS:

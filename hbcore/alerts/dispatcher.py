@@ -11,7 +11,7 @@ import contextlib
 import time
 import traceback
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 
 import msgspec
@@ -19,9 +19,13 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore import low_priority_argv
-from hbcore.alerts.compose import AlertMessage, DeliveryRequest, DeliveryResult, compose_alert, format_cause
-from hbcore.alerts.incidents import TAKEN_OVER, Incident, IncidentTable, record_peer_notification, update_incidents
-from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus
+from hbcore.alerts.compose import AlertMessage, DeliveryRequest, DeliveryResult, compose_alert
+from hbcore.alerts.notifications import Notification, NotificationTable, record_peer_notification, update_notifications
+from hbcore.api.analysis.alarms import get_alarm_kind
+from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.analysis.incidents import list_incidents
+from hbcore.api.analysis.node_losses import MANUAL_FENCE_CODES, TAKEN_OVER
+from hbcore.api.schema import ClusterEvent, ClusterStatus, Message
 from hbcore.host.process.run import call_helper
 from hbcore.host.storage import atomic_file
 from hbcore.host.timer_alignment import sleep_until_tick
@@ -30,7 +34,6 @@ from hbcore.model.config import AlertTarget
 from hbcore.model.effects import LogEvent
 
 ALERT_SENT, RESOLUTION_SENT = "alert-sent", "alert-resolved-sent"  # event codes that inform the other nodes
-MANUAL_FENCE_CODES = ("asked-fence", "asked-power-off")
 RELEVANT_EVENT_CODES = (TAKEN_OVER, ALERT_SENT, RESOLUTION_SENT, *MANUAL_FENCE_CODES)
 
 POLL_INTERVAL_S = 1.0
@@ -41,6 +44,8 @@ RETRY_DELAYS_S = (5.0, 15.0, 60.0, 300.0)  # after consecutive failed deliveries
 MAX_DELIVERIES_PER_PERIOD, RATE_LIMIT_PERIOD_S = 10, 600.0
 MAX_QUEUED_MESSAGES, MAX_MESSAGE_AGE_S = 50, 3 * 86400.0
 RESTART_DELAY_S = 60.0
+MAX_INCIDENT_EVENTS = 1000
+VIEW_INTERVAL_S, MAX_VIEW_AGE_S = 5.0, 15.0  # of the merged view, which is fetched only while there is an alarm
 WARM_UP_S = 20.0  # after a reload, the monitors need this long to raise their alarms again
 
 
@@ -48,17 +53,63 @@ class AlertState(Struct):
     """The alerting state that is saved so that it survives a restart of the daemon.
 
     Attributes:
-        incidents: The current and recently resolved incidents, by subject.
+        incidents: What has been reported about the current and recently resolved incidents, by key.
         queue: The messages that have not reached every target yet.
         dropped: The number of messages discarded from the queue since the last successful delivery.
         manually_fenced: For each node that an operator has fenced, the incarnation (run of hbcored) that it had then.
             Losing that incarnation is not an incident.
     """
 
-    incidents: dict[str, Incident] = field(default_factory=dict)
+    incidents: dict[str, Notification] = field(default_factory=dict)
     queue: list[AlertMessage] = field(default_factory=list)
     dropped: int = 0
     manually_fenced: dict[str, int] = field(default_factory=dict)
+
+
+class _PeerAlarms:
+    """The details of the peers' alarms, which are fetched in the background while the heartbeats show any alarm."""
+
+    def __init__(self, fetch_view: Callable[[], Awaitable[ClusterStatus]] | None) -> None:
+        self._fetch_view = fetch_view
+        self._fetch_needed = asyncio.Event()
+        self._known: set[tuple[str, str, str]] = set()  # the alarms that were known when the view was last requested
+        self._requested_at = 0.0  # monotonic, as is the next
+        self._fetched_at = 0.0
+        self._view: ClusterStatus | None = None
+
+    @property
+    def is_active(self) -> bool:
+        return bool(self._known)
+
+    async def run(self) -> None:
+        while self._fetch_view is not None:
+            await self._fetch_needed.wait()
+            self._fetch_needed.clear()
+            self._view = await self._fetch_view()
+            self._fetched_at = time.monotonic()
+
+    def add_to(self, status: ClusterStatus) -> ClusterStatus:
+        """Return a node's own status with the peers' alarms from the latest view, and request a new one if it is due.
+
+        Everything else is taken from `status`, which is newer.
+        """
+        now = time.monotonic()
+        kinds = ((alarm, get_alarm_kind(alarm.code)) for alarm in status.all_alarms)
+        known = {(a.code, a.subject, a.node) for a, kind in kinds if kind.delay_s is not None or kind.is_summary}
+        if known and (known != self._known or now - self._requested_at >= VIEW_INTERVAL_S):
+            self._requested_at = now
+            self._fetch_needed.set()
+        self._known = known
+        if not known or now - self._fetched_at > MAX_VIEW_AGE_S:
+            self._view = None
+        if self._view is None:
+            return status
+        alarms = {node.name: node.alarms for node in self._view.nodes if node.contact == "two-way"}
+        nodes = [
+            replace(node, alarms=alarms[node.name]) if node.contact == "two-way" and node.name in alarms else node
+            for node in status.nodes
+        ]
+        return replace(status, nodes=nodes, other_partitions=self._view.other_partitions)
 
 
 class AlertDispatcher:
@@ -73,6 +124,8 @@ class AlertDispatcher:
         get_generation: Callable[[], int],
         is_standby: Callable[[str], bool],
         log_event: Callable[[LogEvent], None],
+        get_events: Callable[[int], Sequence[ClusterEvent]],
+        fetch_view: Callable[[], Awaitable[ClusterStatus]] | None = None,
         config_dir: str = "",
     ) -> None:
         """Create a dispatcher, which does nothing until `run` is called.
@@ -84,15 +137,18 @@ class AlertDispatcher:
             get_generation: Returns a number that changes with the cluster's state, such as `Engine.generation`.
             is_standby: Returns True if an operator has taken the named node out of service.
             log_event: Adds an event to the cluster's event log.
+            get_events: Returns the given number of the newest events in that log.
+            fetch_view: Fetches the merged view, for the details of the peers' alarms. No alert waits for it. None if
+                the status has them already.
             config_dir: As in `DeliveryRequest`.
         """
         self._targets, self._path, self._config_dir = targets, path, config_dir
-        self._get_status, self._get_generation, self._is_standby, self._log_event = (
-            get_status,
-            get_generation,
-            is_standby,
-            log_event,
-        )
+        self._get_status = get_status
+        self._get_generation = get_generation
+        self._is_standby = is_standby
+        self._log_event = log_event
+        self._get_events = get_events
+        self._peer_alarms = _PeerAlarms(fetch_view)
         self._events: deque[ClusterEvent] = deque(maxlen=1000)
         self._errors: dict[str, str] = {}  # the latest delivery error, by target location; "" is the helper itself
         self._delivery_needed = asyncio.Event()
@@ -101,7 +157,7 @@ class AlertDispatcher:
         self._warm_up_until = 0.0  # monotonic
 
     @property
-    def incidents(self) -> IncidentTable:
+    def incidents(self) -> NotificationTable:
         """The current and recently resolved incidents."""
         return self._state.incidents
 
@@ -139,6 +195,7 @@ class AlertDispatcher:
                 async with asyncio.TaskGroup() as tasks:
                     tasks.create_task(self._poll_loop())
                     tasks.create_task(self._delivery_loop())
+                    tasks.create_task(self._peer_alarms.run())
             except Exception:
                 traceback.print_exc()
                 await asyncio.sleep(RESTART_DELAY_S)
@@ -150,16 +207,15 @@ class AlertDispatcher:
         while True:
             await sleep_until_tick(POLL_INTERVAL_S)
             polls, generation = polls + 1, self._get_generation()
-            if generation != last_generation or self._events or self._state.incidents or polls % IDLE_POLL_FACTOR == 0:
+            is_busy = self._events or self._state.incidents or self._peer_alarms.is_active
+            if generation != last_generation or is_busy or polls % IDLE_POLL_FACTOR == 0:
                 last_generation = generation
                 if (status := self._get_status()) is not None:
-                    self._process_status(status)
+                    self._process_status(self._peer_alarms.add_to(status))
 
     def _process_status(self, status: ClusterStatus) -> None:
         now, state = time.monotonic(), self._state
-        takeovers = [
-            alarm for event in self._drain_events() if (alarm := self._apply_event(event, status, now)) is not None
-        ]
+        taken_over = {event.subject for event in self._drain_events() if self._apply_event(event, status, now)}
         incarnations = {node.name: node.incarnation for node in status.nodes}
         state.manually_fenced = {
             node: incarnation
@@ -167,13 +223,18 @@ class AlertDispatcher:
             if incarnations.get(node) == incarnation
         }
         planned = {node for node in incarnations if self._is_standby(node)} | state.manually_fenced.keys()
-        incidents, to_notify = update_incidents(
-            state.incidents, status, planned, takeovers, now, warming_up=now < self._warm_up_until
+        is_open = any(not entry.resolved for entry in state.incidents.values())
+        incidents = []
+        if taken_over or is_open or evaluate_health(status).problems:  # an idle node does not read its events
+            incidents = list_incidents(status, self._get_events(MAX_INCIDENT_EVENTS))
+        is_warming_up = now < self._warm_up_until
+        table, to_notify = update_notifications(
+            state.incidents, status, incidents, now, planned=planned, taken_over=taken_over, warming_up=is_warming_up
         )
-        state.incidents = dict(incidents)
-        for incident in to_notify:
-            self._drop_superseded(incident.subject, resolved=incident.resolved)
-            state.queue.append(compose_alert(incident, status))
+        state.incidents = dict(table)
+        for entry in to_notify:
+            self._drop_superseded(entry.key, resolved=entry.resolved)
+            state.queue.append(compose_alert(entry, status))
         recent = [item for item in state.queue if status.at - item.at < MAX_MESSAGE_AGE_S][-MAX_QUEUED_MESSAGES:]
         state.dropped += len(state.queue) - len(recent)
         state.queue = recent
@@ -186,35 +247,33 @@ class AlertDispatcher:
         self._events.clear()
         return events
 
-    def _apply_event(self, event: ClusterEvent, status: ClusterStatus, now: float) -> Alarm | None:
+    def _apply_event(self, event: ClusterEvent, status: ClusterStatus, now: float) -> bool:
         """Update the alerting state from one cluster event.
 
         An operator's fencing of a node is remembered, and so is a notification that a peer has already sent.
 
         Returns:
-            An alarm to report if the event is an unplanned takeover by this node, otherwise None.
+            True if the event is an unplanned takeover by this node.
         """
         if any(node.witness for node in status.nodes if node.name == event.node):
-            return None  # it sends no alerts, so it must not suppress any
+            return False  # it sends no alerts, so it must not suppress any
         if event.code in MANUAL_FENCE_CODES:
             self._state.manually_fenced |= {
                 node.name: node.incarnation for node in status.nodes if node.name == event.subject
             }
         elif event.code == TAKEN_OVER:
-            alarm = Alarm(code=TAKEN_OVER, text=event.coded, since=event.at, subject=event.subject, severity="critical")
             is_planned = get_argument(event.coded, "peer") in self._state.manually_fenced  # it may have rebooted by now
-            return alarm if event.node == status.node and not is_planned else None
+            return event.node == status.node and not is_planned
         elif event.node != status.node or event.subject not in self._state.incidents:  # or its own, before a reboot
             resolved = event.code == RESOLUTION_SENT
-            text = get_argument(event.coded, "cause") or event.text
-            alarm = Alarm(code=ALERT_SENT, text=text, since=event.at, subject=event.subject, severity="critical")
+            cause = Message(code=ALERT_SENT, text=get_argument(event.coded, "cause") or event.text)
             self._state.incidents = dict(
                 record_peer_notification(
-                    self._state.incidents, event.subject, alarm, event.node, now, resolved=resolved
+                    self._state.incidents, event.subject, cause, event.node, event.at, now, resolved=resolved
                 )
             )
             self._drop_superseded(event.subject, resolved=resolved)
-        return None
+        return False
 
     def _drop_superseded(self, subject: str, *, resolved: bool) -> None:
         """Remove the queued messages about the incident `subject`, because a newer notification replaces them.
@@ -302,10 +361,8 @@ class AlertDispatcher:
         if message not in request.messages:
             return message
         if delivered_to and not message.delivered_to:
-            cause = next(
-                (format_cause(i) for i in self._state.incidents.values() if i.subject == message.subject),
-                message.texts[0],
-            )
+            entry = self._state.incidents.get(message.subject)
+            cause = entry.cause.coded if entry is not None else message.texts[0]
             self._log_event(
                 LogEvent(
                     RESOLUTION_SENT if message.resolved else ALERT_SENT, (("cause", cause),), about=message.subject

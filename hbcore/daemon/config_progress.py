@@ -10,6 +10,7 @@ from collections.abc import Callable
 from msgspec import Struct, field
 
 from hbcore.api.errors import RETRYABLE_ERRORS
+from hbcore.api.analysis.alarms import ALARMS, AlarmSeverity, RaiseAlarm, make_alarm
 from hbcore.api.schema import ConfigProgress, Message
 from hbcore.engine.groups.group import Group
 from hbcore.engine.policy.reconfiguration import list_node_versions
@@ -202,20 +203,20 @@ class ConfigState(Struct):
     ha_cf_error: Message | None = None
 
 
-def add_version_alarms(state: EngineState, config: ConfigState, now_ns: int, alarm: Callable[..., None]) -> None:
+def add_version_alarms(state: EngineState, config: ConfigState, now_ns: int, alarm: RaiseAlarm) -> None:
     """Raise the alarms for diverged histories, outdated nodes and edited files."""
     nodes = list_node_versions(state, now_ns)
     local = nodes[0]
     is_applying = config.progress.current is not None
     diverged = [peer.node for peer in nodes[1:] if peer.node in config.diverged or _conflicts(state, peer)]
     if diverged:
-        alarm("alarm-config-diverged", ", ".join(diverged), "critical", node=local.node, peers=", ".join(diverged))
+        alarm("alarm-config-diverged", ", ".join(diverged), node=local.node, peers=", ".join(diverged))
     if config.failure is not None and not (is_applying and config.failure.code in RETRYABLE_ERRORS):
-        alarm("config-sync-failed", local.node, "warning", node=local.node, error=config.failure.coded)
+        alarm("config-sync-failed", local.node, node=local.node, error=config.failure.coded)
     elif config.committed > local.version.number and not is_applying:
-        alarm("alarm-config-unloaded", local.node, "warning", node=local.node, version=str(config.committed))
+        alarm("alarm-config-unloaded", local.node, node=local.node, version=str(config.committed))
     if config.ha_cf_error is not None:
-        alarm("alarm-ha-cf-invalid", local.node, "warning", node=local.node, error=config.ha_cf_error.coded)
+        alarm("alarm-ha-cf-invalid", local.node, node=local.node, error=config.ha_cf_error.coded)
     newest = max((node.version for node in nodes), key=lambda version: version.number)
     supplied = max((node.version.number for node in nodes if not node.is_witness), default=newest.number)
     missing = (group.superseded_by for group in state.groups.values() if group.superseded_by > config.committed)
@@ -223,11 +224,11 @@ def add_version_alarms(state: EngineState, config: ConfigState, now_ns: int, ala
     for node in nodes:
         if node.version.number < known and not is_applying and not diverged:
             code = "alarm-config-outdated" if supplied == known else "alarm-config-lost"
-            alarm(code, node.node, "warning", node=node.node, version=str(node.version.number), newest=str(known))
+            alarm(code, node.node, node=node.node, version=str(node.version.number), newest=str(known))
         if node is local and config.edit_error is not None:
-            alarm("alarm-config-invalid", node.node, "warning", node=node.node, error=config.edit_error.coded)
+            alarm("alarm-config-invalid", node.node, node=node.node, error=config.edit_error.coded)
         elif node.proposal.digest and not (is_applying and node.proposal.digest == newest.digest):
-            alarm("alarm-config-edited", node.node, "warning", node=node.node, version=str(node.version.number))
+            alarm("alarm-config-edited", node.node, node=node.node, version=str(node.version.number))
 
 
 def _conflicts(state: EngineState, peer: NodeVersion) -> bool:

@@ -282,6 +282,8 @@ class DaemonLoop:
             get_generation=lambda: self._engine.generation,
             is_standby=self._engine.state.is_standby,
             log_event=self._event_log.write,
+            get_events=lambda limit: self._event_log.query(None, limit),
+            fetch_view=self._backend.get_full_status,
             config_dir=hello.config_dir,
         )
         self._server = ApiServer(self._backend, self._runtime / "hbcore.sock")

@@ -684,7 +684,7 @@ class Engine:
                 continue
             code, severity = PEER_LOG_CODES[peer_state]
             if peer_state is PeerState.LOST and not peer.heard_ns:
-                code = "peer-not-seen-quorum" if self.state.uses_majority else "peer-not-seen"
+                code = "peer-not-seen"
             self.state.log.append(LogEvent(code, (("node", name),), severity, "node", name))
             self._logged_peer_states[name] = peer_state
 

@@ -16,7 +16,7 @@ import msgspec
 from msgspec import Struct
 
 from hbcore.alerts.dispatcher import ALERT_SENT, RESOLUTION_SENT
-from hbcore.alerts.incidents import IncidentTable
+from hbcore.alerts.notifications import NotificationTable
 from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.api.schema import ClusterEvent
 from hbcore.messages.coded_text import coded, get_argument
@@ -43,7 +43,7 @@ class SentNotice(Struct, frozen=True, array_like=True):
         return ClusterEvent(id=self.id, at=self.at, node=self.node, code=code, subject=self.subject, text=text)
 
 
-def select_notices(events: Iterable[ClusterEvent], incidents: IncidentTable) -> list[SentNotice]:
+def select_notices(events: Iterable[ClusterEvent], incidents: NotificationTable) -> list[SentNotice]:
     """Return the notices to publish: for each reported incident, the latest event that announced its current state."""
     latest: dict[str, SentNotice] = {}
     for event in events:

@@ -14,6 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.api.errors import make_message
+from hbcore.api.analysis.alarms import make_alarm
 from hbcore.api.schema import (
     Alarm,
     CloneInstance,
@@ -129,7 +130,7 @@ def _check_monitors(group: GroupStatus, context: ResourceContext) -> Iterator[Al
         names = dict.fromkeys(get_resource_id(item) for item in group.resources if item.monitor == gap)
         if unmonitored := [name for name in names if not meta.is_probe_only(context.configured_operations[name])]:
             text = coded(f"pcmk-alarm-monitor-{gap}", resources=", ".join(unmonitored), group=group.name)
-            yield Alarm(code=f"pcmk-monitor-{gap}", text=text, since=context.at, subject=group.name)
+            yield make_alarm(f"pcmk-monitor-{gap}", text, context.at, group.name)
 
 
 def _classify_group(item: Element) -> str:
@@ -268,7 +269,7 @@ def _add_instances(group: GroupStatus, item: Element, context: ResourceContext) 
     if is_wanted and len(started) < (wanted if item.get("unique") == "true" else min(wanted, usable)):
         reason = reasons[0].coded if reasons else ""
         text = coded("pcmk-alarm-instances", group=group.name, running=len(started), wanted=wanted, reason=reason)
-        alarms.append(Alarm(code="pcmk-instances", text=text, since=context.at, subject=group.name))
+        alarms.append(make_alarm("pcmk-instances", text, context.at, group.name))
     if is_wanted and (alarm := _check_primaries(group, item, context)) is not None:
         alarms.append(alarm)
         reasons = [Message(code=alarm.code, text=alarm.coded)]
@@ -384,7 +385,7 @@ def _check_primaries(group: GroupStatus, item: Element, context: ResourceContext
         return None
     if any(element.get("target_role", "").lower() in UNPROMOTED_ROLES for element in item.iter("resource")):
         text = coded("pcmk-alarm-demoted", group=group.name)
-        return Alarm(code="pcmk-demoted", text=text, since=context.at, subject=group.name)
+        return make_alarm("pcmk-demoted", text, context.at, group.name)
     names = [
         group.name,
         *dict.fromkeys(
@@ -397,9 +398,9 @@ def _check_primaries(group: GroupStatus, item: Element, context: ResourceContext
     reason = explain_unpromoted(context.causes, names, scores).coded
     if count:
         text = coded("pcmk-alarm-few-primaries", group=group.name, count=count, wanted=wanted, reason=reason)
-        return Alarm(code="pcmk-few-primaries", text=text, since=context.at, subject=group.name)
+        return make_alarm("pcmk-few-primaries", text, context.at, group.name)
     text = coded("pcmk-alarm-no-primary", group=group.name, reason=reason)
-    return Alarm(code="pcmk-no-primary", text=text, since=context.at, subject=group.name, severity="critical")
+    return make_alarm("pcmk-no-primary", text, context.at, group.name)
 
 
 # -- Resources ---------------------------------------------------------------------------------------------------------

@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from hbcore import __version__
 from hbcore.alerts.dispatcher import ALERT_SENT, RESOLUTION_SENT, AlertDispatcher
 from hbcore.api.errors import ControlError
+from hbcore.api.analysis.alarms import make_alarm
 from hbcore.api.schema import API_VERSION, Alarm, ClusterEvent, ClusterStatus, NodeStatus, Protection, Quorum, Role
 from hbcore.api.server.auth import OPERATOR_GROUP, VIEWER_GROUP
 from hbcore.api.server.server import ApiServer
@@ -161,7 +162,7 @@ class PacemakerService:
                 reason = self._error.coded if self._error else coded("pcmk-not-joined")
                 text = coded("pcmk-not-responding", node=node, reason=reason)
                 since = time.time() - self._down_delay_s
-                alarms = [Alarm(code="pcmk-not-responding", text=text, since=since, subject=node, severity="critical")]
+                alarms = [make_alarm("pcmk-not-responding", text, since, node)]
                 self._log("pcmk-not-responding", "error", "failure", node, reason=reason)
             self._down_status = _build_down_status(node, alarms)
         if (down := self._down_status) is not None:
@@ -199,6 +200,7 @@ class PacemakerService:
             get_generation=self._compute_generation,
             is_standby=self._is_out_of_service,
             log_event=self._event_log.write,
+            get_events=lambda limit: self._event_log.query(None, limit),
             config_dir=str(get_config_dir().absolute()),
         )
 

@@ -15,6 +15,7 @@ from xml.etree.ElementTree import Element
 from msgspec import Struct
 
 from hbcore.api.errors import make_message
+from hbcore.api.analysis.alarms import make_alarm
 from hbcore.api.schema import (
     API_VERSION,
     Alarm,
@@ -133,7 +134,7 @@ def build_status(
             *_build_alarms(context.causes, operations, at),
             *_build_node_alarms(nodes, links, fencings, at, token_s),
             *(alarm for _, alarms in reports for alarm in alarms),
-            *(Alarm(code=gap.code, text=gap.coded, since=at) for gap in unfenceable),
+            *(make_alarm(gap.code, gap.coded, at) for gap in unfenceable),
         ],
         settings=list(_build_settings(cib, corosync)),
         pending=sum(record.outcome == "running" for record in operations),
@@ -253,7 +254,7 @@ def _build_migration_alarm(snapshot: PacemakerSnapshot, at: float) -> Iterator[A
         is_passive = stage == MIGRATION_PASSIVE
         text = coded("alarm-migration" if is_passive else "alarm-migration-committed")
         # While Pacemaker is passive, this explains the critical problems that follow, such as a stopped ping clone.
-        yield Alarm(code="alarm-migration", text=text, since=at, severity="critical" if is_passive else "warning")
+        yield make_alarm("alarm-migration", text, at, severity="critical" if is_passive else "warning")
 
 
 def _build_node_alarms(
@@ -273,25 +274,24 @@ def _build_node_alarms(
             if code == "pcmk-alarm-unclean" and (node.contact == "self" or node.name in reachable):
                 code = "pcmk-alarm-unclean-alive"  # as after a cold start; it must not be confirmed off
             text = coded(code, node=node.name)
-            yield Alarm(code=f"pcmk-node-{node.state}", text=text, since=since, subject=node.name, severity="critical")
+            yield make_alarm(f"pcmk-node-{node.state}", text, since, node.name)
         elif node.contact == "lost":
             is_fenced = any(reason.code == "pcmk-node-fenced" for reason in node.reasons)
             text = coded("pcmk-alarm-fenced" if is_fenced else "pcmk-alarm-lost", node=node.name)
             since = min(since, record.at - token_s) if is_fenced and record and record.at else since
-            yield Alarm(code="alarm-lost-node", text=text, since=since, subject=node.name, severity="critical")
+            yield make_alarm("alarm-lost-node", text, since, node.name)
     for name in dict.fromkeys(link.name for link in links):
         if peers := [
             link.peer for link in links if link.name == name and link.state != "up" and link.peer in reachable
         ]:
             text = coded("pcmk-alarm-link", link=name, nodes=", ".join(peers))
-            yield Alarm(code="pcmk-link", text=text, since=at, subject=name)
+            yield make_alarm("pcmk-link", text, at, name)
 
 
 def _build_alarms(causes: StopCauses, operations: Sequence[OperationRecord], at: float) -> Iterator[Alarm]:
     blocker = causes.cluster_blocker
     if blocker is not None:
-        critical = blocker.code in ISOLATION_CODES
-        yield Alarm(code=blocker.code, text=blocker.coded, since=at, severity="critical" if critical else "warning")
+        yield make_alarm(blocker.code, blocker.coded, at)
     failed: dict[tuple[str, str], list[OperationRecord]] = {}
     for op in operations:
         if op.outcome == "failed":
@@ -299,7 +299,7 @@ def _build_alarms(causes: StopCauses, operations: Sequence[OperationRecord], at:
     for (resource, task), failures in failed.items():
         node_list = ", ".join(dict.fromkeys(op.node for op in failures))
         text = coded("pcmk-alarm-failed", resource=resource, task=task, nodes=node_list, reason=failures[-1].reason)
-        yield Alarm(code="pcmk-failed", text=text, since=failures[-1].at or at, subject=resource)
+        yield make_alarm("pcmk-failed", text, failures[-1].at or at, resource)
 
 
 def _find_protection_gaps(

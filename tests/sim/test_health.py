@@ -6,8 +6,9 @@ from collections import Counter
 
 import pytest
 
-from hbcore.alerts.incidents import Incident
-from hbcore.api.analysis.health import GROUP_DOWN, ClusterHealth, evaluate_health
+from hbcore.alerts.notifications import Notification
+from hbcore.api.analysis.alarms import GROUP_DOWN
+from hbcore.api.analysis.health import ClusterHealth, evaluate_health
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.sim import lifecycle_scenario, majority_scenario, scenario
 from hbcore.sim.cluster.daemon import AgentBehavior
@@ -15,7 +16,7 @@ from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
 from hbcore.sim.majority_scenario import build_cluster, with_fence_devices, with_ping_node
 from hbcore.sim.run import run_plan
-from tests.support.daemon.incidents import IncidentCollector
+from tests.support.daemon.incidents import IncidentCollector, list_codes
 from tests.support.sim.health_observer import HealthObserver, status_of
 
 
@@ -44,9 +45,9 @@ def problem_codes(result: ClusterHealth) -> set[tuple[str, str]]:
     return {(problem.code, problem.subject) for problem in result.problems}
 
 
-def collect_alerts(world: SimWorld, seconds: int, planned: tuple[str, ...] = (), sender: int = 0) -> list[Incident]:
+def collect_alerts(world: SimWorld, seconds: int, planned: tuple[str, ...] = (), sender: int = 0) -> list[Notification]:
     """Run the cluster and return the alerts that the machine with index `sender` sends during that time."""
-    collector, sent = IncidentCollector(planned), list[Incident]()
+    collector, sent = IncidentCollector(planned), list[Notification]()
     for _ in range(seconds):
         world.run(1)
         if status := status_of(world.machines[sender]):
@@ -59,7 +60,7 @@ def test_failed_witness_disk_is_a_warning_on_every_node() -> None:
     world.machines[2].disk_full = True
     world.run(2)
     assert [(r.state, problem_codes(r)) for r in health_by_node(world)] == [("warning", {("alarm-disk", "node3")})] * 3
-    assert [incident.alarms[0].code for incident in collect_alerts(world, 8)] == ["alarm-disk"]
+    assert [list_codes(incident)[0] for incident in collect_alerts(world, 8)] == ["alarm-disk"]
     world.machines[2].disk_full = False
     world.run(2)
     assert [result.state for result in health_by_node(world)] == ["ok"] * 3
@@ -96,7 +97,7 @@ def test_group_that_runs_nowhere_sends_an_alert_without_any_alarm() -> None:
     world.machines[0].request_shutdown()
     (incident,) = collect_alerts(world, 30, planned=("node2",), sender=1)
     assert world.active_nodes("mysqld0") == []
-    assert (incident.subject, [alarm.code for alarm in incident.alarms]) == ("mysqld0", [GROUP_DOWN])
+    assert (incident.key, list_codes(incident)) == ("group mysqld0", [GROUP_DOWN])
 
 
 @pytest.mark.system

@@ -58,7 +58,6 @@ from hbcore.model.keys import TUNNEL_FILES
 QUERY_TIMEOUT_S = 3.0  # for each external command and for the daemon
 MAX_READ_BYTES = 4 << 20
 NOBODY_UID = 65534  # the owner that NFS shows for unmapped users (exports(5), idmapd(8))
-SERVICE_ALARMS = ("alarm-unit-enabled", "alarm-unit-triggered")  # `NodeFacts.services` has the same facts
 SUGGESTIONS = ("drbd-check-ping-interval",)
 OTHER_CLUSTER_MANAGERS = (
     "heartbeat",
@@ -109,7 +108,7 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
         is_enabled = not has_systemd(root) or is_enabled_at_boot("hbcored.service")
     except OSError:
         unchecked.append("systemd")
-    alarms = [alarm for alarm in status.alarms if alarm.code not in SERVICE_ALARMS] if status else []
+    alarms = status.alarms if status else []
     base_facts = NodeFacts(
         node=node,
         uname=uname,

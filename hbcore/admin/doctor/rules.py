@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from msgspec import Struct, field
 
+from hbcore.api.analysis.alarms import get_alarm_kind
 from hbcore.api.node_facts import ConfigProblemFact, NodeFacts, ServiceFact
 from hbcore.messages import format_message
 from hbcore.model.config import SECOND, Severity
@@ -30,13 +31,6 @@ PROBLEM_FIXES = {
     "directory-missing": "init",
     "file-unreadable": "root",
 }
-ALARM_FIXES = {
-    "alarm-duplicate-node-name": "fix-duplicate-node-name",
-    "alarm-join-refused": "fix-duplicate-node-name",
-    "alarm-duplicate-node-ignored": "fix-duplicate-node-name",
-    "alarm-restart-would-fail": "fix-reinstall",
-}
-ALARMS_COVERED_BY_CHECK = ("alarm-interface-missing",)
 MISSING_AGENT_CODES = ("script-missing", "agent-missing", "unit-missing")
 
 
@@ -194,9 +188,10 @@ def _diagnose_daemon(facts: NodeFacts, peer: NodeFacts | None) -> Iterator[Docto
     elif not facts.enabled_at_boot:
         yield _make_warning(facts, "daemon-not-enabled", "daemon-not-enabled")
     for alarm in facts.alarms:
-        if alarm.code not in ALARMS_COVERED_BY_CHECK:
+        kind = get_alarm_kind(alarm.code)
+        if not kind.is_diagnosed:
             severity = Severity.ERROR if alarm.severity == "critical" else Severity.WARNING
-            yield DoctorFinding(facts.node, severity, alarm.code, ALARM_FIXES.get(alarm.code, ""), text=alarm.text)
+            yield DoctorFinding(facts.node, severity, alarm.code, kind.fix, text=alarm.text)
     for down_group in facts.down_groups:
         yield _make_error(facts, "group-down", "group-down", group=down_group.group, reason=down_group.reason)
 
@@ -218,7 +213,7 @@ def _diagnose_keepalived_master(facts: NodeFacts) -> Iterator[DoctorFinding]:
 
 def _compare_files(local: NodeFacts, peer: NodeFacts) -> Iterator[DoctorFinding]:
     """Yield a finding for each configuration file that differs, unless hbcored already has an alarm for that."""
-    if any(alarm.code.startswith("alarm-config") for alarm in (*local.alarms, *peer.alarms)):
+    if any(get_alarm_kind(alarm.code).cause in ("config", "config-diverged") for alarm in (*local.alarms, *peer.alarms)):
         return
     peer_digests = {file.name: file.digest for file in peer.files}
     local_digests = {file.name: file.digest for file in local.files}

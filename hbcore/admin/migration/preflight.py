@@ -26,6 +26,7 @@ from hbcore.admin.export.resources import SCRIPT_AGENT
 from hbcore.admin.export.source import load_source
 from hbcore.admin.migration import cib, storage
 from hbcore.agents import ocf
+from hbcore.api.analysis.alarms import get_alarm_kind
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.migration import HandoverExport, MigratedResource, MigrationPlan
@@ -44,8 +45,6 @@ from hbcore.paths import get_config_dir
 PACEMAKER_UNITS = ("corosync.service", "pacemaker.service")
 MIN_VERSION = (2, 1)
 SAVED_RULESETS = (Path("/etc/nftables.conf"), Path("/etc/sysconfig/nftables.conf"))
-# The export carries these conditions over. Each node is asked for its own alarms, so the peers' summaries add nothing.
-_TOLERATED_PROBLEMS = ("health-standby", "health-resource-disabled", "failover-no-standby", "alarm-migration", "peer-")
 _PROGRAMS_BY_AGENT = {"ping": ("ping",), "ethmonitor": ("arping", "bc")}
 
 
@@ -124,7 +123,7 @@ def _check_cluster(config: ClusterConfig, status: ClusterStatus) -> None:
     if witness := fencing.find_arbiter(config):
         raise ControlError("migration-arbiter", node=witness)
     for problem in evaluate_health(status).problems:
-        if not problem.code.startswith(_TOLERATED_PROBLEMS):
+        if not get_alarm_kind(problem.code).is_migratable:
             raise ControlError("migration-unhealthy", node=status.node, problem=problem.text)
     if {node.config_digest for node in status.nodes} != {f"{config.digest():08x}"}:
         raise ControlError("migration-config-not-loaded", node=status.node)

@@ -6,7 +6,7 @@ module lists alarm codes for these purposes. `make_alarm` raises an alarm, and f
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Literal, Protocol
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from hbcore.api.schema import Alarm
 
 AlarmSeverity = Literal["warning", "critical"]
-SummaryFlag = Literal["", "contact", "ping", "group", "host", "fence-device", "balancer", "no-real-server", "diverged"]
+SummaryFlag = Literal["", "contact", "ping", "group", "host", "fence-device", "balancer", "diverged"]
 IncidentScope = Literal["contact", "group", "node", "subject", "links", "cluster"]
 IncidentView = Literal["", "logs", "events", "links", "fencing"]
 Consequence = Literal["", "contact", "isolation", "replica", "node", "outage", "redundancy", "group"]
@@ -235,6 +235,7 @@ ALARMS: dict[str, AlarmKind] = {
     "alarm-config-unloaded":        AlarmKind("config", "warning", "host", LATER),
     "config-sync-failed":           AlarmKind("config", "warning", "host", LATER),
     "alarm-config-invalid":         AlarmKind("config", "warning", "", LATER),
+    "why-edited-here":              AlarmKind("config", "warning", "group", LATER),
     "alarm-config-edited":          AlarmKind("config", "warning", "", None),
     "alarm-config-outdated":        AlarmKind("config", "warning", "", None),
     "alarm-config":                 AlarmKind("config", "warning", "", None),
@@ -327,7 +328,7 @@ ALARMS: dict[str, AlarmKind] = {
     "alarm-drbd-config":            AlarmKind("replication", "warning", "group", LATER),
     "health-drbd":                  AlarmKind("replication", "warning", "", None, "replica", is_restatement=True),
     # Load balancers
-    "alarm-no-real-server":         AlarmKind("no-real-server", "critical", "no-real-server", SOON),
+    "alarm-no-real-server":         AlarmKind("no-real-server", "critical", "balancer", SOON),
     "alarm-no-real-server-standby": AlarmKind("real-server", "warning", "balancer", LATER),
     "alarm-real-server":            AlarmKind("real-server", "warning", "balancer", LATER),
     "alarm-director":               AlarmKind("balancer", "warning", "balancer", LATER),
@@ -353,6 +354,17 @@ ALARMS: dict[str, AlarmKind] = {
 }
 # fmt: on
 _FROM_NEWER_RELEASE = AlarmKind("other", "warning", "host", LATER)
+
+
+class RaiseAlarm(Protocol):
+    """Raises one of hbcored's alarms. `args` are those of the message `code`.
+
+    `since_ns` is when the problem began on the daemon's clock, or 0 for when it was first raised.
+    """
+
+    def __call__(
+        self, code: str, subject: str, since_ns: int = 0, severity: AlarmSeverity | None = None, /, **args: str
+    ) -> None: ...
 
 
 def get_alarm_kind(code: str) -> AlarmKind:

@@ -11,7 +11,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.api.analysis.alarms import make_alarm
 from hbcore.api.analysis.cluster_view import split_nodes
+from hbcore.api.analysis.alarms import make_alarm
 from hbcore.api.analysis.split_brain import Contradiction, NodeView
 from hbcore.api.schema import Acknowledgment, Action, Alarm, ClusterStatus, GroupStatus
 from hbcore.messages import format_message
@@ -103,13 +105,8 @@ def build_split_brain_alarms(
             else reference.status.at
         )
         existing = alarms.get((code, subject))
-        alarms[code, subject] = Alarm(
-            code=code,
-            text=format_message(code, **args),
-            subject=subject,
-            severity="critical" if contradiction.kind in SPLIT_KINDS else "warning",
-            since=min(since, existing.since) if existing is not None else since,
-        )
+        since = min(since, existing.since) if existing is not None else since
+        alarms[code, subject] = make_alarm(code, format_message(code, **args), since, subject)
     return list(alarms.values())
 
 

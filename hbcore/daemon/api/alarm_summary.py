@@ -8,38 +8,23 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable, Iterator
 
+from hbcore.api.analysis.alarms import ALARMS, SummaryFlag, make_alarm
 from hbcore.api.analysis.health import classify_alarm
 from hbcore.api.schema import Alarm
 from hbcore.messages.coded_text import coded
 from hbcore.model.heartbeat import AlarmFlag
 
-_FLAG_BY_CODE = {
-    "alarm-lost-node": AlarmFlag.CONTACT,
-    "alarm-lost-node-quorum": AlarmFlag.CONTACT,
-    "alarm-node-not-seen": AlarmFlag.CONTACT,
-    "alarm-no-heartbeat": AlarmFlag.CONTACT,
-    "alarm-one-way": AlarmFlag.CONTACT,
-    "alarm-link": AlarmFlag.CONTACT,
-    "alarm-no-majority": AlarmFlag.CONTACT,
-    "alarm-ping-unreachable": AlarmFlag.PING,
-    "alarm-ping-flapping": AlarmFlag.PING,
-    "alarm-fence-device": AlarmFlag.FENCE_DEVICE,
-    "alarm-fence-redundancy": AlarmFlag.FENCE_DEVICE,
-    "alarm-real-server": AlarmFlag.LOAD_BALANCER,
-    "alarm-director": AlarmFlag.LOAD_BALANCER,
-    "alarm-no-real-server-standby": AlarmFlag.LOAD_BALANCER,
-    "alarm-no-real-server": AlarmFlag.NO_REAL_SERVER,
-    "alarm-config-diverged": AlarmFlag.CONFIG_DIVERGED,
+# The flags for a warning and for a critical alarm. The disk has its own flags, which give the cause.
+_FLAGS: dict[SummaryFlag, tuple[AlarmFlag, AlarmFlag]] = {
+    "": (AlarmFlag(0), AlarmFlag(0)),
+    "contact": (AlarmFlag.CONTACT, AlarmFlag.CONTACT),
+    "ping": (AlarmFlag.PING, AlarmFlag.PING),
+    "group": (AlarmFlag.GROUP_WARNING, AlarmFlag.GROUP_CRITICAL),
+    "host": (AlarmFlag.HOST_WARNING, AlarmFlag.HOST_CRITICAL),
+    "fence-device": (AlarmFlag.FENCE_DEVICE, AlarmFlag.FENCE_DEVICE),
+    "balancer": (AlarmFlag.LOAD_BALANCER, AlarmFlag.NO_REAL_SERVER),
+    "diverged": (AlarmFlag.CONFIG_DIVERGED, AlarmFlag.CONFIG_DIVERGED),
 }
-# Peers raise these alarms themselves from the rest of the heartbeat. The disk has its own flags, which give the cause.
-_NOT_SUMMARIZED = (
-    "alarm-config",
-    "alarm-config-edited",
-    "alarm-config-invalid",
-    "alarm-config-outdated",
-    "alarm-membership-change",
-    "alarm-disk",
-)
 _DISK_CAUSES = {
     AlarmFlag.DISK_FULL: "disk-is-full",
     AlarmFlag.DISK_READ_ONLY: "disk-is-read-only",
@@ -58,7 +43,6 @@ _PEER_CODES = {
     AlarmFlag.NO_REAL_SERVER: "peer-alarm-no-real-server",
     AlarmFlag.CONFIG_DIVERGED: "peer-alarm-config-diverged",
 }
-_CRITICAL = AlarmFlag.GROUP_CRITICAL | AlarmFlag.HOST_CRITICAL | AlarmFlag.NO_REAL_SERVER | AlarmFlag.CONFIG_DIVERGED
 # One fault usually raises these on every node, so a peer's flag adds nothing to a local alarm of the same kind.
 _CLUSTER_WIDE = (
     AlarmFlag.CONTACT
@@ -70,21 +54,12 @@ _CLUSTER_WIDE = (
 )
 
 
-def summarize(alarms: Iterable[Alarm], groups: Container[str]) -> AlarmFlag:
-    """Condense this node's alarms to the flags that its heartbeats carry, one for each kind of alarm.
-
-    An alarm is about a group if its subject is one of the names in `groups`. Alarms about the state disk have their own
-    flags and are omitted, as are those that peers detect themselves.
-    """
+def summarize(alarms: Iterable[Alarm]) -> AlarmFlag:
+    """Condense this node's alarms to the flags that its heartbeats carry, one for each kind of alarm."""
     flags = AlarmFlag(0)
     for alarm in alarms:
-        critical = classify_alarm(alarm) == "critical"
-        if alarm.code in _FLAG_BY_CODE:
-            flags |= _FLAG_BY_CODE[alarm.code]
-        elif alarm.subject in groups:
-            flags |= AlarmFlag.GROUP_CRITICAL if critical else AlarmFlag.GROUP_WARNING
-        elif alarm.code not in _NOT_SUMMARIZED:
-            flags |= AlarmFlag.HOST_CRITICAL if critical else AlarmFlag.HOST_WARNING
+        warning, critical = _FLAGS[ALARMS[alarm.code].flag]
+        flags |= critical if classify_alarm(alarm) == "critical" else warning
     return flags
 
 
@@ -96,9 +71,6 @@ def expand(node: str, flags: AlarmFlag, local_flags: AlarmFlag, since: float) ->
     for flag in flags & ~(local_flags & _CLUSTER_WIDE):
         if flag in _DISK_CAUSES:
             text = coded("alarm-disk", node=node, error=coded(_DISK_CAUSES[flag]))
-            yield Alarm(code="alarm-disk", text=text, since=since, subject=node, severity="critical")
+            yield make_alarm("alarm-disk", text, since, node, node=node)
         elif code := _PEER_CODES.get(flag):
-            text = coded("peer-alarm", node=node, alarm=coded(code))
-            yield Alarm(
-                code=code, text=text, since=since, subject=node, severity="critical" if flag & _CRITICAL else "warning"
-            )
+            yield make_alarm(code, coded("peer-alarm", node=node, alarm=coded(code)), since, node, node=node)

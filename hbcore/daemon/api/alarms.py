@@ -1,4 +1,7 @@
-"""Raise this node's alarms from the engine's state and the daemon's monitors."""
+"""Raise this node's alarms from the engine's state and the daemon's monitors.
+
+`hbcore.api.analysis.alarms` defines what each of them means.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +12,7 @@ from typing import Literal
 
 from msgspec.structs import replace
 
+from hbcore.api.analysis.alarms import ALARMS, AlarmSeverity, RaiseAlarm, make_alarm
 from hbcore.api.schema import Alarm, LvsDirector
 from hbcore.daemon.api import alarm_summary, replicas
 from hbcore.daemon.api.reasons import (
@@ -38,39 +42,8 @@ from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import CheckHealth, GroupRunState, NodeMode
 
 
-def _is_down(peer: PeerView, group: Group) -> bool:
-    """True if the peer reports the group as stopped or failed."""
-    report = peer.group_report(group.wire_id)
-    return report is not None and report.state in (GroupRunState.STOPPED, GroupRunState.FAILED)
-
-
 # These only state that a link is silent, not why.
 INCONCLUSIVE_CAUSES = ("link-nothing-received", "link-nothing-received-unfiltered", "link-serial-no-data")
-SEVERITY_BY_BLOCKER = {
-    "vip-answers": "critical",
-    "host-answers": "critical",
-    "vip-foreign": "critical",
-    "node-list-differs": "critical",
-    "timing-unconfirmed": "critical",
-    "ping-target-lost": "critical",
-    "start-failed-here": "critical",
-    "config-differs": "warning",
-    "edited-here": "warning",
-    "script-missing-here": "warning",
-    "secret-missing-here": "warning",
-    "one-way": "warning",
-    "failback-damped": "warning",
-    "address-no-subnet": "warning",
-    "address-no-prefix": "warning",
-    "address-device-down": "warning",
-    "address-on-port": "critical",
-    "takeover-delayed": "critical",
-    "unlisted": "critical",
-    "unprobed": "warning",
-    "unfenced": "critical",
-    "still-answers": "critical",
-    "takeover-scheduled": "critical",
-}
 
 
 def find_duplicate_names(state: EngineState, inputs: StatusInputs) -> Iterator[tuple[str, str, str]]:
@@ -93,7 +66,7 @@ def expand_peer_alarms(
     state: EngineState, local: list[Alarm], inputs: StatusInputs, now_ns: int
 ) -> dict[str, list[Alarm]]:
     """Return the alarms that the peers report in their heartbeats, by node."""
-    local_flags, now_s = alarm_summary.summarize(local, state.groups), time.time()
+    local_flags, now_s = alarm_summary.summarize(local), time.time()
     reported = {
         name: [
             replace(alarm, since=inputs.peer_alarm_since.get((alarm.code, name), now_s))
@@ -112,50 +85,48 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
         del inputs.pending_since_ns[name]
     alarms: list[Alarm] = []
 
-    def alarm(code: str, about: str, severity: str, since_ns: int = 0, **args: str) -> None:
-        since = to_unix_time(since_ns, now_ns) or inputs.alarm_since.get((code, about), time.time())
-        level: Literal["warning", "critical"] = "critical" if severity == "critical" else "warning"
-        alarms.append(Alarm(code=code, text=coded(code, **args), since=since, subject=about, severity=level))
+    def alarm(code: str, subject: str, since_ns: int = 0, severity: AlarmSeverity | None = None, /, **args: str) -> None:
+        since = to_unix_time(since_ns, now_ns) or inputs.alarm_since.get((code, subject), time.time())
+        alarms.append(make_alarm(code, coded(code, **args), since, subject, node=state.node_name, severity=severity))
 
     for peer in state.peers.values():
         _add_peer_alarms(state, peer, inputs, now_ns, alarm)
     if not quorum.is_quorate(state, quorum.two_way_peers(state, now_ns)):
         votes, expected = str(quorum.count_voters(state, now_ns)), str(len(state.config.nodes))
-        alarm("alarm-no-majority", state.node_name, "critical", node=state.node_name, votes=votes, expected=expected)
+        alarm("alarm-no-majority", state.node_name, node=state.node_name, votes=votes, expected=expected)
     if forced_node := state.find_forced_node(now_ns):
-        alarm("alarm-forced-quorum", forced_node, "warning", node=forced_node)
+        alarm("alarm-forced-quorum", forced_node, node=forced_node)
     add_version_alarms(state, inputs.config, now_ns, alarm)
     if others := ", ".join(_list_differing_peers(state, inputs)):
-        alarm("alarm-config", others, "warning", node=others, differences=_locate_config_mismatch(state))
+        alarm("alarm-config", others, node=others, differences=_locate_config_mismatch(state))
     for code, node, macs in find_duplicate_names(state, inputs):
-        alarm(code, node, "critical", node=node, macs=macs)
+        alarm(code, node, node=node, macs=macs)
     if state.config.watchdog and not state.pulse.watchdog_usable:
         alarm(
             "alarm-watchdog",
             state.node_name,
-            "warning",
             device=state.config.watchdog,
             node=state.node_name,
-            error=state.pulse.watchdog_error,
+            error=state.pulse.watchdog_error
         )
     if state.config.majority and len(state.config.nodes) == 2:
-        alarm("alarm-membership-change", state.node_name, "warning", nodes=" and ".join(state.config.nodes))
+        alarm("alarm-membership-change", state.node_name, nodes=" and ".join(state.config.nodes))
     if inputs.disk_error:
-        alarm("alarm-disk", state.node_name, "critical", node=state.node_name, error=inputs.disk_error)
+        alarm("alarm-disk", state.node_name, node=state.node_name, error=inputs.disk_error)
     if inputs.record_error:
-        alarm("record-unwritable", state.node_name, "warning", error=inputs.record_error)
+        alarm("record-unwritable", state.node_name, error=inputs.record_error)
     if inputs.install_error:
         alarm(
-            "alarm-restart-would-fail", state.node_name, "critical", node=state.node_name, reason=inputs.install_error
+            "alarm-restart-would-fail", state.node_name, node=state.node_name, reason=inputs.install_error
         )
     for warning in inputs.unit_warnings:
-        alarm(warning.code, warning.subject, "warning", 0, node=state.node_name, **warning.args)
+        alarm(warning.code, warning.subject, node=state.node_name, **warning.args)
     if inputs.is_migrating:
-        alarm("alarm-migration", "", "warning")
+        alarm("alarm-migration", "")
     if inputs.new_hostname:
-        alarm("alarm-hostname-changed", state.node_name, "warning", node=state.node_name, hostname=inputs.new_hostname)
+        alarm("alarm-hostname-changed", state.node_name, node=state.node_name, hostname=inputs.new_hostname)
     if inputs.scsi_key_error:
-        alarm("alarm-disk-lock", state.node_name, "critical", node=state.node_name, error=inputs.scsi_key_error)
+        alarm("alarm-disk-lock", state.node_name, node=state.node_name, error=inputs.scsi_key_error)
     for device, result in inputs.fence_results.items():
         if result.error:
             alarm(
@@ -163,39 +134,37 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
                 if has_working_device(device.node, inputs.fence_results, keep_off=state.quorum_forced)
                 else "alarm-fence-device",
                 f"{device.agent} {device.node}",
-                "warning",
                 node=device.node,
                 agent=device.agent,
-                error=result.error,
+                error=result.error
             )
     for name, paths in inputs.differing_secrets.items():
         if paths:
             alarm(
-                "alarm-secret-differs", name, "warning", node=state.node_name, peer=name, paths=abbreviate_names(paths)
+                "alarm-secret-differs", name, node=state.node_name, peer=name, paths=abbreviate_names(paths)
             )
     for mount in inputs.hung_mounts:
         alarm(
             "alarm-share",
             mount.group.name,
-            "critical",
             group=mount.group.display_name,
             share=mount.device,
             directory=mount.directory,
-            node=state.node_name,
+            node=state.node_name
         )
     for name, uses in inputs.missing_devices.items():
         alarm(
-            "alarm-interface-missing", name, "warning", node=state.node_name, device=name, uses=abbreviate_names(uses)
+            "alarm-interface-missing", name, node=state.node_name, device=name, uses=abbreviate_names(uses)
         )
     for damaged in inputs.damaged_files:
-        alarm(damaged.code, Path(damaged.path).name, "warning", 0, **dict(damaged.args))
+        alarm(damaged.code, Path(damaged.path).name, **dict(damaged.args))
     for name in list_ping_targets(state):
         check = state.connectivity[name]
         if check.is_flapping(now_ns):
-            alarm("alarm-ping-flapping", name, "warning", node=state.node_name, ping_target=name)
+            alarm("alarm-ping-flapping", name, node=state.node_name, ping_target=name)
         elif not is_ping_up(state, name, now_ns):
             alarm(
-                "alarm-ping-unreachable", name, "warning", check.last_success_ns, node=state.node_name, ping_target=name
+                "alarm-ping-unreachable", name, check.last_success_ns, node=state.node_name, ping_target=name
             )
     for group in state.groups.values():
         _add_group_alarms(state, group, inputs, now_ns, alarm)
@@ -214,7 +183,7 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
 
 
 def _add_peer_alarms(
-    state: EngineState, peer: PeerView, inputs: StatusInputs, now_ns: int, alarm: Callable[..., None]
+    state: EngineState, peer: PeerView, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm
 ) -> None:
     contact, unrelated = peer.state(now_ns), find_unrelated_links(state, peer, inputs.own_links)
     causes = {
@@ -224,53 +193,53 @@ def _add_peer_alarms(
     }
     # Link faults explain a lost node only if every link has one. Otherwise the node may have lost power, and the faulty
     # link may have been silent before.
-    severity = "critical" if causes.keys() >= peer.links.keys() - unrelated else "warning"
+    severity: AlarmSeverity = "critical" if causes.keys() >= peer.links.keys() - unrelated else "warning"
     for name, (code, args) in causes.items() if contact is PeerState.LOST else ():
         since, reason = peer.links[name].heard_ns, coded(code, **args)
-        alarm("alarm-no-heartbeat", name, severity, since, node=peer.name, link=name, reason=reason)
+        alarm("alarm-no-heartbeat", name, since, severity, node=peer.name, link=name, reason=reason)
     if peer.fence_attempt.error and contact is PeerState.LOST and not state.is_known_off(peer):
         code = "alarm-not-confirmed-off" if peer.fence_attempt.status_only else "alarm-fence-failed"
-        alarm(code, peer.name, "critical", node=peer.name, error=peer.fence_attempt.error)
+        alarm(code, peer.name, node=peer.name, error=peer.fence_attempt.error)
     if contact is PeerState.LOST and state.uses_majority and peer.heard_ns:
         counts = {"votes": str(quorum.count_voters(state, now_ns)), "needed": str(state.majority)}
-        alarm("alarm-lost-node-quorum", peer.name, "critical", peer.heard_ns, node=peer.name, **counts)
+        alarm("alarm-lost-node-quorum", peer.name, peer.heard_ns, node=peer.name, **counts)
     elif contact is PeerState.LOST and not state.membership.refused:
         alarm(
             "alarm-lost-node" if peer.heard_ns else "alarm-node-not-seen",
             peer.name,
-            "critical",
             peer.heard_ns,
-            node=peer.name,
+            node=peer.name
         )
     elif contact is PeerState.ONE_WAY and peer.does_not_hear_us(now_ns):
-        alarm("alarm-one-way", peer.name, "warning", peer.two_way_ns, node=peer.name)
+        alarm("alarm-one-way", peer.name, peer.two_way_ns, node=peer.name)
     elif peer.report.mode is NodeMode.UNMANAGED:
-        alarm("alarm-unmanaged", peer.name, "critical", node=peer.name)
+        alarm("alarm-unmanaged", peer.name, node=peer.name)
     for name in (silent_links := find_silent_links(peer, unrelated, now_ns)):
         remaining = format_remaining_links(peer, unrelated, silent_links)
-        alarm("alarm-link", name, "warning", peer.links[name].heard_ns, node=peer.name, link=name, left=remaining)
+        reason = coded(causes[name][0], **causes[name][1]) if name in causes else ""
+        alarm("alarm-link", name, peer.links[name].heard_ns, node=peer.name, link=name, left=remaining, reason=reason)
 
 
 def _add_group_alarms(
-    state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: Callable[..., None]
+    state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm
 ) -> None:
     name, display_name = group.name, group.definition.display_name
     if events := ", ".join(group.hooks.failed):
-        alarm("alarm-hook-failed", name, "warning", group=display_name, events=events, node=state.node_name)
+        alarm("alarm-hook-failed", name, group=display_name, events=events, node=state.node_name)
     if state.maintenance_of(name) is not None:
-        code, severity, args = describe_maintenance(state, group, now_ns)
-        alarm(code, name, severity, **args)
+        code, args = describe_maintenance(state, group, now_ns)
+        alarm(code, name, **args)
     if group.replicas and not state.is_witness:
         _add_replication_alarms(state, group, inputs, now_ns, alarm)
     _add_overdue_alarm(state, group, inputs, now_ns, alarm)
     if group.frozen:
         if len(nodes := _running_nodes(state, group, now_ns)) > 1:
-            severity = "critical" if group.exclusive else "warning"
-            alarm("alarm-duplicate", name, severity, group=display_name, nodes=", ".join(nodes))
+            severity: AlarmSeverity = "critical" if group.exclusive else "warning"
+            alarm("alarm-duplicate", name, 0, severity, group=display_name, nodes=", ".join(nodes))
         return
     code = "" if group.is_owner else explain_not_running(state, group, now_ns)
     # This applies even while a peer runs the group, because this node could not take it over.
-    if group.environment.problem in SEVERITY_BY_BLOCKER:
+    if f"why-{group.environment.problem}" in ALARMS:
         code = group.environment.problem
     if group.lifecycle.failed:
         code = "start-failed-here"
@@ -279,13 +248,8 @@ def _add_group_alarms(
         code = ""
     if code == Blocker.UNPROBED and progress.excuses(name):
         code = ""
-    if code in SEVERITY_BY_BLOCKER:
-        alarm(
-            f"why-{code}",
-            name,
-            SEVERITY_BY_BLOCKER[code],
-            group.lifecycle.since_ns,
-            **build_reason_args(state, group, inputs, now_ns),
+    if f"why-{code}" in ALARMS:
+        alarm(f"why-{code}", name, group.lifecycle.since_ns, **build_reason_args(state, group, inputs, now_ns)
         )
     for node, report in state.peer_reports(group).items() if state.uses_majority else ():
         peer = state.peers[node]  # a node that is lost or still joining is reported as such
@@ -295,7 +259,7 @@ def _add_group_alarms(
             and peer.report.mode is not NodeMode.JOINING
             and not progress.excuses(name)
         ):
-            alarm("alarm-group-state-unknown", name, "warning", group=display_name, node=node)
+            alarm("alarm-group-state-unknown", name, group=display_name, node=node)
             break
     standbys = [state.peers[node] for node in group.definition.prefer if node in state.peers]
     all_failed = bool(standbys) and all(refuses_start(peer, group) for peer in standbys)
@@ -303,83 +267,78 @@ def _add_group_alarms(
         alarm(
             "alarm-no-failover-target",
             name,
-            "warning",
             group.lifecycle.since_ns,
-            **build_reason_args(state, group, inputs, now_ns),
+            **build_reason_args(state, group, inputs, now_ns)
         )
     elif all_failed and not group.holds_lease and all(_is_down(peer, group) for peer in standbys):
         alarm(
             "why-start-failed-peer",
             name,
-            "critical",
             group.lifecycle.since_ns,
-            **build_reason_args(state, group, inputs, now_ns),
+            **build_reason_args(state, group, inputs, now_ns)
         )
     if group.phase is GroupPhase.STOPPING and any(entry.stop_failures for entry in group.lifecycle.resources):
         alarm(
             "why-stop-fails",
             name,
-            "warning",
             group.lifecycle.since_ns,
-            **build_reason_args(state, group, inputs, now_ns),
+            **build_reason_args(state, group, inputs, now_ns)
         )
     if group.phase is GroupPhase.BLOCKED:
         is_served = group.lifecycle.is_precautionary_stop and state.running_node(name, now_ns)
         severity = "warning" if is_served else "critical"
-        alarm("group-blocked", name, severity, group.lifecycle.since_ns, group=display_name, node=state.node_name)
+        alarm("group-blocked", name, group.lifecycle.since_ns, severity, group=display_name, node=state.node_name)
     _add_resource_alarms(state, group, alarm)
     if devices := ", ".join(group.environment.no_carrier):
         alarm(
             "alarm-carrier",
             name,
-            "warning",
             group.carrier_lost_ns,
             group=display_name,
             node=state.node_name,
-            device=devices,
+            device=devices
         )
     _add_check_alarms(state, group, now_ns, alarm)
     if group.slow_stop_ns:
         alarm(
             "stop-slow",
             name,
-            "warning",
             group=display_name,
             node=state.node_name,
-            seconds=f"{group.slow_stop_ns / SECOND:.0f}",
+            seconds=f"{group.slow_stop_ns / SECOND:.0f}"
         )
     if group.ownership.contested:
-        alarm("both-hold", name, "critical", 0, group=display_name, peer=", ".join(state.peers))
+        alarm("both-hold", name, group=display_name, peer=", ".join(state.peers))
     elif len(nodes := _running_nodes(state, group, now_ns)) > 1:
-        alarm("alarm-duplicate", name, "critical", group=display_name, nodes=", ".join(nodes))
+        alarm("alarm-duplicate", name, group=display_name, nodes=", ".join(nodes))
     if group.failback.manual:
-        alarm("why-failback-damped", name, "warning", 0, group=display_name, preferred_node=state.failback_node(group))
+        alarm("why-failback-damped", name, group=display_name, preferred_node=state.failback_node(group))
     live = (state.node_name, *state.live_peers(now_ns))
     if failed := [node for node in group.definition.prefer if node in live and state.has_failed_earlier(node, group)]:
-        alarm("alarm-failed-earlier", name, "warning", group=display_name, nodes=abbreviate_names(failed))
+        alarm("alarm-failed-earlier", name, group=display_name, nodes=abbreviate_names(failed))
     if group.conflict.at_ns and now_ns - group.conflict.at_ns < CONFLICT_EXPIRY_NS:
         code, args = group.conflict_message
-        alarm(code, name, "critical", group.conflict.at_ns, group=display_name, mac=group.conflict.mac, **args)
+        alarm(code, name, group.conflict.at_ns, group=display_name, mac=group.conflict.mac, **args)
 
 
-def _add_resource_alarms(state: EngineState, group: Group, alarm: Callable[..., None]) -> None:
+def _add_resource_alarms(state: EngineState, group: Group, alarm: RaiseAlarm) -> None:
     """Raise the alarms for status results that contradict what should run on this node."""
     lifecycle = group.lifecycle
     args = {"group": group.definition.display_name, "node": state.node_name}
     if lifecycle.stray_copies:
         names = abbreviate_names(lifecycle.stray_copies)
-        alarm("alarm-stray-copy", group.name, "warning", lifecycle.stray_since_ns, resources=names, **args)
-    for finding, code, severity in (
-        (MonitorFinding.FAILED, "alarm-failure-ignored", "critical"),
-        (MonitorFinding.UNUSABLE, "status-unusable", "warning"),
-        (MonitorFinding.NOT_STOPPED, "status-not-stopped", "warning"),
+        alarm("alarm-stray-copy", group.name, lifecycle.stray_since_ns, resources=names, **args)
+    for finding, code in (
+        (MonitorFinding.FAILED, "alarm-failure-ignored"),
+        (MonitorFinding.UNUSABLE, "status-unusable"),
+        (MonitorFinding.NOT_STOPPED, "status-not-stopped"),
     ):
         if entry := next((entry for entry in lifecycle.resources if entry.finding is finding), None):
-            alarm(code, group.name, severity, resource=entry.resource.name, detail=entry.detail, **args)
+            alarm(code, group.name, resource=entry.resource.name, detail=entry.detail, **args)
 
 
 def _add_overdue_alarm(
-    state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: Callable[..., None]
+    state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm
 ) -> None:
     """Raise an alarm if a wanted group has run nowhere for longer than its operations may take.
 
@@ -399,11 +358,11 @@ def _add_overdue_alarm(
     if is_changing:
         limit_ns += sum(policy.stop_ns + policy.start_ns + policy.settle_ns for policy in policies)
     if now_ns - since_ns > limit_ns:
-        alarm("alarm-group-overdue", group.name, "critical", since_ns, group=group.definition.display_name)
+        alarm("alarm-group-overdue", group.name, since_ns, group=group.definition.display_name)
 
 
 def _add_replication_alarms(
-    state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: Callable[..., None]
+    state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm
 ) -> None:
     replicas.add_replica_alarms(state, group, inputs.replicas, now_ns, alarm)
     if replicas.list_unread_resources(state, group, inputs.replicas):
@@ -412,10 +371,10 @@ def _add_replication_alarms(
         display_name, text = group.definition.display_name, reason.coded
         if reason.code in ("why-replica-stale", "why-replica-unverified"):
             text = coded("drbd-or-promote", reason=text, group=display_name, node=get_argument(text, "replica_node"))
-        alarm("alarm-drbd-no-eligible-node", group.name, "critical", group=display_name, reason=text)
+        alarm("alarm-drbd-no-eligible-node", group.name, group=display_name, reason=text)
 
 
-def _add_check_alarms(state: EngineState, group: Group, now_ns: int, alarm: Callable[..., None]) -> None:
+def _add_check_alarms(state: EngineState, group: Group, now_ns: int, alarm: RaiseAlarm) -> None:
     """Raise the alarms for failing health checks. For those of the group, every node derives the same from heartbeats.
 
     A failure is expected on a node in standby, and while an operator has stopped the group.
@@ -423,7 +382,7 @@ def _add_check_alarms(state: EngineState, group: Group, now_ns: int, alarm: Call
     name, display_name = group.name, group.definition.display_name
     if ignored := [entry.resource.name for entry in group.lifecycle.running if entry.check_passing is False]:
         args = {"node": state.node_name, "resources": abbreviate_names(ignored)}
-        alarm("alarm-resource-check", name, "critical", group=display_name, **args)
+        alarm("alarm-resource-check", name, group=display_name, **args)
     if not group.definition.checks or not state.is_enabled(name):
         return
     live, serving = health.list_live_nodes(state, group, now_ns), state.running_node(name, now_ns)
@@ -431,17 +390,17 @@ def _add_check_alarms(state: EngineState, group: Group, now_ns: int, alarm: Call
     failing = [node for node in live if results[node] is CheckHealth.FAILING]
     standbys = [node for node in failing if node != serving and not state.is_standby(node)]
     if serving in failing:
-        alarm("alarm-check-active", name, "critical", group=display_name, node=serving)
+        alarm("alarm-check-active", name, group=display_name, node=serving)
     if not serving and health.is_barred_everywhere(state, group, now_ns):
         code = "alarm-no-leader" if group.definition.follows_leader else "alarm-check-stopped"
         barred = [node for node in live if not state.is_standby(node)]
-        alarm(code, name, "critical", group=display_name, nodes=abbreviate_names(barred))
+        alarm(code, name, group=display_name, nodes=abbreviate_names(barred))
     elif standbys:
-        alarm("alarm-check-standby", name, "warning", group=display_name, nodes=abbreviate_names(standbys))
+        alarm("alarm-check-standby", name, group=display_name, nodes=abbreviate_names(standbys))
     leaders = [node for node in live if results[node] is CheckHealth.PASSING and group.definition.follows_leader]
     # In a switchover, the new leader's check may run before the old one's.
     if len(leaders) > 1 and not health.is_settling(state, group, now_ns):
-        alarm("alarm-several-leaders", name, "critical", group=display_name, nodes=abbreviate_names(leaders))
+        alarm("alarm-several-leaders", name, group=display_name, nodes=abbreviate_names(leaders))
 
 
 def _running_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
@@ -455,20 +414,20 @@ def _running_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
     return sorted(node for node, run_state in states.items() if run_state in running)
 
 
-def _add_director_alarms(node: str, director: LvsDirector, alarm: Callable[..., None]) -> None:
+def _add_director_alarms(node: str, director: LvsDirector, alarm: RaiseAlarm) -> None:
     """Raise the alarms of one load balancer. A standby checks the real servers too, but serves no clients."""
     if director.errors:
         reason = join_reasons(error.coded for error in director.errors)
-        alarm("alarm-director", director.file, "warning", node=node, file=director.file, reason=reason)
+        alarm("alarm-director", director.file, node=node, file=director.file, reason=reason)
     for service in director.services:
         args = {"node": node, "service": service.title or service.name or service.endpoint}
         if any(server.state in ("up", "unknown") for server in service.servers):
             if down := [server.endpoint for server in service.servers if server.state == "down"]:
-                alarm("alarm-real-server", service.endpoint, "warning", servers=abbreviate_names(down), **args)
+                alarm("alarm-real-server", service.endpoint, servers=abbreviate_names(down), **args)
         elif director.serving:
-            alarm("alarm-no-real-server", service.endpoint, "critical", **args)
+            alarm("alarm-no-real-server", service.endpoint, **args)
         else:
-            alarm("alarm-no-real-server-standby", service.endpoint, "warning", **args)
+            alarm("alarm-no-real-server-standby", service.endpoint, **args)
 
 
 def _list_differing_peers(state: EngineState, inputs: StatusInputs) -> list[str]:
@@ -497,3 +456,11 @@ def _locate_config_mismatch(state: EngineState) -> str:
     local_ids = {group.wire_id for group in state.groups.values()}
     peer_has_more = any(not local_ids.issuperset(peer.group_reports) for peer in state.peers.values())
     return abbreviate_names(lines) or ("haresources" if peer_has_more else coded("config-settings-files"))
+
+
+def _is_down(peer: PeerView, group: Group) -> bool:
+    """True if the peer reports the group as stopped or failed."""
+    report = peer.group_report(group.wire_id)
+    return report is not None and report.state in (GroupRunState.STOPPED, GroupRunState.FAILED)
+
+

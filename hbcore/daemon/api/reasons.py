@@ -59,22 +59,22 @@ def find_maintained_holder(state: EngineState, group: Group, now_ns: int) -> str
     return instances[0] if len(instances) == 1 else state.running_node(group.name, now_ns)
 
 
-def describe_maintenance(state: EngineState, group: Group, now_ns: int) -> tuple[str, str, dict[str, str]]:
-    """Return the message code, alarm severity and message arguments for a group in maintenance."""
+def describe_maintenance(state: EngineState, group: Group, now_ns: int) -> tuple[str, dict[str, str]]:
+    """Return the message code and arguments for a group in maintenance."""
     stage, holder = get_maintenance_stage(state, group, now_ns), find_maintained_holder(state, group, now_ns)
     args = {"group": group.definition.display_name, "node": holder}
     instances = maintenance.find_instances(state, group, now_ns)
     if holder in state.peers and state.peers[holder].state(now_ns) in (PeerState.LOST, PeerState.LEFT):
-        return "maintenance-owner-lost", "critical", args
+        return "maintenance-owner-lost", args
     if stage == "ending":
         code, nodes = maintenance.find_exit_obstacle(state, group, now_ns)
-        return code or "maintenance-adopting", "warning", args | {"nodes": ", ".join(nodes)}
+        return code or "maintenance-adopting", args | {"nodes": ", ".join(nodes)}
     if stage == "pending":
         nodes = maintenance.find_unfrozen_nodes(state, group, now_ns)
-        return "maintenance-pending", "warning", args | {"nodes": ", ".join(nodes) or "-"}
+        return "maintenance-pending", args | {"nodes": ", ".join(nodes) or "-"}
     if get_group_run_state(state, group, holder, now_ns) == "started":
-        return "maintenance-running", "warning", args
-    return "maintenance-partly-running" if instances else "maintenance-not-running", "warning", args
+        return "maintenance-running", args
+    return "maintenance-partly-running" if instances else "maintenance-not-running", args
 
 
 def get_group_run_state(state: EngineState, group: Group, holder: str, now_ns: int) -> GroupState:

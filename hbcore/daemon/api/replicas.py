@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 
 from msgspec.structs import replace
 
+from hbcore.api.analysis.alarms import ALARMS, AlarmSeverity, RaiseAlarm, make_alarm
 from hbcore.api.schema import Message, ReplicaStatus, ReplicationState
 from hbcore.drbd.details import ReplicaDetails
 from hbcore.engine.groups.group import Group
@@ -124,53 +125,53 @@ def list_unread_resources(state: EngineState, group: Group, details: Mapping[str
 
 
 def add_replica_alarms(
-    state: EngineState, group: Group, details: Mapping[str, ReplicaDetails], now_ns: int, alarm: Callable[..., None]
+    state: EngineState, group: Group, details: Mapping[str, ReplicaDetails], now_ns: int, alarm: RaiseAlarm
 ) -> None:
     """Raise the alarms about the group's replicas. Resources with the same problem share one alarm."""
-    problems: dict[str, tuple[str, dict[str, str], list[str]]] = {}
+    problems: dict[str, tuple[dict[str, str], list[str]]] = {}
     for replica in group.replicas:
         if replica.name in details:
-            for code, severity, args in _find_problems(state, group, replica, details[replica.name], now_ns):
-                problems.setdefault(code, (severity, args, []))[2].append(replica.name)
-    for code, (severity, args, names) in problems.items():
+            for code, args in _find_problems(state, group, replica, details[replica.name], now_ns):
+                problems.setdefault(code, (args, []))[1].append(replica.name)
+    for code, (args, names) in problems.items():
         nodes = {"node": state.node_name, "peer": replication.find_peer(state, group).name}
         subject = {"group": group.definition.display_name, "resource": abbreviate_names(names)}
-        alarm(code, group.name, severity, **subject | nodes | args)
+        alarm(code, group.name, **subject | nodes | args)
 
 
 def _find_problems(
     state: EngineState, group: Group, replica: Replica, details: ReplicaDetails, now_ns: int
-) -> Iterator[tuple[str, str, dict[str, str]]]:
-    """Yield the code, severity and further arguments of each alarm about one replica."""
+) -> Iterator[tuple[str, dict[str, str]]]:
+    """Yield the code and further arguments of each alarm about one replica."""
     local, peer = details.state, replication.find_peer(state, group).name
     if local.suspended or replica.is_handler_waiting:
         code = "alarm-drbd-suspended" if local.suspended else "alarm-drbd-promotion-waits"
-        yield code, "critical", {"reason": coded(_explain_wait(state, group, replica, now_ns), peer=peer)}
+        yield code, {"reason": coded(_explain_wait(state, group, replica, now_ns), peer=peer)}
     if details.error:
         code = "alarm-drbd-unknown" if local.disk is DiskState.UNKNOWN else "alarm-drbd-config"
-        yield code, "warning", {"error": details.error}
+        yield code, {"error": details.error}
     if local.disk is DiskState.UNKNOWN:
         return
     if local.split_brain:
-        yield "alarm-drbd-split-brain", "critical", {}
+        yield "alarm-drbd-split-brain", {}
     elif details.is_cut_off_from_data:
-        yield "alarm-drbd-no-data", "critical", {"disk": local.disk.value}
+        yield "alarm-drbd-no-data", {"disk": local.disk.value}
     elif details.is_down:
-        yield "alarm-drbd-down", "warning", {}
+        yield "alarm-drbd-down", {}
     elif not local.connected:
-        yield "alarm-drbd-standalone" if details.is_standalone else "alarm-drbd-disconnected", "warning", {}
+        yield "alarm-drbd-standalone" if details.is_standalone else "alarm-drbd-disconnected", {}
     elif not local.is_in_sync:
         # Both nodes name the one with the worse disk.
         worse = state.node_name if _DISK_RANKS[local.disk] >= _DISK_RANKS[local.peer_disk] else peer
         disk = local.disk if worse == state.node_name else local.peer_disk
         if disk is DiskState.DISKLESS:
-            yield "alarm-drbd-diskless", "warning", {"node": worse}
+            yield "alarm-drbd-diskless", {"node": worse}
         elif _is_resyncing(details):
-            yield "alarm-drbd-resync", "warning", {"node": worse}
+            yield "alarm-drbd-resync", {"node": worse}
         else:
-            yield "alarm-drbd-not-in-sync", "warning", {"node": worse, "disk": disk.value}
+            yield "alarm-drbd-not-in-sync", {"node": worse, "disk": disk.value}
     elif details.out_of_sync_bytes:  # DRBD calls both disks UpToDate nevertheless
-        yield "alarm-drbd-blocks-differ", "warning", {}
+        yield "alarm-drbd-blocks-differ", {}
 
 
 def _explain_wait(state: EngineState, group: Group, replica: Replica, now_ns: int) -> str:

@@ -113,7 +113,7 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.Cl
 
 def compute_alarm_flags(state: EngineState, inputs: StatusInputs, now_ns: int) -> AlarmFlag:
     """Return the heartbeat flags that summarize this node's alarms and whether any health check is still pending."""
-    flags = alarm_summary.summarize(collect_alarms(state, inputs, now_ns), state.groups) | inputs.disk_flag
+    flags = alarm_summary.summarize(collect_alarms(state, inputs, now_ns)) | inputs.disk_flag
     return flags | AlarmFlag.UNVERIFIED if any(_unverified_checks(state, inputs, now_ns)) else flags
 
 
@@ -317,7 +317,7 @@ def _build_group(
         health=_build_health(state, group, now_ns) if definition.checks else {},
     )
     if stage := get_maintenance_stage(state, group, now_ns):
-        code, _, args = describe_maintenance(state, group, now_ns)
+        code, args = describe_maintenance(state, group, now_ns)
         reasons = [make_message(code, **args), *explain_pending_change(state, group, now_ns)]
         status = replace(status, maintenance=stage, reasons=reasons, failover_blocker=None)
         if group.frozen and stage != "pending":

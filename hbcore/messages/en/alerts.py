@@ -16,7 +16,10 @@ MESSAGES: dict[str, str] = {
     "alert-stopped": "{group} was stopped by an operator.",
     "alert-no-reason": "see `hbctl status`",
     "alert-more-groups": Plural("{count} more group: see `hbctl status`.", "{count} more groups: see `hbctl status`."),
-    "alert-also": "Also: {text}.",
+    "alert-impact": "Impact: {impact}",
+    "alert-next": "Next: {action}",
+    "alert-command": "Command: {command}",
+    "alert-detail": "Detail: {text}",
     "alert-footer": "Reported by {node}. Run `hbctl status` there for details.",
     "alert-late": "This alert could not be sent at {at} and was delayed by {duration}.",
     "alert-dropped": Plural(

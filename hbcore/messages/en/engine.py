@@ -11,8 +11,7 @@ MESSAGES: dict[str, str] = {
     "peer-one-way": "{node} sends heartbeats but does not receive them: check the network and its firewall (`hbctl "
     "system firewall` prints the required rules)",
     "peer-lost": "{node} is unreachable (no heartbeat within deadtime)",
-    "peer-not-seen-quorum": "{node} has not been seen since startup",
-    "peer-not-seen": "{node} has not been seen since startup, so its groups will be taken over",
+    "peer-not-seen": "{node} has not been seen since startup",
     "peer-left-cleanly": "hbcored was stopped on {node}, so its groups can be taken over",
     "peer-no-heartbeat": "no heartbeat from {node} since startup",
     "peer-restarted": "{node} restarted",
@@ -54,8 +53,7 @@ MESSAGES: dict[str, str] = {
     "yielded": "{group}: was running on both nodes. Stopping it on {node}; {peer} keeps it",
     "both-hold": "{group}: split brain: also running on {peer}, which must stop it",
     "contest-over": "{group}: split brain resolved; now running only on {node}, which announces its virtual IPs again",
-    "lapsed": "{group}: lease expired on {node} (network down or too slow); removing its virtual IPs. If this recurs, "
-    "set a slower `profile` (vm or wan) in hbcore.yaml",
+    "lapsed": "{group}: lease expired on {node} (network down or too slow); removing its virtual IPs",
     "lease-expired-stall": "{group}: lease expired on {node} because the heartbeat process stalled. The kernel "
     "blocked the virtual IPs; removing them",
     "found-shut": "{group}: found running on {node} at startup; its virtual IPs stay blocked until the peer joins or "

@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from hbcore.alerts.incidents import NODE_STAGGER_S
+from hbcore.alerts.notifications import NODE_STAGGER_S
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.pacemaker import NODES, REQUIREMENTS, START_TIMEOUT_S, online_nodes, status, website_owner
 from tests.support.cluster.queries import until

@@ -12,16 +12,17 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from hbcore.alerts import delivery, dispatcher, incidents
+from hbcore.alerts import delivery, dispatcher, notifications
 from hbcore.alerts.compose import AlertMessage, DeliveryRequest, compose_alert
 from hbcore.alerts.dispatcher import AlertDispatcher, AlertState
-from hbcore.alerts.incidents import NODE_STAGGER_S, RESOLVE_DELAY_S, TAKEN_OVER
+from hbcore.alerts.notifications import CRITICAL, DOWN, NODE_STAGGER_S, RESOLVE_DELAY_S, WARNING, Notification
+from hbcore.api.analysis.node_losses import TAKEN_OVER
 from hbcore.api.schema import Acknowledgment, Alarm, ClusterEvent, ClusterStatus, Message
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.messages.coded_text import coded, ref_of
 from hbcore.model.config import AlertTarget, Severity, SourceLocation
 from hbcore.model.effects import LogEvent
-from tests.support.daemon.incidents import IncidentCollector
+from tests.support.daemon.incidents import IncidentCollector, list_codes
 from tests.support.lvs.servers import reserved_port
 from tests.support.processes.alert_receiver import AlertReceiver, read_alerts
 from tests.support.wait import async_until
@@ -44,6 +45,15 @@ def alarm(code: str, about: str, severity: str = "critical", text: str = "") -> 
 
 
 LOST_ALARM = alarm("alarm-lost-node", "node1")
+CAUSE = Message(code="cause", text="the cause")
+TAKEOVER = ClusterEvent(
+    id=1,
+    at=1001.0,
+    node="node2",
+    code=TAKEN_OVER,
+    subject="web",
+    text=coded(TAKEN_OVER, group="web", node="node2", peer="node1"),
+)
 
 
 def status(
@@ -88,20 +98,20 @@ def test_lost_node_is_notified_once_and_resolved_once() -> None:
     assert (
         delay_s <= 3
         and not opened.resolved
-        and [item.code for item in opened.alarms] == ["alarm-lost-node", "why-ping-target-lost"]
+        and list_codes(opened) == ["alarm-lost-node", "why-ping-target-lost"]
     )
     assert not collector.observe(status(NODE1_DOWN, LOST_ALARM, alarm("why-takeover-delayed", "web")), 100), (
         "a consequence is not a new incident"
     )
     ((delay_s, resolved),) = collector.observe(status(BOTH_UP), 3600)
     assert (
-        RESOLVE_DELAY_S <= delay_s <= RESOLVE_DELAY_S + 1 and resolved.resolved and resolved.subject == opened.subject
+        RESOLVE_DELAY_S <= delay_s <= RESOLVE_DELAY_S + 1 and resolved.resolved and resolved.key == opened.key
     )
 
 
 @pytest.mark.parametrize(
     ("group", "expected"),
-    [("started", [("node1 - node2", True)]), ("starting", [("web", False), ("node1 - node2", True)])],
+    [("started", [("contact node1 - node2", True)]), ("starting", [("group web", False), ("contact node1 - node2", True)])],
 )
 def test_lost_node_is_resolved_only_once_its_group_runs_or_is_notified(
     group: str, expected: list[tuple[str, bool]]
@@ -109,8 +119,8 @@ def test_lost_node_is_resolved_only_once_its_group_runs_or_is_notified(
     collector = IncidentCollector()
     assert len(collector.observe(status(NODE1_DOWN, LOST_ALARM), 10)) == 1
     assert not collector.observe(status(BOTH_UP, group="starting"), 100)
-    notifications = collector.observe(status(BOTH_UP, group=group), 3600)
-    assert [(incident.subject, incident.resolved) for _, incident in notifications] == expected
+    sent = collector.observe(status(BOTH_UP, group=group), 3600)
+    assert [(entry.key, entry.resolved) for _, entry in sent] == expected
 
 
 def status_with_witness(*alarms: Alarm, on_witness: tuple[Alarm, ...] = ()) -> ClusterStatus:
@@ -121,19 +131,19 @@ def status_with_witness(*alarms: Alarm, on_witness: tuple[Alarm, ...] = ()) -> C
 
 
 def test_no_server_waits_for_a_witness_to_notify() -> None:
-    ((delay_s, _),) = IncidentCollector().observe(status_with_witness(alarm("alarm-conflict", "web")), 100)
+    ((delay_s, _),) = IncidentCollector().observe(status_with_witness(alarm("vip-conflict", "web")), 100)
     assert delay_s < NODE_STAGGER_S
 
 
 def test_server_notifies_a_fault_of_the_witness() -> None:
     observed = status_with_witness(on_witness=(alarm("peer-alarm-host-critical", "arbiter"),))
     ((_, incident),) = IncidentCollector().observe(observed, 100)
-    assert incident.subject == "arbiter"
+    assert incident.key == "peer-report arbiter"
 
 
 def test_flapping_node_causes_few_notifications() -> None:
     collector = IncidentCollector()
-    notifications = [
+    sent = [
         notification
         for _ in range(4 * 60)
         for notification in (
@@ -141,14 +151,13 @@ def test_flapping_node_causes_few_notifications() -> None:
             *collector.observe(status(BOTH_UP), 30),
         )
     ]
-    assert 4 <= len(notifications) <= 8
+    assert 4 <= len(sent) <= 8
 
 
 def test_takeover_is_notified_even_if_the_node_returns_immediately() -> None:
     collector = IncidentCollector()
-    takeover = alarm(TAKEN_OVER, "web")
-    ((delay_s, opened), (_, resolved)) = collector.observe(status(BOTH_UP), 60, new_alarms=[takeover])
-    assert delay_s <= 3 and opened.alarms == (takeover,) and resolved.resolved
+    ((delay_s, opened), (_, resolved)) = collector.observe(status(BOTH_UP), 60, [TAKEOVER])
+    assert delay_s <= 3 and list_codes(opened) == [TAKEN_OVER] and resolved.resolved
 
 
 def test_owner_notifies_first_when_two_live_nodes_lose_contact() -> None:
@@ -157,37 +166,37 @@ def test_owner_notifies_first_when_two_live_nodes_lose_contact() -> None:
     assert not collector.observe(status(NODE1_DOWN, LOST_ALARM, vip_answers), int(NODE_STAGGER_S))
     ((_, notification),) = collector.observe(status(NODE1_DOWN, LOST_ALARM, vip_answers), 60)
     for first, second in (("node1", "node2"), ("node2", "node1")):
-        notified = {notification.subject: msgspec.structs.replace(notification, notified_by=first)}
-        state = incidents.record_peer_notification(
-            notified, notification.subject, LOST_ALARM, second, collector.now, resolved=False
+        notified = {notification.key: msgspec.structs.replace(notification, notified_by=first)}
+        state = notifications.record_peer_notification(
+            notified, notification.key, CAUSE, second, 1.0, collector.now, resolved=False
         )
-        assert state[notification.subject].notified_by == "node1", "if both notified, only one sends the resolution"
+        assert state[notification.key].notified_by == "node1", "if both notified, only one sends the resolution"
 
 
 def test_incident_is_notified_again_only_when_it_escalates() -> None:
     """The start fails on one node, and then on the other as well."""
     collector = IncidentCollector()
     failed, spare = alarm("why-start-failed-here", "web"), alarm("alarm-no-failover-target", "web", "warning")
-    assert [notification.level for _, notification in collector.observe(status(BOTH_UP, spare), 100)] == [
-        incidents.WARNING
+    assert [notification.notified_level for _, notification in collector.observe(status(BOTH_UP, spare), 100)] == [
+        WARNING
     ]
-    assert [notification.level for _, notification in collector.observe(status(BOTH_UP, failed, spare), 100)] == [
-        incidents.CRITICAL
+    assert [notification.notified_level for _, notification in collector.observe(status(BOTH_UP, failed, spare), 100)] == [
+        CRITICAL
     ]
     assert not collector.observe(status(BOTH_UP, failed, group="stopped"), 3), "the group is moving to the other node"
     assert not collector.observe(status(BOTH_UP, failed), 100)
     down = alarm("why-start-failed-peer", "web")
     ((_, notification),) = collector.observe(status(BOTH_UP, down, group="failed"), 100)
-    assert notification.level == incidents.DOWN and notification.alarms[0] == down
+    assert notification.notified_level == DOWN and list_codes(notification)[0] == down.code
     assert [notification.resolved for _, notification in collector.observe(status(BOTH_UP), 100)] == [True]
 
 
-def test_failed_fencing_of_a_lost_node_gets_its_own_notification() -> None:
+def test_failed_fencing_of_a_lost_node_escalates_its_incident() -> None:
     collector, three = IncidentCollector(), {"node1": "lost", "node2": "self", "node3": "two-way"}
     lost = alarm("alarm-lost-node-quorum", "node1")
     assert len(collector.observe(status(three, lost), 100)) == 1
     ((_, notification),) = collector.observe(status(three, lost, alarm("alarm-fence-failed", "node1")), 100)
-    assert notification.alarms[0].code == "alarm-fence-failed"
+    assert list_codes(notification)[0] == "alarm-fence-failed"
 
 
 def test_planned_maintenance_suppresses_notifications() -> None:
@@ -195,18 +204,18 @@ def test_planned_maintenance_suppresses_notifications() -> None:
     current = status(
         NODE1_DOWN,
         LOST_ALARM,
-        alarm("alarm-no-heartbeat", "eth0"),
+        alarm("alarm-no-heartbeat", "eth0", text=coded("alarm-no-heartbeat", node="node1", link="eth0", reason="-")),
         alarm("alarm-ping-unreachable", "10.0.0.1", "warning"),
     )
-    assert not collector.observe(current, 3600, new_alarms=[alarm(TAKEN_OVER, "web")])
+    assert not collector.observe(current, 3600, [TAKEOVER])
     collector.planned = []
     assert collector.observe(current, 5), "the node should be back in service"
 
 
 def test_takeover_remains_the_cause_while_the_group_is_starting() -> None:
     starting = status(BOTH_UP | {"node3": "two-way"}, group="starting")  # the lost node is back already
-    ((_, notification),) = IncidentCollector().observe(starting, 10, new_alarms=[alarm(TAKEN_OVER, "web")])
-    assert notification.alarms[0].code == TAKEN_OVER
+    ((_, notification),) = IncidentCollector().observe(starting, 10, [TAKEOVER])
+    assert list_codes(notification)[0] == TAKEN_OVER
 
 
 @pytest.mark.parametrize(("fenced", "is_incident"), [("node1", False), ("node3", True)])
@@ -219,12 +228,10 @@ def test_takeover_from_a_manually_fenced_node_is_no_incident(tmp_path: Path, fen
         get_generation=lambda: 1,
         is_standby=lambda _: False,
         log_event=lambda _: None,
+        get_events=lambda _: [TAKEOVER],
     )
-    ref = ref_of(coded(TAKEN_OVER, group="web", node="node2", peer="node1"))
-    assert ref is not None
-    for code, subject in (("asked-fence", fenced), (TAKEN_OVER, "web")):
-        event = ClusterEvent(id=1, at=1001.0, node="node2", code=code, text=code, subject=subject, text_ref=ref)
-        alert_dispatcher.record_event(event)
+    alert_dispatcher.record_event(ClusterEvent(id=1, at=1.0, node="node2", code="asked-fence", text="", subject=fenced))
+    alert_dispatcher.record_event(TAKEOVER)
     alert_dispatcher._process_status(current)
     state = msgspec.json.decode((tmp_path / "alerts.json").read_bytes(), type=AlertState)
     assert bool(state.incidents) is is_incident
@@ -254,19 +261,19 @@ def test_first_node_notifies_and_the_next_node_is_the_fallback() -> None:
     assert observe_on("node2", 3600)[1] == [6 + NODE_STAGGER_S], "node1 sent no notification"
     assert observe_on("node2", 3600, {**all_up, "node1": "lost"})[1] == [6]
     second, delays = observe_on("node2", 10)
-    second.state = incidents.record_peer_notification(second.state, "web", failed, "node1", second.now, resolved=False)
+    second.state = notifications.record_peer_notification(second.state, "group web", CAUSE, "node1", 1.0, second.now, resolved=False)
     assert not delays and not second.observe(status({**all_up, "node2": "self"}, failed), 3600)
     assert not second.observe(status({**all_up, "node2": "self"}), 3600), "node1 sends the resolution"
     node1_lost = status({**all_up, "node2": "self", "node1": "lost"})
     assert [
-        notification.resolved for _, notification in second.observe(node1_lost, 60) if notification.subject == "web"
+        notification.resolved for _, notification in second.observe(node1_lost, 60) if notification.key == "group web"
     ] == [True], "node2 takes over from the lost node1"
 
 
 def test_both_sides_of_a_partition_use_the_same_incident_subject() -> None:
     def subject_of(current: ClusterStatus) -> str:
         ((_, notification),) = IncidentCollector().observe(current, 5)
-        return notification.subject
+        return notification.key
 
     assert subject_of(status(NODE1_DOWN, LOST_ALARM)) == subject_of(
         status({"node1": "self", "node2": "lost"}, alarm("alarm-lost-node", "node2"))
@@ -274,16 +281,59 @@ def test_both_sides_of_a_partition_use_the_same_incident_subject() -> None:
     lost = [alarm("alarm-lost-node-quorum", node) for node in ("node2", "node3")]
     minority = status({"node1": "self", "node2": "lost", "node3": "lost"}, *lost, quorate=False)
     majority = status({"node1": "lost", "node2": "self", "node3": "two-way"}, alarm("alarm-lost-node-quorum", "node1"))
-    assert subject_of(minority) == subject_of(majority) == "node1"
+    assert subject_of(minority) == subject_of(majority) == "contact node1"
 
 
-def test_message_gives_the_cause_before_the_service_impact() -> None:
-    ((_, notification),) = IncidentCollector().observe(
-        status(NODE1_DOWN, alarm("alarm-no-heartbeat", "eth0", text="its cable is out"), LOST_ALARM), 5
+def test_message_has_the_title_impact_and_next_action_of_the_incident() -> None:
+    current = status(BOTH_UP, alarm("group-blocked", "web"), group="blocked")
+    ((_, notification),) = IncidentCollector().observe(current, 60)
+    message, incident = compose_alert(notification, current), notification.incident
+    assert incident is not None and message.title == incident.title.text
+    for text in (incident.impact.text, incident.action.text.text, "hbctl group cleanup web"):
+        assert any(text in line for line in message.lines)
+
+
+def test_peers_alarm_is_not_resolved_while_its_details_are_unavailable() -> None:
+    def with_peer_alarms(*alarms: Alarm) -> ClusterStatus:
+        base = status({"node2": "self", "node3": "two-way"})
+        reported = [msgspec.structs.replace(item, node="node3") for item in alarms]
+        return msgspec.structs.replace(
+            base, nodes=[base.nodes[0], msgspec.structs.replace(base.nodes[1], alarms=reported)]
+        )
+
+    collector = IncidentCollector()
+    assert len(collector.observe(with_peer_alarms(alarm("alarm-share", "web")), 10)) == 1
+    assert not collector.observe(with_peer_alarms(alarm("peer-alarm-group-critical", "node3")), 100)
+    assert [entry.resolved for _, entry in collector.observe(with_peer_alarms(), 10)] == [True]
+
+
+async def test_view_is_fetched_only_during_an_alarm_and_never_delays_an_alert(tmp_path: Path, hurry: None) -> None:
+    polls, events, requests = list[ClusterStatus](), list[LogEvent](), list[int]()
+
+    def get_status() -> ClusterStatus:
+        polls.append(status(BOTH_UP) if len(polls) < 3 else status(NODE1_DOWN, LOST_ALARM))
+        return polls[-1]
+
+    async def hang() -> ClusterStatus:
+        requests.append(len(polls))
+        return await asyncio.Future[ClusterStatus]()
+
+    alert_dispatcher = AlertDispatcher(
+        (AlertTarget("http://127.0.0.1:9/hook"),),
+        tmp_path / "alerts.json",
+        get_status=get_status,
+        get_generation=lambda: 1,
+        is_standby=lambda _: False,
+        log_event=events.append,
+        get_events=lambda _: [],
+        fetch_view=hang,
     )
-    message = compose_alert(notification, status(NODE1_DOWN, group="failed"))
-    assert message.title == "its cable is out"
-    assert message.lines[0].startswith("Since ") and message.lines[1].startswith("web is not running")
+    task = asyncio.create_task(alert_dispatcher.run())
+    await async_until(lambda: any(entry.notified_by for entry in alert_dispatcher.incidents.values()))
+    await async_until(lambda: events)  # the delivery process has ended
+    task.cancel()
+    await asyncio.gather(task, return_exceptions=True)
+    assert len(requests) == 1 and requests[0] > 3
 
 
 @pytest.mark.parametrize("target_state", ["started", "stopped"])
@@ -301,7 +351,7 @@ def test_group_that_may_be_running_is_not_reported_as_down(state: str, target_st
     ((_, notification),) = IncidentCollector().observe(status(NODE1_DOWN, LOST_ALARM), 5)
     changes: dict[str, object] = {"reasons": [Message(code="reason", text="the reason")], "target_state": target_state}
     current.groups[0] = msgspec.structs.replace(current.groups[0], **changes)
-    assert compose_alert(notification, current).lines[1] == expected
+    assert compose_alert(notification, current).lines[2] == expected
 
 
 def test_queued_messages_are_merged_into_one() -> None:
@@ -375,7 +425,7 @@ async def test_failed_delivery_is_retried_after_restart_and_marked_late(
             get_status=lambda: status(NODE1_DOWN, LOST_ALARM),
             get_generation=lambda: 1,
             is_standby=lambda _: False,
-            log_event=events.append,
+            log_event=events.append, get_events=lambda _: [],
         )
 
     first = asyncio.create_task(make_dispatcher().run())
@@ -394,7 +444,7 @@ async def test_failed_delivery_is_retried_after_restart_and_marked_late(
     for server in servers:
         server.close()
     by_hook, by_mail = read_alerts(tmp_path / "letters")
-    assert by_hook["title"] == by_mail["title"] == "alarm-lost-node" and "delayed" in by_mail["text"]
+    assert by_hook["title"] == by_mail["title"] == coded("incident-node-lost", node="node1") and "delayed" in by_mail["text"]
     assert by_hook["text"] and by_hook["type"] == "failure"
     assert [event.code for event in events].count("alert-sent") == 1
     assert state_file.stat().st_mode & 0o077 == 0
@@ -413,9 +463,9 @@ def test_incident_is_not_resolved_while_a_local_check_has_no_result() -> None:
 async def test_reloaded_daemon_waits_for_its_monitors_before_resolving(
     tmp_path: Path, hurry: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(incidents, "RESOLVE_DELAY_S", 0.0)
+    monkeypatch.setattr(notifications, "RESOLVE_DELAY_S", 0.0)
     path, polls = tmp_path / "alerts.json", list[ClusterStatus]()
-    open_incident = incidents.Incident("web", 1.0, 1.0, (alarm("alarm-secret-differs", "web"),), notified_by="node2")
+    open_incident = Notification("web", 1.0, CAUSE, first_seen_at=1.0, notified_by="node2")
 
     def get_status() -> ClusterStatus:
         polls.append(status(BOTH_UP))
@@ -432,7 +482,7 @@ async def test_reloaded_daemon_waits_for_its_monitors_before_resolving(
                 get_status=get_status,
                 get_generation=lambda: 1,
                 is_standby=lambda _: False,
-                log_event=lambda _: None,
+                log_event=lambda _: None, get_events=lambda _: [],
             ).run()
         )
         await async_until(lambda: len(polls) > 3)
@@ -449,12 +499,12 @@ async def test_alert_sent_by_a_peer_is_removed_from_the_queue(tmp_path: Path, hu
         get_status=lambda: status(NODE1_DOWN, LOST_ALARM),
         get_generation=lambda: 1,
         is_standby=lambda _: False,
-        log_event=events.append,
+        log_event=events.append, get_events=lambda _: [],
     )
     task = asyncio.create_task(alert_dispatcher.run())
     await async_until(lambda: [event.code for event in events] == ["alert-failed"])
     event = ClusterEvent(
-        id=1, at=1001.0, node="node1", code="alert-sent", text="alert sent: x", subject="node1 - node2"
+        id=1, at=1001.0, node="node1", code="alert-sent", text="alert sent: x", subject="contact node1 - node2"
     )
     alert_dispatcher.record_event(event)
     state_file = tmp_path / "alerts.json"
@@ -490,4 +540,4 @@ def test_acknowledged_alarm_is_notified_only_if_a_service_goes_down() -> None:
             == expected_count
         )
         down = msgspec.structs.replace(status(BOTH_UP, failed, group="stopped"), acknowledged=[ack])
-        assert [notification.level for _, notification in collector.observe(down, 600)] == [incidents.DOWN]
+        assert [notification.notified_level for _, notification in collector.observe(down, 600)] == [DOWN]

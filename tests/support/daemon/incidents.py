@@ -1,29 +1,43 @@
-"""Collect the incidents that a simulated node reports."""
+"""Collect the notifications that a simulated node sends."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hbcore.alerts.incidents import Incident, IncidentTable, update_incidents
-from hbcore.api.schema import Alarm, ClusterStatus
+from hbcore.alerts.notifications import Notification, NotificationTable, update_notifications
+from hbcore.api.analysis.incidents import list_incidents
+from hbcore.api.analysis.node_losses import TAKEN_OVER
+from hbcore.api.schema import ClusterEvent, ClusterStatus
 
 
 class IncidentCollector:
-    """A driver that calls `update_incidents` once per simulated second, as the daemon does."""
+    """A driver that calls `update_notifications` once per simulated second, as the daemon does."""
 
     def __init__(self, planned: Sequence[str] = ()) -> None:
-        self.state: IncidentTable = {}
+        self.state: NotificationTable = {}
         self.now = 100.0
         self.planned = planned
+        self._events: list[ClusterEvent] = []
 
     def observe(
-        self, status: ClusterStatus, seconds: int, new_alarms: Sequence[Alarm] = ()
-    ) -> list[tuple[int, Incident]]:
-        """Hold `status` for `seconds`, and return (seconds elapsed, incident) for each incident reported."""
-        reported = []
+        self, status: ClusterStatus, seconds: int, new_events: Sequence[ClusterEvent] = ()
+    ) -> list[tuple[int, Notification]]:
+        """Hold `status` for `seconds`, and return (seconds elapsed, notification) for each one sent."""
+        self._events += new_events
+        incidents = list_incidents(status, self._events)
+        taken_over = [event.subject for event in new_events if event.code == TAKEN_OVER]
+        sent = []
         for second in range(1, seconds + 1):
             self.now += 1
-            self.state, incidents = update_incidents(self.state, status, self.planned, new_alarms, self.now)
-            new_alarms = ()
-            reported += [(second, incident) for incident in incidents]
-        return reported
+            self.state, due = update_notifications(
+                self.state, status, incidents, self.now, planned=self.planned, taken_over=taken_over
+            )
+            taken_over = []
+            sent += [(second, notification) for notification in due]
+        return sent
+
+
+def list_codes(notification: Notification) -> list[str]:
+    """Return the codes of the details of the reported incident, the cause first."""
+    assert notification.incident is not None
+    return [detail.code for detail in notification.incident.details]

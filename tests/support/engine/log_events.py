@@ -31,7 +31,6 @@ peer-two-way            info     node     node
 peer-one-way            warning  node     node
 peer-lost               error    node     node
 peer-not-seen           error    node     node
-peer-not-seen-quorum    error    node     node
 peer-left-cleanly       info     node     node
 stalled                 warning  node     ms
 guard-lost              error    failure

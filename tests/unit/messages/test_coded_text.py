@@ -11,8 +11,9 @@ from msgspec.structs import replace
 
 from hbcore.alerts import delivery
 from hbcore.alerts.compose import AlertMessage, compose_alert
-from hbcore.alerts.incidents import Incident
+from hbcore.alerts.notifications import Notification
 from hbcore.api import schema
+from hbcore.api.analysis.incidents import list_incidents
 from hbcore.api.client.translate import translate
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.sanitize import MAX_TEXT_BYTES, MalformedMessageError, decode
@@ -98,14 +99,21 @@ def test_error_from_a_server_is_translated_and_sanitized() -> None:
 
 
 def test_alert_is_translated_by_the_process_that_sends_it() -> None:
-    alarm = schema.Alarm(code="alarm-lost-node", text=coded("alarm-lost-node", node="node2"), since=1.0)
-    stored = msgspec.json.encode(
-        compose_alert(Incident("node2", 1.0, 1.0, (alarm,)), replace(sample_status(), node="a", groups=[]))
-    )
+    alarm = schema.Alarm(code="alarm-lost-node", text=coded("alarm-lost-node", node="b"), since=1.0, subject="b")
+    nodes = [schema.NodeStatus(name="a", state="online"), schema.NodeStatus(name="b", state="offline", contact="lost")]
+    status = replace(sample_status(), node="a", nodes=nodes, groups=[], links=[], alarms=[alarm])
+    (incident,) = list_incidents(status)
+    stored = msgspec.json.encode(compose_alert(Notification(incident.key, 1.0, incident.cause, incident), status))
     with i18n.use_language(ZH):
         title, body = delivery.merge_messages([msgspec.json.decode(stored, type=AlertMessage)], 0, 0.0)
-    assert title == "node2 已失联：收不到它的心跳"
-    assert set(re.findall(r"[a-zA-Z]\w+", body)) == {"node2", "systemctl", "status", "hbcored", "hbctl"}, body
+    assert title == "b 失联"
+    assert set(re.findall(r"[a-zA-Z]\w+", body)) == {"systemctl", "status", "hbcored", "hbctl"}, body
+
+
+def test_argument_that_code_reads_is_kept_although_the_template_omits_it() -> None:
+    assert "{error}" not in CATALOG["gap-H1"]
+    text = schema.Message(code="H1", text=coded("gap-H1", error="guard: off", seconds_left=3)).coded
+    assert ref_of(text) == {"code": "gap-H1", "args": {"error": "guard: off"}}
 
 
 @pytest.mark.parametrize(

@@ -26,7 +26,7 @@ from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.majority_scenario import build_cluster, with_fence_devices
 from hbcore.sim.scenario import with_drbd
-from tests.support.daemon.incidents import IncidentCollector
+from tests.support.daemon.incidents import IncidentCollector, list_codes
 from tests.support.engine.log_events import assert_valid_event
 from tests.support.engine.two_nodes import LoggingChecker
 
@@ -209,7 +209,7 @@ def test_outage_of_replication_is_logged_alerted_once_and_refuses_moves_on_every
             refusal = cluster.plan(number, action).refusal
             assert refusal is not None and reason in refusal.text, (number, refusal)
     ((_, incident),) = alerts.observe(cluster.status(1), 70)
-    assert incident.alarms[0].code == "alarm-drbd-disconnected"
+    assert list_codes(incident)[0] == "alarm-drbd-disconnected"
 
     repair()
     cluster.until(lambda: cluster.replica(1).is_resyncing)
@@ -319,7 +319,7 @@ def test_lost_replica_node_is_one_incident() -> None:
     cluster.machine(2).power_off()
     cluster.until(lambda: cluster.replica(1).is_peer_excluded and not cluster.replica(1).suspended)
     ((_, incident),) = IncidentCollector().observe(cluster.status(1), 120)
-    assert [alarm.code for alarm in incident.alarms] == ["alarm-lost-node", "alarm-drbd-disconnected"]
+    assert list_codes(incident)[:2] == ["alarm-lost-node", "alarm-drbd-disconnected"]
 
 
 @pytest.mark.parametrize(

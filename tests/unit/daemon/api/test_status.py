@@ -20,7 +20,7 @@ from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.membership.peer import PeerLink
 from hbcore.model.config import FenceDevice
 from hbcore.model.heartbeat import NOT_APPLIED, AlarmFlag, GroupRunState, OwnershipState
-from tests.support.daemon.incidents import IncidentCollector
+from tests.support.daemon.incidents import IncidentCollector, list_codes
 from tests.support.engine.majority import MajoritySim, cold_start, database_config
 from tests.support.engine.single_node import SingleNode, non_owner_node, owner_node
 
@@ -68,7 +68,7 @@ def test_failed_fence_device_prevents_fencing_only_without_a_working_fallback(
     inputs = StatusInputs(fence_results={failed: FenceResult(1.0, "timeout"), other: other_result})
     alarms = [alarm for alarm in build_status(node.engine, inputs, node.now).alarms if "fence" in alarm.code]
     assert {alarm.code for alarm in alarms} == {expected}
-    assert summarize(alarms, ()) == AlarmFlag.FENCE_DEVICE
+    assert summarize(alarms) == AlarmFlag.FENCE_DEVICE
 
 
 @pytest.mark.parametrize("agent", ["fence_sbd", "fence_scsi"])
@@ -78,7 +78,7 @@ def test_device_that_cannot_keep_a_node_off_is_no_fallback_under_forced_quorum(a
     failed, fallback = FenceDevice("node2", "fence_ipmilan"), FenceDevice("node2", agent)
     inputs = StatusInputs(fence_results={failed: FenceResult(1.0, "timeout"), fallback: FenceResult(1.0)})
 
-    def list_codes() -> list[str]:
+    def list_device_alarms() -> list[str]:
         assert survivor.engine is not None
         alarms = build_status(survivor.engine, inputs, survivor.now).alarms
         return [alarm.code for alarm in alarms if alarm.subject == "fence_ipmilan node2"]
@@ -86,9 +86,9 @@ def test_device_that_cannot_keep_a_node_off_is_no_fallback_under_forced_quorum(a
     sim.node(2).power_off()
     sim.node(3).power_off()
     sim.run(3)
-    assert list_codes() == ["alarm-fence-redundancy"]
+    assert list_device_alarms() == ["alarm-fence-redundancy"]
     assert survivor.run_command("force-quorum") == ""
-    assert list_codes() == ["alarm-fence-device"]
+    assert list_device_alarms() == ["alarm-fence-device"]
 
 
 def test_nodes_of_a_cluster_without_groups_are_online() -> None:
@@ -158,7 +158,7 @@ def test_link_alarm_precedes_node_loss_only_if_all_links_lost_carrier() -> None:
         status = build_status(node.engine, StatusInputs(link_causes=causes), node.now)
         assert status.alarms[0].code == first and "alarm-no-heartbeat" in [alarm.code for alarm in status.alarms]
         ((_, incident),) = IncidentCollector().observe(status, 5)
-        assert incident.alarms[0].code == first
+        assert list_codes(incident)[0] == first
 
 
 @pytest.mark.parametrize(
