@@ -758,6 +758,8 @@ class _Narrator:
         kind = cause.kind
         if kind == "fence-device" and lead.code not in ("alarm-fence-device", "pcmk-gap-node"):
             kind = "fence-resource"  # Pacemaker names the device, not the node
+        if kind == "ping" and 0 < len(nodes) < sum(not node.witness for node in self._status.nodes):
+            kind = "ping-local"
         resource = get_argument(lead.problem.coded, "resource") or ""
         action = self._advise_by_table(cause, lead, group, names["node"][0], resource)
         return _Story(kind, _Phrase(f"incident-{kind}", names), cause.impact, action, nodes)

@@ -17,6 +17,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
+from hbcore.messages.coded_text import coded
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import HOST, alarms, events, peer_contact, until
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
@@ -33,7 +34,7 @@ alerts:
     - /etc/ha.d/alerts.secret
 """
 HOOK = f"http://operator:wordofsecrecy@{CLIENT}:8080/hook\n"
-LOST = f"{HOST['node1']} is unreachable (no heartbeat)"
+LOST = coded("incident-node-lost", node="node1")  # titles have short node names
 # The stop file ends the receiver. Its own limit must not expire during a test, so it is the longest test timeout here.
 RECEIVER_TIMEOUT_S = 900
 # Alerts are sent by a new process at nice 10, which a busy machine delays. hbcored gives it 40 s and then tries again.
@@ -87,24 +88,22 @@ def test_fault_and_recovery_each_alert_once_and_planned_work_does_not(told: tupl
     pair.set_foreign_host(False)
     pair.power_on("node1")
     until(lambda: peer_contact(pair, "node2") == "two-way", 30)
-    assert titles(inbox, "unreachable") == [[], []]
+    assert titles(inbox, LOST) == [[], []]
     assert pair.hbctl("node1", "online", "--wait").code == 0
     pair.wait_served(by="node1")
 
     # Unplanned.
     powered_off_at = pair.power_off("node1")["at"]
     pair.wait_served(by="node2")
-    until(lambda: titles(inbox, "unreachable") == [[LOST], [LOST]], DELIVERY_TIMEOUT_S)
-    alert = next(entry for entry in read_alerts(inbox) if entry["title"] == LOST)
+    until(lambda: [len(received) for received in titles(inbox, LOST)] == [1, 1], DELIVERY_TIMEOUT_S)
+    alert = next(entry for entry in read_alerts(inbox) if LOST in entry["title"])
     print(f"{float(alert['at']) - powered_off_at:.1f} s after the loss of power:\n{alert['title']}\n{alert['text']}")
     assert f"{VIP} is running on {HOST['node2']}." in alert["text"] and "hbctl status" in alert["text"]
 
     pair.power_on("node1")
-    until(lambda: [len(received) for received in titles(inbox, "unreachable")] == [2, 2], DELIVERY_TIMEOUT_S)
-    assert all(
-        received[0] == LOST and received[1].startswith("[RESOLVED]") for received in titles(inbox, "unreachable")
-    )
-    hooks = [alert for alert in read_alerts(inbox) if alert["by"] == "hook" and "unreachable" in alert["title"]]
+    until(lambda: [len(received) for received in titles(inbox, LOST)] == [2, 2], DELIVERY_TIMEOUT_S)
+    assert all(start.startswith(LOST) and end.startswith("[RESOLVED]") for start, end in titles(inbox, LOST))
+    hooks = [alert for alert in read_alerts(inbox) if alert["by"] == "hook" and LOST in alert["title"]]
     assert [alert["type"] for alert in hooks] == ["failure", "success"]
     assert "wordofsecrecy" not in pair.logs()
 
@@ -127,6 +126,6 @@ def test_power_loss_alert_arrives_within_five_seconds_of_the_takeover(tmp_path: 
             takeover_at += time.monotonic() - time.time()
             stalled_s = pair.report(since=powered_off_at)["machine_ms"] / 1000
             delays += [float(alert["at"]) - takeover_at - stalled_s for alert in read_alerts(inbox)]
-            assert titles(inbox, "") == [[LOST], [LOST]]
+            assert [[title.startswith(LOST) for title in received] for received in titles(inbox, "")] == [[True], [True]]
     print(f"after the takeover: {min(delays):.1f} to {max(delays):.1f} s")
     assert max(delays) <= 5
