@@ -1,11 +1,15 @@
-"""Collect the notifications that a simulated node sends."""
+"""Check the incidents of a status, and collect the notifications that a simulated node sends."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 
 from hbcore.alerts.notifications import Notification, NotificationTable, update_notifications
-from hbcore.api.analysis.incidents import list_incidents
+from hbcore.api.analysis.alarms import ALARMS
+from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.analysis.incidents import MAX_TITLE_CELLS, Incident, list_incidents
+from hbcore.messages.text_width import display_width
 from hbcore.api.analysis.node_losses import TAKEN_OVER
 from hbcore.api.schema import ClusterEvent, ClusterStatus
 
@@ -41,3 +45,17 @@ def list_codes(notification: Notification) -> list[str]:
     """Return the codes of the details of the reported incident, the cause first."""
     assert notification.incident is not None
     return [detail.code for detail in notification.incident.details]
+
+
+def check_incidents(status: ClusterStatus, events: Sequence[ClusterEvent] = ()) -> list[Incident]:
+    """Return the incidents, after asserting that they explain the health verdict with complete texts."""
+    incidents, health = list_incidents(status, events), evaluate_health(status)
+    assert next((incident.state for incident in incidents), "ok") == health.state
+    explained = {(detail.code, detail.text) for incident in incidents for detail in incident.details}
+    for problem in health.problems:
+        assert ALARMS[problem.code].is_restatement or (problem.code, problem.text) in explained, problem
+    for incident in incidents:
+        assert display_width(incident.title.text) <= MAX_TITLE_CELLS, incident.title
+        for message in (incident.title, incident.impact, incident.action.text):
+            assert message.text_ref and not re.search(r"{\w+}", message.text), message
+    return incidents

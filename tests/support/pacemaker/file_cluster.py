@@ -36,8 +36,11 @@ from hbcore.api.schema import (
 )
 from hbcore.cli import tree
 from hbcore.cli.command import Invocation
+from tests.support.daemon.incidents import check_incidents
 from hbcore.pacemaker import backend, history, tools
+from tests.support.daemon.incidents import check_incidents
 from hbcore.pacemaker.snapshot import CRM_MON_ARGV, PacemakerSnapshot
+from tests.support.daemon.incidents import check_incidents
 from hbcore.pacemaker.status import build_status
 from tests.support.paths import ROOT
 
@@ -73,7 +76,9 @@ def run_tool(path: Path, *argv: str) -> str:
 def status_from_file(path: Path, mon_output: str = "", corosync: Mapping[str, str] | None = None) -> ClusterStatus:
     """Return the status of a cluster with this CIB. crm_mon is run unless its output is given."""
     mon, cib = parse_xml(mon_output or run_tool(path, *CRM_MON_ARGV)), parse_xml(path.read_text())
-    return build_status(PacemakerSnapshot(mon, cib, dict(corosync or {})), history.parse_operations(cib), time.time())
+    status = build_status(PacemakerSnapshot(mon, cib, dict(corosync or {})), history.parse_operations(cib), time.time())
+    check_incidents(status)
+    return status
 
 
 def locate_resource(mon: Element, resource: str, role: str = "") -> list[str]:

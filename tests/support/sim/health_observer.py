@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 
 from hbcore.api.analysis.health import evaluate_health
-from hbcore.api.analysis.incidents import list_incidents
 from hbcore.api.schema import ClusterStatus
 from hbcore.daemon.api.status import build_status, compute_alarm_flags
 from hbcore.daemon.api.status_inputs import StatusInputs
@@ -16,6 +15,7 @@ from hbcore.model.heartbeat import AlarmFlag
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.health_checks import passes_checks
+from tests.support.daemon.incidents import check_incidents
 
 INTERVAL_NS = 500 * MS
 
@@ -74,7 +74,7 @@ class HealthObserver:
             self.counts["faulty"] += len(faulty)
             state = evaluate_health(status).state
             self.counts[state] += 1
-            self._check_incidents(status)
+            check_incidents(status)
             if state == "ok":
                 false_ok += [
                     (machine.name, g.name) for g in status.groups if g.target_state == "started" and g.name in faulty
@@ -86,12 +86,6 @@ class HealthObserver:
                 at_s = (since_ns - world.started_ns) / SECOND
                 self.violations.append(f"{node} says OK since {at_s:.1f} s, but {group} does not run exactly once")
         world.schedule(INTERVAL_NS, self._sample)
-
-    def _check_incidents(self, status: ClusterStatus) -> None:
-        """Require that the worst incident is as bad as the health verdict."""
-        state = next((incident.state for incident in list_incidents(status)), "ok")
-        if state != evaluate_health(status).state:
-            self.violations.append(f"the worst incident on {status.node} is {state}, unlike the verdict")
 
     def _runs_once(self, group: GroupDef) -> bool:
         world = self._world

@@ -1,0 +1,176 @@
+"""Each fault of a simulated cluster gives one incident, which is the same through every node on the serving side."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Callable
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.api.analysis.alarms import make_alarm
+from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
+from hbcore.api.analysis.incidents import MAX_TITLE_CELLS, NAME_LIMITS, REPAIRED_RETENTION_S, Incident, list_incidents
+from hbcore.api.schema import Action, Alarm, ClusterEvent, ClusterStatus, NodeStatus
+from hbcore.messages import CATALOG, format_message, i18n
+from hbcore.messages.coded_text import coded
+from hbcore.messages.text_width import display_width
+from hbcore.model.config import SECOND
+from hbcore.model.effects import LogEvent
+from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.sim.cluster.machine import SimMachine
+from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.invariants.majority import MajorityChecker
+from hbcore.sim.majority_scenario import build_cluster, with_fence_devices, with_ping_node
+from tests.support.daemon.incidents import check_incidents
+from tests.support.sim.health_observer import status_of
+from tests.support.tui.memory_cluster import healthy_status
+
+GROUP, SERVICE = "mysqld0", "mysqld"
+
+
+class Cluster(MajorityChecker):
+    """Three nodes with fencing, whose exclusive group runs on node1. It collects their events."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._logged: list[tuple[int, str, LogEvent]] = []
+        config = with_ping_node(with_fence_devices(build_cluster(3, groups=0, exclusive_groups=1)))
+        self.sim = SimWorld(config, self, seed=1, ppm=(0.0,) * 3, offset_ns=(0,) * 3)
+        for machine in self.sim.machines:
+            machine.boot()
+            machine.can_boot = False  # after fencing
+        self.sim.run(3)
+        assert self.list_incidents(0) == []
+
+    def on_log_event(self, machine: SimMachine, event: LogEvent) -> None:
+        super().on_log_event(machine, event)
+        self._logged.append((self.sim.now, machine.name, event))
+
+    def list_incidents(self, index: int, later_s: float = 0.0) -> list[Incident]:
+        statuses = {machine.index: status for machine in self.sim.machines if (status := status_of(machine))}
+        own = statuses.pop(index)
+        view = merge_statuses(own, [PeerStatus(status, status.at) for status in statuses.values()])
+        events = [
+            ClusterEvent(
+                id=number,
+                at=own.at - (self.sim.now - at_ns) / SECOND - later_s,
+                node=node,
+                code=entry.code,
+                subject=entry.about,
+                text=coded(entry.code, **{"node": node, **dict(entry.args)}),
+            )
+            for number, (at_ns, node, entry) in enumerate(self._logged)
+        ]
+        return check_incidents(view, events)
+
+
+def fail_starts(world: SimWorld) -> None:
+    for machine in world.machines:
+        machine.agents[GROUP, SERVICE] = AgentBehavior(failing=frozenset({"start"}))
+    world.machines[0].kill_services()
+
+
+def fail_stop(world: SimWorld) -> None:
+    world.machines[0].agents[GROUP, SERVICE] = AgentBehavior(failing=frozenset({"stop"}))
+    assert world.machines[1].run_command("group-move", "node2", GROUP) == ""
+
+
+def fail_fencing(world: SimWorld) -> None:
+    world.fence_devices_fail = True
+    world.machines[0].power_off()
+
+
+def lose_quorum(world: SimWorld) -> None:
+    for machine in world.machines[1:]:
+        machine.power_off()
+
+
+CLEANUP = Action(verb="cleanup", group=GROUP)
+
+
+@pytest.mark.parametrize(
+    ("inject", "seconds", "observers", "kind", "nodes", "action"),
+    [
+        (lambda world: world.machines[0].power_off(), 8, (1, 2), "node-fenced", ["node1"], None),
+        (lambda world: world.network.firewalled.add(2), 3, (0, 1), "partition", ["node3"], None),
+        (lambda world: world.network.pings_cut.add(2), 6, (0, 1, 2), "ping-local", ["node3"], None),
+        (lambda world: world.machines[0].kill_services(), 12, (0, 1, 2), "service-failed", ["node1"], CLEANUP),
+        (lambda world: setattr(world.machines[1], "disk_full", True), 1, (0, 1, 2), "disk", ["node2"], None),
+        (fail_starts, 14, (0, 1, 2), "start-failed", ["node1", "node2", "node3"], CLEANUP),
+        (fail_stop, 12, (1, 2), "stop-fenced", ["node1"], None),
+        (fail_fencing, 8, (1, 2), "fence-failed", ["node1"], Action(verb="fence", node="node1", confirm_off=True)),
+        (lose_quorum, 3, (0,), "no-quorum", ["node2", "node3"], Action(verb="force-quorum")),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "",
+)
+def test_fault_gives_one_incident(
+    inject: Callable[[SimWorld], None],
+    seconds: int,
+    observers: tuple[int, ...],
+    kind: str,
+    nodes: list[str],
+    action: Action | None,
+) -> None:
+    cluster = Cluster()
+    inject(cluster.sim)
+    cluster.sim.run(seconds)
+    accounts = set()
+    for index in observers:
+        (incident,) = cluster.list_incidents(index)
+        assert (incident.kind, incident.nodes, incident.action.action) == (kind, nodes, action)
+        accounts.add((incident.key, incident.state, incident.title, incident.impact, incident.action.text))
+    assert len(accounts) == 1
+
+
+def test_failed_stop_keeps_its_key_through_fencing_and_is_told_after_the_nodes_return() -> None:
+    cluster = Cluster()
+    fail_stop(cluster.sim)
+    kinds: dict[str, set[str]] = {}
+    for _ in range(24):
+        cluster.sim.run(0.5)
+        for incident in cluster.list_incidents(1):
+            kinds.setdefault(incident.key, set()).add(incident.kind)
+    assert kinds == {f"stop {GROUP}": {"stop-failed", "stop-fenced"}}
+    fenced = cluster.sim.machines[0]
+    fenced.agents.clear()
+    fenced.can_boot = True
+    fenced.boot()
+    cluster.sim.run(4)
+    (incident,) = cluster.list_incidents(1)
+    assert (incident.kind, incident.state, incident.groups) == ("stop-fenced", "ok", [GROUP])
+    assert cluster.list_incidents(1, later_s=REPAIRED_RETENTION_S) == []
+
+
+def status_with_lost_nodes(names: list[str], lost_since: dict[str, float]) -> ClusterStatus:
+    nodes = [NodeStatus(name=name, state="online", contact="two-way") for name in names]
+    nodes = [replace(node, state="offline", contact="lost") if node.name in lost_since else node for node in nodes]
+    nodes[0] = replace(nodes[0], contact="self")
+    alarms: list[Alarm] = [
+        make_alarm("alarm-lost-node", coded("alarm-lost-node", node=name), since, name, node=names[0])
+        for name, since in lost_since.items()
+    ]
+    return replace(healthy_status(time.time()), node=names[0], nodes=nodes, links=[], alarms=alarms)
+
+
+def test_nodes_are_one_incident_only_if_they_were_lost_together() -> None:
+    status = status_with_lost_nodes(list("abcdefg"), {"g": 1000.0, "e": 1000.5, "f": 2000.0})
+    assert [(incident.key, incident.nodes) for incident in list_incidents(status)] == [
+        ("contact e", ["e", "g"]),
+        ("contact f", ["f"]),
+    ]
+
+
+@pytest.mark.parametrize("language", ["en", "zh"])
+def test_titles_fit_with_long_names(language: str) -> None:
+    names = [f"{'database-' * 6}{number}" for number in range(3)]
+    text = coded("fenced", node=names[2])
+    fenced = ClusterEvent(id=1, at=1001.0, node=names[0], code="fenced", subject=names[2], text=text)
+    with i18n.use_language(language):
+        (incident,) = check_incidents(status_with_lost_nodes(names, {names[2]: 1000.0}), [fenced])
+        assert incident.kind == "node-fenced" and re.findall(r"\d", incident.title.text) == ["2", "0"]
+        for code in (code for code in CATALOG if code.startswith("incident-")):
+            args = dict.fromkeys(re.findall(r"{(\w+)}", CATALOG[code]), "x" * NAME_LIMITS[-1] + " +2")
+            args["alarm"] = max((format_message(c) for c in CATALOG if c.startswith("peer-alarm-")), key=display_width)
+            assert display_width(format_message(code, **args)) <= MAX_TITLE_CELLS, code
