@@ -13,9 +13,10 @@ from typing import Literal
 
 from msgspec import Struct, field
 
-from hbcore.api.client.public import FailoverTracker, PeerStatus, merge_statuses
+from hbcore.api.client.public import PeerStatus, merge_statuses
 from hbcore.api.schema import Alarm, BackendCapabilities, ClusterEvent, ClusterStatus, Role
 from hbtui.data.latency_history import LatencyHistory
+from hbtui.data.outage_tracker import OutageTracker
 
 STALE_AFTER_S = 3.0  # three missed updates: the server sends at least one a second (hbcore.api.schema)
 MAX_EVENTS = 2000
@@ -158,7 +159,7 @@ class StatusStore(Struct):
     events: list[ClusterEvent] = field(default_factory=list)
     event_count: int = 0  # total ever added, including those since discarded
     latencies: LatencyHistory = field(default_factory=LatencyHistory)
-    failovers: FailoverTracker = field(default_factory=FailoverTracker)
+    outages: OutageTracker = field(default_factory=OutageTracker)
     _current_target: str = ""
     _view: _MergedView | None = None
 

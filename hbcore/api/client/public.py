@@ -5,9 +5,9 @@
 
 from hbcore.api.action_commands import format_action
 from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
-from hbcore.api.analysis.failover import Failover, FailoverStep, FailoverTracker
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.incidents import Incident, NextAction, list_incidents
+from hbcore.api.analysis.outages import Outage, OutageStep, StepKind, find_outages, format_downtime
 from hbcore.api.analysis.replicas import find_worst_replica, format_progress, list_replica_notes, list_resource_replicas
 from hbcore.api.analysis.risks import Risk, describe_acceptance, describe_risk, list_open_risks, list_risks
 from hbcore.api.analysis.split_brain import Contradiction, NodeView, build_node_view, find_contradictions
@@ -73,20 +73,20 @@ __all__ = [
     "ControlError",
     "Disconnected",
     "EventUpdate",
-    "Failover",
-    "FailoverStep",
-    "FailoverTracker",
     "HostKeyPrompt",
     "Incident",
     "NextAction",
     "NodeView",
     "Notification",
+    "Outage",
+    "OutageStep",
     "PeerSession",
     "PeerStatus",
     "RecoveryOption",
     "Risk",
     "SessionUpdate",
     "StatusUpdate",
+    "StepKind",
     "UnknownHostKey",
     "apply_and_follow",
     "build_apply_params",
@@ -102,12 +102,14 @@ __all__ = [
     "fetch_cluster_view",
     "find_acknowledgment",
     "find_contradictions",
+    "find_outages",
     "find_partitions",
     "find_secrets",
     "find_worst_replica",
     "format_acknowledgment",
     "format_action",
     "format_applying",
+    "format_downtime",
     "format_instances",
     "format_progress",
     "format_quorum",

@@ -103,15 +103,15 @@ def test_standby_and_takeover_take_three_keys_or_only_the_mouse(engine: Engine) 
         wait_for_owner(other)
         tmux.click("u Undo")
         tmux.confirm(by_mouse=True)
+        wait_for_owner(node)
         if has_takeover:
-            wait_for_owner(node)  # hbcored fails back
             press_action_key(other, "t")
             tmux.confirm()
             wait_for_owner(other)
             use_menu(f"✔ {node} ", "Takeover")
         else:
             until(lambda: groups(c)[site] == "started", 20)
-            node, other = (other, node) if owner(c, site) == node else (node, other)
+            node, other = other, node
             use_menu(f"▾ {site}", "Move")
         wait_for_owner(node)
         tmux.click(f"✔ {node} ")

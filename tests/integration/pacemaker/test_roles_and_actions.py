@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import io
 from pathlib import Path
 
@@ -12,7 +13,8 @@ from hbcore.api.requests.resource import DisableResource, EnableResource
 from hbcore.api.schema import Action, ActionPlan
 from hbcore.cli.render import Colorizer
 from hbcore.cli.status_text import format_status
-from hbcore.pacemaker import planner
+from hbcore.pacemaker import planner, snapshot, undo
+from hbcore.pacemaker.status import Observation
 from hbtui.views import detail
 from hbtui.views.glyphs import UNICODE
 from hbtui.views.overview import GroupTable
@@ -283,3 +285,38 @@ def test_node_loss_in_a_two_node_cluster_fails_over(c: SteppedCluster) -> None:
     plan = c.plan(Action(verb="if-off", node="a"))
     assert [warning.code for warning in plan.warnings] == ["pcmk-quorum-kept"]
     assert [(effect.kind, effect.node) for effect in plan.effects] == [("start", "b")]
+
+
+# -- Undo --------------------------------------------------------------------------------------------------------------
+
+
+def test_commands_are_undone_in_reverse_order(c: SteppedCluster) -> None:
+    def read_state() -> object:
+        return undo.read_settings(Observation.from_snapshot(asyncio.run(snapshot.capture()))), len(
+            c.find("rsc_location")
+        )
+
+    c.start(DB + primitive("web"))
+    home = c.locate("web")[0]
+    other, third = sorted(set("abc") - {home})
+    history = []
+    for action in (
+        Action(verb="standby", node=home),
+        Action(verb="online", node=home),
+        Action(verb="group-move", group="web", node=home, duration_s=3600),
+        Action(verb="group-unpin", group="web"),
+        Action(verb="group-ban", group="web", node=home),
+        Action(verb="group-promote", group="dbs", node=other if c.locate("db", "Promoted") != [other] else third),
+        Action(verb="group-stop", group="web"),
+        Action(verb="maintenance-on"),
+    ):
+        state = read_state()
+        assert c.execute(action).ok, action
+        history.append((state, Action(verb="undo", undo_id=c.undo_id)))
+    assert get_refusal(c.plan(history[2][1])) == "undo-changed"
+    for state, action in reversed(history):
+        result = c.execute(action)
+        c.transition()
+        assert result.ok and read_state() == state, result
+        assert c.plan(action).unchanged is not None
+    assert not c.plan(Action(verb="group-restart", group="web")).undo_id

@@ -162,12 +162,12 @@ def test_nodes_are_one_incident_only_if_they_were_lost_together() -> None:
     ]
 
 
-@pytest.mark.parametrize("language", ["en", "zh"])
+@pytest.mark.parametrize("language", ["C", "zh_CN.UTF-8"])
 def test_titles_fit_with_long_names(language: str) -> None:
     names = [f"{'database-' * 6}{number}" for number in range(3)]
     text = coded("fenced", node=names[2])
     fenced = ClusterEvent(id=1, at=1001.0, node=names[0], code="fenced", subject=names[2], text=text)
-    with i18n.use_language(language):
+    with i18n.use_language({"LANG": language}):
         (incident,) = check_incidents(status_with_lost_nodes(names, {names[2]: 1000.0}), [fenced])
         assert incident.kind == "node-fenced" and re.findall(r"\d", incident.title.text) == ["2", "0"]
         for code in (code for code in CATALOG if code.startswith("incident-")):

@@ -1,0 +1,109 @@
+"""Undo restores the overrides and placement that a command has changed, on two simulated nodes."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.api.errors import ControlError
+from hbcore.api.undo_id import CONFIG_PREFIX, UndoRecord, decode_record, encode_record
+from hbcore.engine.engine import Engine
+from hbcore.engine.operator import planner
+from hbcore.model.commands import Command, CommandPlan, CommandVerb
+from hbcore.model.events import Actor, CommandReceived
+from hbcore.model.undo import Setting, SettingKind, StateChange
+from tests.support.engine.plan_states import A, B, parse_command, running_groups, two_groups
+from tests.support.engine.two_nodes import TwoNodeSim
+
+
+def get_engine(sim: TwoNodeSim, number: int) -> Engine:
+    engine = sim.world.machines[number].engine
+    assert engine is not None
+    return engine
+
+
+def plan_on(sim: TwoNodeSim, number: int, command: Command) -> CommandPlan:
+    return get_engine(sim, number).plan(sim.world.machines[number].now, command)
+
+
+def execute(sim: TwoNodeSim, command: Command, number: int = 0, *, succeeds: bool = True) -> Command:
+    """Run a command to its end, and return the command that undoes it."""
+    machine, plan = sim.world.machines[number], plan_on(sim, number, command)
+    assert not plan.refused, plan
+    command_id = machine.now
+    changes = planner.record_changes(get_engine(sim, number).state, plan, machine.now)
+    machine.send_event(CommandReceived(command_id, plan, Actor(0, reason=command.verb)))
+    sim.run(5)
+    pending = get_engine(sim, number).pending_commands[command_id]
+    assert pending.done_ns if succeeds else pending.failed_ns, pending.unmet
+    return Command(CommandVerb.UNDO, restore=decode_record(encode_record(UndoRecord(changes))).changes)
+
+
+def read_state(sim: TwoNodeSim) -> object:
+    return running_groups(sim), [
+        planner.read_settings(get_engine(sim, n).state, sim.world.machines[n].now) for n in (0, 1)
+    ]
+
+
+def test_commands_are_undone_in_reverse_order_through_the_other_node() -> None:
+    sim = two_groups()
+    commands = [
+        Command(CommandVerb.MOVE, A, "job", duration_s=3600),
+        *map(parse_command, ["takeover node2", "clear web", "standby node1", "online node1", "stop web", "start web"]),
+        Command(CommandVerb.MAINTENANCE_ON, group="job"),
+        Command(CommandVerb.MAINTENANCE_OFF),
+        Command(CommandVerb.MAINTENANCE_ON, A),
+    ]
+    history = [(read_state(sim), execute(sim, command)) for command in commands]
+    for state, undo in reversed(history):
+        execute(sim, undo, 1)
+        assert read_state(sim) == state, undo
+        assert plan_on(sim, 0, undo).refused == "undo-already"
+
+
+def test_group_whose_failback_is_held_returns_without_a_pin_and_stays() -> None:
+    sim = two_groups()
+    execute(sim, parse_command("standby node1"))
+    get_engine(sim, 1).state.groups["web"].failback.hold()
+    sim.command(1, "online", A)
+    sim.run(5)
+    before = read_state(sim)
+    assert running_groups(sim) == (set(), {"job", "web"})
+    execute(sim, execute(sim, parse_command("move web node1"), 1))
+    sim.run(10)
+    assert read_state(sim) == before
+
+
+def test_only_a_later_change_of_the_same_things_refuses_it() -> None:
+    sim = two_groups()
+    undo = execute(sim, parse_command("move web node2"))
+    execute(sim, parse_command("stop job"))
+    assert not plan_on(sim, 1, undo).refused
+    for later in (parse_command("stop web"), Command(CommandVerb.MOVE, A, "web")):
+        undo_later = execute(sim, later)
+        assert plan_on(sim, 1, undo).refused == "undo-changed"
+        execute(sim, undo_later)
+
+
+def test_failed_move_leaves_nothing_to_undo_and_a_restart_has_no_undo() -> None:
+    sim = two_groups()
+    assert not execute(sim, Command(CommandVerb.RESTART, group="web")).restore
+    sim.nodes[1].fails = {"start httpd"}
+    undo = execute(sim, parse_command("move web node2"), succeeds=False)
+    assert plan_on(sim, 0, undo).refused == "undo-already"
+
+
+def test_forged_record_is_refused() -> None:
+    sim = two_groups()
+    pin = StateChange(SettingKind.PIN, "web", Setting(B))
+    for change in (
+        replace(pin, before=Setting("elsewhere")),
+        replace(pin, subject="unknown"),
+        replace(pin, kind=SettingKind.BAN),
+        replace(pin, kind=SettingKind.STOPPED),
+    ):
+        assert plan_on(sim, 0, Command(CommandVerb.UNDO, restore=(change,))).refused in ("undo-invalid", "undo-changed")
+    valid = encode_record(UndoRecord((pin,)))
+    for undo_id in ("", "a", "aé", valid[:-4], encode_record(UndoRecord((pin,)), CONFIG_PREFIX)):
+        with pytest.raises(ControlError):
+            decode_record(undo_id)
