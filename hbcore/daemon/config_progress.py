@@ -5,12 +5,10 @@ Loading and probing a change is no fault, for a bounded time. This affects the s
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from msgspec import Struct, field
 
+from hbcore.api.analysis.alarms import RaiseAlarm
 from hbcore.api.errors import RETRYABLE_ERRORS
-from hbcore.api.analysis.alarms import ALARMS, AlarmSeverity, RaiseAlarm, make_alarm
 from hbcore.api.schema import ConfigProgress, Message
 from hbcore.engine.groups.group import Group
 from hbcore.engine.policy.reconfiguration import list_node_versions

@@ -13,8 +13,8 @@ from xml.etree.ElementTree import Element
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.api.errors import make_message
 from hbcore.api.analysis.alarms import make_alarm
+from hbcore.api.errors import make_message
 from hbcore.api.schema import (
     Alarm,
     CloneInstance,

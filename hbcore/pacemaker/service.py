@@ -19,8 +19,8 @@ from msgspec.structs import replace
 
 from hbcore import __version__
 from hbcore.alerts.dispatcher import ALERT_SENT, RESOLUTION_SENT, AlertDispatcher
-from hbcore.api.errors import ControlError
 from hbcore.api.analysis.alarms import make_alarm
+from hbcore.api.errors import ControlError
 from hbcore.api.schema import API_VERSION, Alarm, ClusterEvent, ClusterStatus, NodeStatus, Protection, Quorum, Role
 from hbcore.api.server.auth import OPERATOR_GROUP, VIEWER_GROUP
 from hbcore.api.server.server import ApiServer

@@ -14,8 +14,8 @@ from xml.etree.ElementTree import Element
 
 from msgspec import Struct
 
-from hbcore.api.errors import make_message
 from hbcore.api.analysis.alarms import make_alarm
+from hbcore.api.errors import make_message
 from hbcore.api.schema import (
     API_VERSION,
     Alarm,
@@ -42,7 +42,7 @@ from hbcore.pacemaker.group_status import (
     collect_context,
 )
 from hbcore.pacemaker.history import FenceRecord, OperationRecord, parse_int
-from hbcore.pacemaker.quorum import ISOLATION_CODES, build_quorum
+from hbcore.pacemaker.quorum import build_quorum
 from hbcore.pacemaker.snapshot import LOCAL_HOSTNAME_KEY, PacemakerSnapshot
 from hbcore.pacemaker.stop_reasons import StopCauses
 from hbcore.redact import MASK, is_secret_name, mask_secrets

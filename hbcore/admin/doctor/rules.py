@@ -213,7 +213,9 @@ def _diagnose_keepalived_master(facts: NodeFacts) -> Iterator[DoctorFinding]:
 
 def _compare_files(local: NodeFacts, peer: NodeFacts) -> Iterator[DoctorFinding]:
     """Yield a finding for each configuration file that differs, unless hbcored already has an alarm for that."""
-    if any(get_alarm_kind(alarm.code).cause in ("config", "config-diverged") for alarm in (*local.alarms, *peer.alarms)):
+    if any(
+        get_alarm_kind(alarm.code).cause in ("config", "config-diverged") for alarm in (*local.alarms, *peer.alarms)
+    ):
         return
     peer_digests = {file.name: file.digest for file in peer.files}
     local_digests = {file.name: file.digest for file in local.files}

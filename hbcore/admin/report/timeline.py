@@ -15,7 +15,8 @@ from typing import Literal
 from msgspec import Struct, field
 
 from hbcore.admin.report.pacemaker_events import add_implied_events
-from hbcore.alerts.incidents import CONSEQUENCE_CODES, CONTACT_LOST_CODES, DELAY_BY_SEVERITY_S, SUPPRESSED_CODES
+from hbcore.alerts.notifications import DELAY_BY_SEVERITY_S
+from hbcore.api.analysis.alarms import ALARMS, CAUSES
 from hbcore.api.analysis.outages import Outage, find_outages
 from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus, LinkStatus
 from hbcore.messages import format_message
@@ -24,6 +25,11 @@ from hbcore.messages.coded_text import get_argument, remove_subject
 FaultKind = Literal["node", "service", "link", "alarm"]
 
 FAILURE_EVENTS = ("resource-failed", "start-failed", "stop-failed", "stop-blocked")
+CONTACT_LOST_CODES = [code for code, kind in ALARMS.items() if CAUSES[kind.cause].scope == "contact"]
+CONSEQUENCE_CODES = [code for code, kind in ALARMS.items() if kind.follows == "contact"]
+SUPPRESSED_CODES = [
+    code for code, kind in ALARMS.items() if kind.cause in ("config", "membership") and kind.delay_s is None
+]
 NO_FAILOVER_ALARMS = ("why-start-failed-here", "alarm-no-failover-target", "group-blocked")  # raised after a failure
 FAILURE_DETAILS = {"start-failed": "unstartable", "stop-failed": "stuck", "stop-blocked": "stuck"}
 SPLIT_BRAIN_CODES = ("both-hold", "yielded", "peer-answers")  # a service ran on two nodes

@@ -159,6 +159,7 @@ class AlarmKind(Struct, frozen=True):
 
 AT_ONCE, SOON, LATER = 1.0, 5.0, 60.0  # alert delays in seconds
 _SUMMARY = AlarmKind("peer-report", "warning", "", None, is_summary=True, is_migratable=True)
+_DUPLICATE_NAME = AlarmKind("duplicate-name", "critical", "host", SOON, fix="fix-duplicate-node-name")
 _UNVERIFIED = AlarmKind("unverified", "warning", "", None)
 
 # An entry "why-BLOCKER" makes hbcored raise an alarm for a group that cannot start because of that blocker.
@@ -192,13 +193,13 @@ ALARMS: dict[str, AlarmKind] = {
     "why-takeover-scheduled":       AlarmKind("group-down", "critical", "group", SOON, "contact"),
     "why-unfenced":                 AlarmKind("group-down", "critical", "group", SOON, "contact"),
     "why-one-way":                  AlarmKind("state-unknown", "warning", "group", LATER, "contact"),
-    "maintenance-owner-lost":       AlarmKind("maintenance-stuck", "critical", "group", SOON, "contact", is_outage=True),
+    "maintenance-owner-lost":       AlarmKind("group-down", "critical", "group", SOON, "contact", is_outage=True),
     # Nodes
     "alarm-unmanaged":              AlarmKind("unmanaged-node", "critical", "host", SOON),
     "pcmk-not-responding":          AlarmKind("unmanaged-node", "critical", "", SOON),
-    "alarm-duplicate-node-name":    AlarmKind("duplicate-name", "critical", "host", SOON, fix="fix-duplicate-node-name"),
-    "alarm-duplicate-node-ignored": AlarmKind("duplicate-name", "critical", "host", SOON, fix="fix-duplicate-node-name"),
-    "alarm-join-refused":           AlarmKind("duplicate-name", "critical", "host", SOON, fix="fix-duplicate-node-name"),
+    "alarm-duplicate-node-name":    _DUPLICATE_NAME,
+    "alarm-duplicate-node-ignored": _DUPLICATE_NAME,
+    "alarm-join-refused":           _DUPLICATE_NAME,
     "alarm-forced-quorum":          AlarmKind("forced-quorum", "warning", "host", LATER),
     "alarm-disk":                   AlarmKind("disk", "critical", "", SOON, is_redundancy_only=True),  # has own flags
     "record-unwritable":            AlarmKind("state-file", "warning", "host", LATER),

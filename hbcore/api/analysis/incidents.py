@@ -276,7 +276,7 @@ class _Grouping:
         for finding in self._cluster.list_findings():
             (contact if CAUSES[finding.kind.cause].scope == "contact" else others).append(finding)
         self._add_contact_losses(contact)
-        self._unstoppable = {finding.group for finding in others if finding.kind.cause == "stop-failed"}
+        self._unstoppable = {item.group for item in others if item.group and item.kind.cause == "stop-failed"}
         self._add_logged_losses()
         for finding in sorted(others, key=_order_by_dependence):
             draft = self._find_explanation(finding) or self._get_draft(self._choose_key(finding))
@@ -348,14 +348,16 @@ class _Grouping:
             loss = self._cluster.losses[node]
             if self._status.at - (loss.until or loss.last_at) > REPAIRED_RETENTION_S:
                 continue
-            if loss.until is None and not self._status.is_pacemaker and loss.fence_state:
-                self._unstoppable.add(self._cluster.find_stop_group(loss))  # its heartbeats are not overdue yet
+            key = self._get_contact_key([node], loss)
+            stop_group = self._cluster.find_stop_group(loss)
+            if loss.until is None and loss.fence_state and not self._status.is_pacemaker:
+                if stop_group and loss.fence_state == "fenced":  # its heartbeats are not overdue yet
+                    self._add_contact_loss(key, [node], []).loss = loss
                 continue
             was_harmed = loss.fence_state == "fenced" or any(event.code == TAKEN_OVER for event in loss.events)
             is_back = self._cluster.nodes[node].contact in ("self", "two-way")
-            key = self._get_contact_key([node], loss)
-            is_free = key not in self._drafts and self._cluster.find_stop_group(loss) not in self._unstoppable - {""}
-            if was_harmed and is_back and is_free and not loss.is_requested:
+            has_recurred = key in self._drafts or stop_group in self._unstoppable
+            if was_harmed and is_back and not has_recurred and not loss.is_requested:
                 self._drafts[key] = _Draft(key, lost=[node], loss=loss, is_contact_loss=True, is_repaired=True)
 
     def _get_group_key(self, group: str) -> str:
@@ -408,7 +410,7 @@ class _Grouping:
         return self._find_cause(*(cause.kind for cause in CAUSES.values() if cause.scope == "group"))
 
     def _find_dependency(self, finding: _Finding) -> _Draft | None:
-        """Return the fault of another group, if the finding's group waits for one. The status does not say for which."""
+        """Return the fault of another group, if the finding's group waits for one. The status does not say which."""
         reasons = self._cluster.groups[finding.group].reasons if finding.group else []
         return self._find_group_fault() if any(reason.code in _DEPENDENCY_REASONS for reason in reasons) else None
 
@@ -687,7 +689,9 @@ class _Narrator:
 
     def _find_diagnosis(self) -> Alarm | None:
         """Return an alarm of either side that says why all heartbeats between them are lost."""
-        partitions = (item for item in self._status.other_partitions if not set(item.nodes).isdisjoint(self._draft.lost))
+        partitions = (
+            item for item in self._status.other_partitions if not set(item.nodes).isdisjoint(self._draft.lost)
+        )
         alarms = (*self._alarms, *(alarm for partition in partitions for alarm in partition.alarms))
         return next((a for a in alarms if a.code == "alarm-no-heartbeat" and a.severity == "critical"), None)
 
@@ -700,7 +704,9 @@ class _Narrator:
         if kind == "stop-fenced":
             assert draft.loss is not None and draft.loss.stop_failure is not None
             resource = get_argument(draft.loss.stop_failure.coded, "resource") or "-"
-            return self._advise("fix-stop" if draft.is_repaired else "fix-stop-and-start", view="events", node=node, resource=resource)
+            return self._advise(
+                "fix-stop" if draft.is_repaired else "fix-stop-and-start", view="events", node=node, resource=resource
+            )
         if draft.is_repaired:
             return self._advise("investigate-node", command="hbctl report", view="events", node=node)
         if diagnosed is not None:
@@ -769,7 +775,9 @@ class _Narrator:
         if failure is None:
             return False
         group = self._cluster.find_group(failure.subject)
-        return any(item.group == group and item.until is None and item.since <= failure.at for item in self._all_outages)
+        return any(
+            item.group == group and item.until is None and item.since <= failure.at for item in self._all_outages
+        )
 
     def _advise_by_table(
         self, cause: Cause, lead: _Finding, group: GroupStatus | None, node: str, resource: str
@@ -806,7 +814,9 @@ class _Narrator:
         resource = get_argument(text, "resource") or counted
         nodes = [node]
         kind = cause.kind
-        if kind == "service-failed" and (_get_nested_code(text) == "start-failed" or get_argument(text, "task") == "start"):
+        if kind == "service-failed" and (
+            _get_nested_code(text) == "start-failed" or get_argument(text, "task") == "start"
+        ):
             kind = "start-failed"
             refusing = (item.reporter for item in self._findings if item.code == "why-start-failed-here")
             nodes = self._cluster.sort_nodes([node, *refusing]) or nodes

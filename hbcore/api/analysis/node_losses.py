@@ -74,7 +74,7 @@ def find_node_losses(events: Iterable[ClusterEvent]) -> dict[str, NodeLoss]:
         has_ended = previous is not None and previous.until is not None
         if is_stop_failure(event):
             stop_failures[event.node] = event
-        elif event.code == "peer-two-way" and previous is not None and not has_ended:
+        elif event.code in ("peer-two-way", "peer-restarted") and previous is not None and not has_ended:
             previous.until = event.at
         elif event.code == "peer-lost":
             record(node, event, is_new=has_ended)

@@ -21,7 +21,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.api.schema import ClusterEvent, ClusterStatus, GroupStatus
-from hbcore.messages.coded_text import coded, get_argument, ref_of
+from hbcore.messages.coded_text import DataArgument, coded, get_argument, ref_of
 from hbcore.messages.time_format import format_duration
 
 OutageCause = Literal["node-lost", "failure", "move", "restart", "stop"]
@@ -214,7 +214,7 @@ def get_deadtime_s(status: ClusterStatus) -> float:
     return float(number) / (1000 if unit == "ms" else 1)
 
 
-def _get_nested_code(event: ClusterEvent, argument: str) -> str:
+def _get_nested_code(event: ClusterEvent, argument: DataArgument) -> str:
     ref = ref_of(get_argument(event.coded, argument))
     return ref["code"] if ref is not None else ""
 

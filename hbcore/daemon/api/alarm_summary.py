@@ -6,7 +6,7 @@ that is known to work whenever the peer is considered online. The details stay o
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 
 from hbcore.api.analysis.alarms import ALARMS, SummaryFlag, make_alarm
 from hbcore.api.analysis.health import classify_alarm

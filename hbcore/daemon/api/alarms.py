@@ -6,9 +6,8 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Literal
 
 from msgspec.structs import replace
 
@@ -40,7 +39,6 @@ from hbcore.engine.state import ACTIVE_STATES, EngineState
 from hbcore.messages.coded_text import coded, get_argument, join_reasons
 from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import CheckHealth, GroupRunState, NodeMode
-
 
 # These only state that a link is silent, not why.
 INCONCLUSIVE_CAUSES = ("link-nothing-received", "link-nothing-received-unfiltered", "link-serial-no-data")
@@ -85,7 +83,9 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
         del inputs.pending_since_ns[name]
     alarms: list[Alarm] = []
 
-    def alarm(code: str, subject: str, since_ns: int = 0, severity: AlarmSeverity | None = None, /, **args: str) -> None:
+    def alarm(
+        code: str, subject: str, since_ns: int = 0, severity: AlarmSeverity | None = None, /, **args: str
+    ) -> None:
         since = to_unix_time(since_ns, now_ns) or inputs.alarm_since.get((code, subject), time.time())
         alarms.append(make_alarm(code, coded(code, **args), since, subject, node=state.node_name, severity=severity))
 
@@ -107,7 +107,7 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
             state.node_name,
             device=state.config.watchdog,
             node=state.node_name,
-            error=state.pulse.watchdog_error
+            error=state.pulse.watchdog_error,
         )
     if state.config.majority and len(state.config.nodes) == 2:
         alarm("alarm-membership-change", state.node_name, nodes=" and ".join(state.config.nodes))
@@ -116,9 +116,7 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
     if inputs.record_error:
         alarm("record-unwritable", state.node_name, error=inputs.record_error)
     if inputs.install_error:
-        alarm(
-            "alarm-restart-would-fail", state.node_name, node=state.node_name, reason=inputs.install_error
-        )
+        alarm("alarm-restart-would-fail", state.node_name, node=state.node_name, reason=inputs.install_error)
     for warning in inputs.unit_warnings:
         alarm(warning.code, warning.subject, node=state.node_name, **warning.args)
     if inputs.is_migrating:
@@ -136,13 +134,11 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
                 f"{device.agent} {device.node}",
                 node=device.node,
                 agent=device.agent,
-                error=result.error
+                error=result.error,
             )
     for name, paths in inputs.differing_secrets.items():
         if paths:
-            alarm(
-                "alarm-secret-differs", name, node=state.node_name, peer=name, paths=abbreviate_names(paths)
-            )
+            alarm("alarm-secret-differs", name, node=state.node_name, peer=name, paths=abbreviate_names(paths))
     for mount in inputs.hung_mounts:
         alarm(
             "alarm-share",
@@ -150,12 +146,10 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
             group=mount.group.display_name,
             share=mount.device,
             directory=mount.directory,
-            node=state.node_name
+            node=state.node_name,
         )
     for name, uses in inputs.missing_devices.items():
-        alarm(
-            "alarm-interface-missing", name, node=state.node_name, device=name, uses=abbreviate_names(uses)
-        )
+        alarm("alarm-interface-missing", name, node=state.node_name, device=name, uses=abbreviate_names(uses))
     for damaged in inputs.damaged_files:
         alarm(damaged.code, Path(damaged.path).name, **dict(damaged.args))
     for name in list_ping_targets(state):
@@ -163,9 +157,7 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
         if check.is_flapping(now_ns):
             alarm("alarm-ping-flapping", name, node=state.node_name, ping_target=name)
         elif not is_ping_up(state, name, now_ns):
-            alarm(
-                "alarm-ping-unreachable", name, check.last_success_ns, node=state.node_name, ping_target=name
-            )
+            alarm("alarm-ping-unreachable", name, check.last_success_ns, node=state.node_name, ping_target=name)
     for group in state.groups.values():
         _add_group_alarms(state, group, inputs, now_ns, alarm)
     for director in inputs.directors.values():
@@ -182,9 +174,7 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
     )
 
 
-def _add_peer_alarms(
-    state: EngineState, peer: PeerView, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm
-) -> None:
+def _add_peer_alarms(state: EngineState, peer: PeerView, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm) -> None:
     contact, unrelated = peer.state(now_ns), find_unrelated_links(state, peer, inputs.own_links)
     causes = {
         name: cause
@@ -204,12 +194,7 @@ def _add_peer_alarms(
         counts = {"votes": str(quorum.count_voters(state, now_ns)), "needed": str(state.majority)}
         alarm("alarm-lost-node-quorum", peer.name, peer.heard_ns, node=peer.name, **counts)
     elif contact is PeerState.LOST and not state.membership.refused:
-        alarm(
-            "alarm-lost-node" if peer.heard_ns else "alarm-node-not-seen",
-            peer.name,
-            peer.heard_ns,
-            node=peer.name
-        )
+        alarm("alarm-lost-node" if peer.heard_ns else "alarm-node-not-seen", peer.name, peer.heard_ns, node=peer.name)
     elif contact is PeerState.ONE_WAY and peer.does_not_hear_us(now_ns):
         alarm("alarm-one-way", peer.name, peer.two_way_ns, node=peer.name)
     elif peer.report.mode is NodeMode.UNMANAGED:
@@ -220,9 +205,7 @@ def _add_peer_alarms(
         alarm("alarm-link", name, peer.links[name].heard_ns, node=peer.name, link=name, left=remaining, reason=reason)
 
 
-def _add_group_alarms(
-    state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm
-) -> None:
+def _add_group_alarms(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm) -> None:
     name, display_name = group.name, group.definition.display_name
     if events := ", ".join(group.hooks.failed):
         alarm("alarm-hook-failed", name, group=display_name, events=events, node=state.node_name)
@@ -249,8 +232,7 @@ def _add_group_alarms(
     if code == Blocker.UNPROBED and progress.excuses(name):
         code = ""
     if f"why-{code}" in ALARMS:
-        alarm(f"why-{code}", name, group.lifecycle.since_ns, **build_reason_args(state, group, inputs, now_ns)
-        )
+        alarm(f"why-{code}", name, group.lifecycle.since_ns, **build_reason_args(state, group, inputs, now_ns))
     for node, report in state.peer_reports(group).items() if state.uses_majority else ():
         peer = state.peers[node]  # a node that is lost or still joining is reported as such
         if (
@@ -268,45 +250,24 @@ def _add_group_alarms(
             "alarm-no-failover-target",
             name,
             group.lifecycle.since_ns,
-            **build_reason_args(state, group, inputs, now_ns)
+            **build_reason_args(state, group, inputs, now_ns),
         )
     elif all_failed and not group.holds_lease and all(_is_down(peer, group) for peer in standbys):
         alarm(
-            "why-start-failed-peer",
-            name,
-            group.lifecycle.since_ns,
-            **build_reason_args(state, group, inputs, now_ns)
+            "why-start-failed-peer", name, group.lifecycle.since_ns, **build_reason_args(state, group, inputs, now_ns)
         )
     if group.phase is GroupPhase.STOPPING and any(entry.stop_failures for entry in group.lifecycle.resources):
-        alarm(
-            "why-stop-fails",
-            name,
-            group.lifecycle.since_ns,
-            **build_reason_args(state, group, inputs, now_ns)
-        )
+        alarm("why-stop-fails", name, group.lifecycle.since_ns, **build_reason_args(state, group, inputs, now_ns))
     if group.phase is GroupPhase.BLOCKED:
         is_served = group.lifecycle.is_precautionary_stop and state.running_node(name, now_ns)
         severity = "warning" if is_served else "critical"
         alarm("group-blocked", name, group.lifecycle.since_ns, severity, group=display_name, node=state.node_name)
     _add_resource_alarms(state, group, alarm)
     if devices := ", ".join(group.environment.no_carrier):
-        alarm(
-            "alarm-carrier",
-            name,
-            group.carrier_lost_ns,
-            group=display_name,
-            node=state.node_name,
-            device=devices
-        )
+        alarm("alarm-carrier", name, group.carrier_lost_ns, group=display_name, node=state.node_name, device=devices)
     _add_check_alarms(state, group, now_ns, alarm)
     if group.slow_stop_ns:
-        alarm(
-            "stop-slow",
-            name,
-            group=display_name,
-            node=state.node_name,
-            seconds=f"{group.slow_stop_ns / SECOND:.0f}"
-        )
+        alarm("stop-slow", name, group=display_name, node=state.node_name, seconds=f"{group.slow_stop_ns / SECOND:.0f}")
     if group.ownership.contested:
         alarm("both-hold", name, group=display_name, peer=", ".join(state.peers))
     elif len(nodes := _running_nodes(state, group, now_ns)) > 1:
@@ -337,9 +298,7 @@ def _add_resource_alarms(state: EngineState, group: Group, alarm: RaiseAlarm) ->
             alarm(code, group.name, resource=entry.resource.name, detail=entry.detail, **args)
 
 
-def _add_overdue_alarm(
-    state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm
-) -> None:
+def _add_overdue_alarm(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm) -> None:
     """Raise an alarm if a wanted group has run nowhere for longer than its operations may take.
 
     A group that is stopped, failed or blocked on every node is critical at once, without this alarm.
@@ -462,5 +421,3 @@ def _is_down(peer: PeerView, group: Group) -> bool:
     """True if the peer reports the group as stopped or failed."""
     report = peer.group_report(group.wire_id)
     return report is not None and report.state in (GroupRunState.STOPPED, GroupRunState.FAILED)
-
-

@@ -6,11 +6,11 @@ includes the progress of a resync, so that its text is stable.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
-from hbcore.api.analysis.alarms import ALARMS, AlarmSeverity, RaiseAlarm, make_alarm
+from hbcore.api.analysis.alarms import RaiseAlarm
 from hbcore.api.schema import Message, ReplicaStatus, ReplicationState
 from hbcore.drbd.details import ReplicaDetails
 from hbcore.engine.groups.group import Group

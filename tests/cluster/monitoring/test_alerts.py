@@ -126,6 +126,9 @@ def test_power_loss_alert_arrives_within_five_seconds_of_the_takeover(tmp_path: 
             takeover_at += time.monotonic() - time.time()
             stalled_s = pair.report(since=powered_off_at)["machine_ms"] / 1000
             delays += [float(alert["at"]) - takeover_at - stalled_s for alert in read_alerts(inbox)]
-            assert [[title.startswith(LOST) for title in received] for received in titles(inbox, "")] == [[True], [True]]
+            assert [[title.startswith(LOST) for title in received] for received in titles(inbox, "")] == [
+                [True],
+                [True],
+            ]
     print(f"after the takeover: {min(delays):.1f} to {max(delays):.1f} s")
     assert max(delays) <= 5

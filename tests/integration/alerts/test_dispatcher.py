@@ -19,7 +19,7 @@ from hbcore.alerts.notifications import CRITICAL, DOWN, NODE_STAGGER_S, RESOLVE_
 from hbcore.api.analysis.node_losses import TAKEN_OVER
 from hbcore.api.schema import Acknowledgment, Alarm, ClusterEvent, ClusterStatus, Message
 from hbcore.config.parsers import hbcore_yaml
-from hbcore.messages.coded_text import coded, ref_of
+from hbcore.messages.coded_text import coded
 from hbcore.model.config import AlertTarget, Severity, SourceLocation
 from hbcore.model.effects import LogEvent
 from tests.support.daemon.incidents import IncidentCollector, list_codes
@@ -95,23 +95,20 @@ def test_lost_node_is_notified_once_and_resolved_once() -> None:
     collector = IncidentCollector()
     assert not collector.observe(status(BOTH_UP), 5)
     ((delay_s, opened),) = collector.observe(status(NODE1_DOWN, LOST_ALARM, alarm("why-ping-target-lost", "web")), 3600)
-    assert (
-        delay_s <= 3
-        and not opened.resolved
-        and list_codes(opened) == ["alarm-lost-node", "why-ping-target-lost"]
-    )
+    assert delay_s <= 3 and not opened.resolved and list_codes(opened) == ["alarm-lost-node", "why-ping-target-lost"]
     assert not collector.observe(status(NODE1_DOWN, LOST_ALARM, alarm("why-takeover-delayed", "web")), 100), (
         "a consequence is not a new incident"
     )
     ((delay_s, resolved),) = collector.observe(status(BOTH_UP), 3600)
-    assert (
-        RESOLVE_DELAY_S <= delay_s <= RESOLVE_DELAY_S + 1 and resolved.resolved and resolved.key == opened.key
-    )
+    assert RESOLVE_DELAY_S <= delay_s <= RESOLVE_DELAY_S + 1 and resolved.resolved and resolved.key == opened.key
 
 
 @pytest.mark.parametrize(
     ("group", "expected"),
-    [("started", [("contact node1 - node2", True)]), ("starting", [("group web", False), ("contact node1 - node2", True)])],
+    [
+        ("started", [("contact node1 - node2", True)]),
+        ("starting", [("group web", False), ("contact node1 - node2", True)]),
+    ],
 )
 def test_lost_node_is_resolved_only_once_its_group_runs_or_is_notified(
     group: str, expected: list[tuple[str, bool]]
@@ -180,9 +177,9 @@ def test_incident_is_notified_again_only_when_it_escalates() -> None:
     assert [notification.notified_level for _, notification in collector.observe(status(BOTH_UP, spare), 100)] == [
         WARNING
     ]
-    assert [notification.notified_level for _, notification in collector.observe(status(BOTH_UP, failed, spare), 100)] == [
-        CRITICAL
-    ]
+    assert [
+        notification.notified_level for _, notification in collector.observe(status(BOTH_UP, failed, spare), 100)
+    ] == [CRITICAL]
     assert not collector.observe(status(BOTH_UP, failed, group="stopped"), 3), "the group is moving to the other node"
     assert not collector.observe(status(BOTH_UP, failed), 100)
     down = alarm("why-start-failed-peer", "web")
@@ -261,12 +258,14 @@ def test_first_node_notifies_and_the_next_node_is_the_fallback() -> None:
     assert observe_on("node2", 3600)[1] == [6 + NODE_STAGGER_S], "node1 sent no notification"
     assert observe_on("node2", 3600, {**all_up, "node1": "lost"})[1] == [6]
     second, delays = observe_on("node2", 10)
-    second.state = notifications.record_peer_notification(second.state, "group web", CAUSE, "node1", 1.0, second.now, resolved=False)
+    second.state = notifications.record_peer_notification(
+        second.state, "stop web", CAUSE, "node1", 1.0, second.now, resolved=False
+    )
     assert not delays and not second.observe(status({**all_up, "node2": "self"}, failed), 3600)
     assert not second.observe(status({**all_up, "node2": "self"}), 3600), "node1 sends the resolution"
     node1_lost = status({**all_up, "node2": "self", "node1": "lost"})
     assert [
-        notification.resolved for _, notification in second.observe(node1_lost, 60) if notification.key == "group web"
+        notification.resolved for _, notification in second.observe(node1_lost, 60) if notification.key == "stop web"
     ] == [True], "node2 takes over from the lost node1"
 
 
@@ -425,7 +424,8 @@ async def test_failed_delivery_is_retried_after_restart_and_marked_late(
             get_status=lambda: status(NODE1_DOWN, LOST_ALARM),
             get_generation=lambda: 1,
             is_standby=lambda _: False,
-            log_event=events.append, get_events=lambda _: [],
+            log_event=events.append,
+            get_events=lambda _: [],
         )
 
     first = asyncio.create_task(make_dispatcher().run())
@@ -444,7 +444,10 @@ async def test_failed_delivery_is_retried_after_restart_and_marked_late(
     for server in servers:
         server.close()
     by_hook, by_mail = read_alerts(tmp_path / "letters")
-    assert by_hook["title"] == by_mail["title"] == coded("incident-node-lost", node="node1") and "delayed" in by_mail["text"]
+    assert (
+        by_hook["title"] == by_mail["title"] == coded("incident-node-lost", node="node1")
+        and "delayed" in by_mail["text"]
+    )
     assert by_hook["text"] and by_hook["type"] == "failure"
     assert [event.code for event in events].count("alert-sent") == 1
     assert state_file.stat().st_mode & 0o077 == 0
@@ -482,7 +485,8 @@ async def test_reloaded_daemon_waits_for_its_monitors_before_resolving(
                 get_status=get_status,
                 get_generation=lambda: 1,
                 is_standby=lambda _: False,
-                log_event=lambda _: None, get_events=lambda _: [],
+                log_event=lambda _: None,
+                get_events=lambda _: [],
             ).run()
         )
         await async_until(lambda: len(polls) > 3)
@@ -499,7 +503,8 @@ async def test_alert_sent_by_a_peer_is_removed_from_the_queue(tmp_path: Path, hu
         get_status=lambda: status(NODE1_DOWN, LOST_ALARM),
         get_generation=lambda: 1,
         is_standby=lambda _: False,
-        log_event=events.append, get_events=lambda _: [],
+        log_event=events.append,
+        get_events=lambda _: [],
     )
     task = asyncio.create_task(alert_dispatcher.run())
     await async_until(lambda: [event.code for event in events] == ["alert-failed"])

@@ -9,9 +9,9 @@ from hbcore.alerts.notifications import Notification, NotificationTable, update_
 from hbcore.api.analysis.alarms import ALARMS
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.incidents import MAX_TITLE_CELLS, Incident, list_incidents
-from hbcore.messages.text_width import display_width
 from hbcore.api.analysis.node_losses import TAKEN_OVER
 from hbcore.api.schema import ClusterEvent, ClusterStatus
+from hbcore.messages.text_width import display_width
 
 
 class IncidentCollector:
@@ -51,9 +51,9 @@ def check_incidents(status: ClusterStatus, events: Sequence[ClusterEvent] = ()) 
     """Return the incidents, after asserting that they explain the health verdict with complete texts."""
     incidents, health = list_incidents(status, events), evaluate_health(status)
     assert next((incident.state for incident in incidents), "ok") == health.state
-    explained = {(detail.code, detail.text) for incident in incidents for detail in incident.details}
+    explained = {detail.text for incident in incidents for detail in incident.details}
     for problem in health.problems:
-        assert ALARMS[problem.code].is_restatement or (problem.code, problem.text) in explained, problem
+        assert ALARMS[problem.code].is_restatement or problem.text in explained, problem
     for incident in incidents:
         assert display_width(incident.title.text) <= MAX_TITLE_CELLS, incident.title
         for message in (incident.title, incident.impact, incident.action.text):

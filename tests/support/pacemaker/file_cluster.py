@@ -36,12 +36,10 @@ from hbcore.api.schema import (
 )
 from hbcore.cli import tree
 from hbcore.cli.command import Invocation
-from tests.support.daemon.incidents import check_incidents
 from hbcore.pacemaker import backend, history, tools
-from tests.support.daemon.incidents import check_incidents
 from hbcore.pacemaker.snapshot import CRM_MON_ARGV, PacemakerSnapshot
-from tests.support.daemon.incidents import check_incidents
 from hbcore.pacemaker.status import build_status
+from tests.support.daemon.incidents import check_incidents
 from tests.support.paths import ROOT
 
 NODES = ("node1", "node2", "node3")

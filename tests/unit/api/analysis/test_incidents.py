@@ -36,7 +36,7 @@ class Cluster(MajorityChecker):
     def __init__(self) -> None:
         super().__init__()
         self._logged: list[tuple[int, str, LogEvent]] = []
-        config = with_ping_node(with_fence_devices(build_cluster(3, groups=0, exclusive_groups=1)))
+        config = with_ping_node(with_fence_devices(build_cluster(3, exclusive_groups=1)))
         self.sim = SimWorld(config, self, seed=1, ppm=(0.0,) * 3, offset_ns=(0,) * 3)
         for machine in self.sim.machines:
             machine.boot()
@@ -94,7 +94,7 @@ CLEANUP = Action(verb="cleanup", group=GROUP)
     ("inject", "seconds", "observers", "kind", "nodes", "action"),
     [
         (lambda world: world.machines[0].power_off(), 8, (1, 2), "node-fenced", ["node1"], None),
-        (lambda world: world.network.firewalled.add(2), 3, (0, 1), "partition", ["node3"], None),
+        (lambda world: world.network.firewalled.add(2), 3, (0, 1), "one-way", ["node3"], None),
         (lambda world: world.network.pings_cut.add(2), 6, (0, 1, 2), "ping-local", ["node3"], None),
         (lambda world: world.machines[0].kill_services(), 12, (0, 1, 2), "service-failed", ["node1"], CLEANUP),
         (lambda world: setattr(world.machines[1], "disk_full", True), 1, (0, 1, 2), "disk", ["node2"], None),
