@@ -16,6 +16,7 @@ import os
 import shutil
 import sys
 from collections.abc import Sequence
+from pathlib import Path
 
 from hbcore import __version__, python_argv, reopen_closed_streams
 from hbcore.messages import format_message, i18n
@@ -32,6 +33,7 @@ def build_parser() -> argparse.ArgumentParser:
         epilog=format_message("hbtui-epilog"),
     )
     parser.add_argument("targets", nargs="*", metavar="TARGET")
+    parser.add_argument("--socket", type=Path, metavar="PATH", help=format_message("hbtui-help-socket"))
     parser.add_argument(
         "--demo", nargs="?", const=SCENARIOS[0], metavar="SCENARIO", help=format_message("hbtui-help-demo")
     )
@@ -119,6 +121,8 @@ def main(argv: Sequence[str] | None = None) -> int:
         if not interactive:
             json_args = ["--json"] if args.json else []
             os.execv(sys.executable, [*build_lab_command(args.engine, args.nodes), "--once", *json_args])
+    if args.socket is not None:
+        args.targets.insert(0, str(args.socket.absolute()))
     targets = args.targets or [""]
     if args.sudo and args.demo is None:
         _enable_sudo(targets, raw_args)

@@ -359,6 +359,7 @@ class HbApp(BaseApp):
         title: str = "",
         *,
         confirm_name: str = "",
+        warning: str = "",
         target: str | None = None,
         on_close: Callable[[bool], object] | None = None,
         undoes: CommandLogEntry | None = None,
@@ -370,7 +371,7 @@ class HbApp(BaseApp):
             self.notify(refusal, severity="warning", markup=False)
             return
         self.clear_notifications()  # they would cover the buttons, and their undo key is about to be outdated
-        dialog = ConfirmDialog(Operation(self.model, command, target, undoes), title, confirm_name)
+        dialog = ConfirmDialog(Operation(self.model, command, target, undoes), title, confirm_name, warning)
 
         def on_dismiss(sent: bool | None) -> None:
             if on_close is not None:

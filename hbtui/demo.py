@@ -24,6 +24,7 @@ from hbtui.demo_command import build_lab_command
 from hbtui.demo_sockets import link_sockets
 
 MAX_LINE_BYTES = 1 << 20
+MAX_TEXT_CHARS = 1000
 REPLY_TIMEOUT_S = 15.0
 BOOT_TIMEOUT_S = 60.0  # after this the TUI connects anyway, and shows why a daemon does not respond
 BOOT_POLL_S = 0.05
@@ -97,8 +98,8 @@ class DemoLabMessage(LabText, frozen=True):
 
 
 def sanitize_text(text: str) -> str:
-    """Remove unprintable characters and truncate the text to 300 characters."""
-    return "".join(char for char in text if char.isprintable())[:300]
+    """Remove unprintable characters and truncate the text to `MAX_TEXT_CHARS`."""
+    return "".join(char for char in text if char.isprintable())[:MAX_TEXT_CHARS]
 
 
 class Demo:

@@ -150,6 +150,7 @@ class BaseApp(TypeaheadApp):
         title: str = "",
         *,
         confirm_name: str = "",
+        warning: str = "",
         target: str | None = None,
         on_close: Callable[[bool], object] | None = None,
         undoes: CommandLogEntry | None = None,
@@ -160,6 +161,7 @@ class BaseApp(TypeaheadApp):
             command: What to apply.
             title: The dialog's title. An `Action` has a default one.
             confirm_name: A name that the user must type first. The plan of an `Action` may require one by itself.
+            warning: What the user should know besides the preview, such as a test that has failed.
             target: The connection to send it through; by default, the one that is displayed.
             on_close: Called when the dialog closes, with True if the cluster has accepted the command.
             undoes: The log entry whose next undo step the command is.

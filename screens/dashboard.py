@@ -30,7 +30,6 @@ from screens.demo_bar import DemoBar
 from screens.filter_bar import FilterBar
 from screens.footer import Footer
 
-MIN_TOAST_S = 3.0
 TINY_WIDTH, TINY_HEIGHT = 40, 10  # a smaller terminal shows only a summary
 
 
@@ -110,6 +109,8 @@ class Dashboard(Screen[None]):
 
     def on_mount(self) -> None:
         self.set_class(self.model.glyphs.ascii, "-ascii")
+        for rack in self.query("ToastRack"):
+            self.move_child(rack, after=self.body)
         self.tab.activate()
         self.call_after_refresh(self.paint)
 
@@ -188,7 +189,6 @@ class Dashboard(Screen[None]):
             self._painted_stale = self.model.stale
             self.paint_header()
             self.demo_bar.paint()
-            self.set_class(not self.demo_bar.display, "-no-demo")
             self.view.paint()
             self.footer.paint()
 
@@ -256,7 +256,7 @@ class Dashboard(Screen[None]):
         return (" ", "text"), (format_message("tui-waiting", target=target), "muted")
 
     def _announce_new_alarms(self, entries: Sequence[AlarmEntry]) -> None:
-        """Ring the bell for an alarm that appears while the user is watching, and remove toasts that may hide it.
+        """Ring the bell for an alarm that appears while the user is watching.
 
         The app rings for split brain.
         """
@@ -269,13 +269,4 @@ class Dashboard(Screen[None]):
         }
         if self._known_alarms is not None and current - self._known_alarms:
             self.app.bell()
-            self._remove_toasts()
         self._known_alarms = current if self.model.status is not None else None
-
-    def _remove_toasts(self) -> None:
-        """Remove the toasts once the newest could be read. It may report the very command that caused the alarm."""
-        newest = max((toast.raised_at for toast in self.app._notifications), default=0.0)
-        if 0 < (remaining_s := newest + MIN_TOAST_S - time.time()) <= MIN_TOAST_S:
-            self.set_timer(remaining_s, self._remove_toasts)
-        else:
-            self.app.clear_notifications()

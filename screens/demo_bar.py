@@ -15,6 +15,7 @@ from hbtui.demo_tour import Tour, TourState, TourStep
 from hbtui.keymap import resolve_keys
 from hbtui.views.rows import Cell
 from hbtui.views.sparkline import TextRun
+from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.bar import Bar
 from hbtui.widgets.key_line import KeyHint, KeyLine
 from screens.base import BaseApp, UiAction
@@ -53,7 +54,7 @@ class DemoBar(Vertical):
     """The bar, which is hidden outside the demo. Clicking the hint does what it suggests."""
 
     DEFAULT_CSS = """
-    DemoBar { display: none; height: 2; background: $surface; }
+    DemoBar { display: none; height: auto; background: $surface; }
     DemoBar Horizontal { height: 1; }
     DemoBar #demo-client { max-width: 40; }
     """
@@ -77,12 +78,15 @@ class DemoBar(Vertical):
             return
         self.client_line.show([render_client(demo)])
         faults = (action for action in self.app.all_actions if action.section == "demo")
-        self.keys.show([self.build_key_hint(action) for action in faults if action.is_offered(self.app)])
-        self.hint_line.show([((" ", "text"), *self.render_hint(demo))])
+        offered = [a for a in faults if a.is_offered(self.app) and (demo.has_faults or a.id != "demo.heal")]
+        self.keys.show([self.build_key_hint(action) for action in offered])
+        hint = ((" ", "text"), *self.render_hint(demo))
+        self.hint_line.show([hint] if demo.exit_reason is None else wrap_runs(hint, self.app.size.width))
 
     def build_key_hint(self, action: UiAction) -> KeyHint:
         app = self.app
-        enabled, essential = action.find_blocker(app) is None, action.id == "demo.heal"
+        enabled = action.find_blocker(app) is None
+        essential = action.id in ("demo.cut", "demo.restore", "demo.heal")
         return KeyHint(action.format_key(app), _(action.label), partial(app.perform, action), enabled, essential)
 
     def render_hint(self, demo: Demo) -> Cell:

@@ -31,7 +31,7 @@ from hbtui.keymap import format_keys
 from hbtui.state.model import AppModel
 from hbtui.views.rows import Cell, Column, Row, cell
 from hbtui.widgets.bar import Bar
-from hbtui.widgets.form import Form, FormField, TextInput
+from hbtui.widgets.form import Form, FormField, MessageArea, TextInput, set_label
 from hbtui.widgets.key_line import KeyHint, KeyLine
 from hbtui.widgets.live_table import LiveTable
 from hbtui.wizard import fields, templates
@@ -114,7 +114,7 @@ class GroupWizard(ModalScreen[None]):
     CSS = """
     #wizard-heading { margin: 0 0 1 2; text-overflow: ellipsis; }
     GroupWizard.-ascii #wizard-heading { text-overflow: clip; }
-    #wizard-messages { max-height: 4; text-wrap: wrap; }
+    #wizard-messages { text-wrap: wrap; }
     """
     AUTO_FOCUS = ""
     BINDINGS = [
@@ -212,7 +212,7 @@ class GroupWizard(ModalScreen[None]):
                 with Vertical() as self.content:
                     yield self.template_table
                     yield self.heading
-            yield self.messages
+            yield MessageArea(self.messages)
             with HorizontalGroup(id="wizard-buttons"):
                 yield WizardButton(f"^N {_('Next')}", "next", classes="-current")
                 self.back_button = WizardButton(f"Esc {_('Back')}", "back")
@@ -321,8 +321,8 @@ class GroupWizard(ModalScreen[None]):
 
     def find_errors(self, page: Page) -> dict[str, str]:
         """Return the errors on a page that are evident without asking the nodes. Existing values are not questioned."""
-        if isinstance(page, WizardResource) and page.kind == "balancer" and self.app.shown_demo is not None:
-            return {SERVERS_KEY: format_message("tui-demo-no-balancer")}
+        if errors := self.find_demo_errors(page):
+            return errors
         errors = fields.find_errors(self.get_fields(page), self.get_values(page))
         if not errors and isinstance(page, WizardResource) and self.draft.is_duplicate(page):
             return {self.get_fields(page)[0].key: format_message("tui-wizard-duplicate")}
@@ -331,6 +331,16 @@ class GroupWizard(ModalScreen[None]):
         old_values = page.original.values
         tolerated = fields.find_errors(self.get_fields(page.original), old_values)
         return {k: text for k, text in errors.items() if k not in tolerated or page.values.get(k) != old_values.get(k)}
+
+    def find_demo_errors(self, page: Page) -> dict[str, str]:
+        """Return an error if the page describes something that cannot work in the demo."""
+        if self.app.shown_demo is None:
+            return {}
+        if not isinstance(page, WizardResource):
+            needs_patroni = page == "policy" and self.draft.options.get("check0.http") == templates.PATRONI_PRIMARY_URL
+            return {"check0.http": format_message("tui-demo-no-patroni")} if needs_patroni else {}
+        key = {"balancer": SERVERS_KEY, "drbd": DRBD_KEY}.get(page.kind)
+        return {key: format_message(f"tui-demo-no-{page.kind}")} if key else {}
 
     async def show_page(self, page: Page, *, focus: bool = True) -> None:
         """Replace the form with that of `page`. With `focus`, the first field that needs input gets the focus."""
@@ -691,7 +701,7 @@ class GroupWizard(ModalScreen[None]):
         self.heading.show(self.render_heading(resource) if resource else [])
         self.messages.show(list(self.render_messages()) or [()])
         self.back_button.display = self.can_go_back
-        self.close_button.label = _("Close") if self.can_go_back else f"Esc {_('Close')}"
+        set_label(self.close_button, _("Close") if self.can_go_back else f"Esc {_('Close')}")
         self.key_line.show(list(self.list_hints()))
 
     def place_cursors(self) -> None:
@@ -706,8 +716,9 @@ class GroupWizard(ModalScreen[None]):
             self.resource_table.select(str(self.draft.resources.index(self.resource)))
 
     def describe(self, template: templates.GroupTemplate) -> str:
-        is_disabled = "balancer" in template.parts and self.app.shown_demo is not None
-        return format_message("tui-demo-no-balancer") if is_disabled else _(template.description)
+        if template.demo_blocker and self.app.shown_demo is not None:
+            return format_message(template.demo_blocker)
+        return _(template.description)
 
     def get_mark(self, page: Page) -> tuple[str, str]:
         """Return the glyph and tone for a page. A resource is marked as good only once the nodes have validated it."""

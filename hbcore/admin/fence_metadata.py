@@ -69,6 +69,7 @@ def describe_agent(agent: str) -> AgentDetails:
             default=parameter.default,
             summary=parameter.summary,
             description=parameter.description,
+            choices=list(parameter.choices),
         )
         for parameter in description.parameters
         if not parameter.deprecated and parameter.name not in (*NOT_CONFIGURABLE, *DEVICE_KEYS)

@@ -43,6 +43,7 @@ class OcfParameter(Struct, frozen=True):
         summary: The `shortdesc`, on one line.
         description: The `longdesc`, on one line.
         obsoletes: The deprecated name of this parameter, which fence agents still accept; "" if there is none.
+        choices: The permitted values of a parameter of type "select".
     """
 
     name: str
@@ -53,6 +54,7 @@ class OcfParameter(Struct, frozen=True):
     description: str
     deprecated: bool = False
     obsoletes: str = ""
+    choices: tuple[str, ...] = ()
 
 
 class AgentMetadata(Struct, frozen=True):
@@ -195,6 +197,7 @@ def _parse_parameter(element: ElementTree.Element) -> OcfParameter:
         _collapse_whitespace(element.findtext("longdesc")),
         _is_true(element.get("deprecated", "")),
         element.get("obsoletes", ""),
+        tuple(value for option in content.iterfind("option") if (value := option.get("value"))),
     )
 
 

@@ -1259,6 +1259,7 @@ class AgentParameter(ApiStruct, frozen=True, kw_only=True):
         default: The default value; null if there is none.
         summary: A one-line description.
         description: The long description.
+        choices: The permitted values if the type is "select"; otherwise empty.
     """
 
     name: str
@@ -1267,6 +1268,7 @@ class AgentParameter(ApiStruct, frozen=True, kw_only=True):
     default: str | None
     summary: str
     description: str
+    choices: list[str] = []
 
 
 class AgentDetails(ApiStruct, frozen=True, kw_only=True):
@@ -1774,6 +1776,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
         files: The lines of a unified diff, by file name.
         findings: The problems that validation found, by node.
         stops: The groups that are stopped before the change is made.
+        deletes: With hbcored, the groups that the new configuration no longer has.
         down: The nodes that are down and will receive the change when they return.
         base: A digest of what the preview is based on, for `ApplyParams.base`.
         refusal: Why the change cannot be made; otherwise null.
@@ -1788,6 +1791,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
     files: dict[str, list[str]] = {}
     findings: dict[str, list[ConfigFinding]] = {}
     stops: list[str] = []
+    deletes: list[str] = []
     down: list[str] = []
     base: str = ""
     refusal: Message | None = None

@@ -144,6 +144,8 @@ def format_preview(preview: DraftResult) -> Iterator[str]:
     """Yield the lines that show a change: its effects first, then its steps, settings, diff and any warnings."""
     names = preview.display_names
     yield from render.format_effects(preview.effects, render.Colorizer(sys.stdout), names)
+    if preview.deletes:
+        yield format_message("review-deletes", groups=", ".join(names.get(group, group) for group in preview.deletes))
     yield from (step.text for step in preview.steps)
     yield from (f"{item.key} {item.old or _('none')} -> {item.new or _('none')}" for item in preview.settings)
     for name, lines in preview.files.items():

@@ -180,8 +180,12 @@ def format_effects(
             kind, __, location, outage = _build_effect_row(batch[0], {})
             names = format_range(effect.subject for effect in batch)
             entries.append(((kind, names, location, format_address_count(len(batch)), outage), None))
-    table = format_table([row for row, __ in entries], colorize)
-    return add_notes(table, (reason.text if reason else None for __, reason in entries))
+    table = iter(format_table([row for row, __ in entries if row], colorize))
+    lines = []
+    for row, reason in entries:
+        lines += [next(table)] if row else []
+        lines += [f"{'    ' if row else '  '}{reason.text}"] if reason else []
+    return lines
 
 
 def _is_plain_address_stop(effect: PlannedEffect, display_names: Mapping[str, str]) -> bool:
@@ -193,6 +197,9 @@ def _is_plain_address_stop(effect: PlannedEffect, display_names: Mapping[str, st
 
 
 def _build_effect_row(effect: PlannedEffect, display_names: Mapping[str, str]) -> Row:
+    """Return the cells of an effect; none for a change of mode that its explanation describes in full."""
+    if effect.kind == "mode" and effect.message is not None and effect.subject in effect.message.text:
+        return ()
     nodes = (effect.node,) if effect.in_place_operation else (effect.node, effect.to)
     location = " -> ".join(name for name in nodes if name and name != effect.subject)
     outage_ms = effect.outage_ms

@@ -7,7 +7,7 @@ address conflicts. A configuration with errors is only available as a draft, whi
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -127,7 +127,6 @@ def build_draft(
         _check_drbd_nodes(parsed.groups, [node for node in nodes if node not in witnesses], resources_report)
     _check_addresses(parsed, resources_report)
     check_source_addresses(parsed.groups, resources_report)
-    _check_block_devices(parsed.groups, resources_report)
     _check_name_collisions(parsed.groups, resources_report)
     if not parsed.groups and not parsed.haresources_failed:
         resources_report.warning(0, "no-group")
@@ -143,6 +142,7 @@ def build_draft(
         for g, prefer in zip(parsed.groups, preferences, strict=True)
     )
     groups = tuple(_apply_drbd_rules(g, options.get(g.name), parsed.ha_cf, yaml_report) for g in groups)
+    _check_block_devices(parsed.groups, {group.name: group.display_name for group in groups}, resources_report)
     _check_shared_services(parsed.groups, groups, resources_report)
     groups = _apply_guard_modes(groups, parsed, options, yaml_report)
     groups = apply_constraints(
@@ -418,7 +418,7 @@ def _check_addresses(parsed: ParsedFiles, report: ProblemReport) -> None:
             line_by_ip.setdefault(ip, line)
 
 
-def _check_block_devices(groups: Sequence[GroupLine], report: ProblemReport) -> None:
+def _check_block_devices(groups: Sequence[GroupLine], names: Mapping[str, str], report: ProblemReport) -> None:
     """Reject a block device that two groups mount or promote: running them on different nodes would corrupt it."""
     first_use: dict[str, tuple[GroupLine, int]] = {}
     for group in groups:
@@ -426,14 +426,17 @@ def _check_block_devices(groups: Sequence[GroupLine], report: ProblemReport) -> 
             if resource.drbd_resource:
                 other, other_line = first_use.setdefault(format_resource(resource), (group, line))
                 if other is not group:
-                    report.error(line, "drbddisk-duplicate", name=resource.drbd_resource, other=other_line)
+                    owner = names.get(other.name, other.name)
+                    report.error(line, "drbddisk-duplicate", name=resource.drbd_resource, owner=owner, other=other_line)
             device, _, fstype = resource.filesystem or ("", "", "")
             path = to_device_path(device)
             if not path.startswith("/dev/") or fstype in CLUSTER_FILE_SYSTEMS:
                 continue
             other, other_line = first_use.setdefault(path, (group, line))
             if other is not group:
-                report.error(line, "disk-duplicate", device=device, other=other_line)
+                report.error(
+                    line, "disk-duplicate", device=device, owner=names.get(other.name, other.name), other=other_line
+                )
 
 
 def _check_shared_services(lines: Sequence[GroupLine], groups: Sequence[GroupDef], report: ProblemReport) -> None:

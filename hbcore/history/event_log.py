@@ -194,9 +194,8 @@ class EventLog:
     def _write_line(self, event: ClusterEvent) -> None:
         by = f" by {event.actor.name or event.actor.uid}" if event.actor else ""
         line = f"{event.severity}: {event.code}: {event.text}{by}"
-        print(
-            f"{_PRIORITY_PREFIXES[event.severity]}{self._program}[{os.getpid()}]: {line}", file=sys.stderr, flush=True
-        )
+        tag = "" if _is_journal_stream() else f"{self._program}[{os.getpid()}]: "  # the journal adds its own
+        print(f"{_PRIORITY_PREFIXES[event.severity]}{tag}{line}", file=sys.stderr, flush=True)
         if self._path is not None:
             self._log_file.put(self._format_line(event.at, line))
 
@@ -234,6 +233,15 @@ class EventLog:
         if self._fd >= 0:
             os.close(self._fd)
             self._fd = -1
+
+
+def _is_journal_stream() -> bool:
+    """True if stderr is connected to the journal; see $JOURNAL_STREAM in systemd.exec(5)."""
+    try:
+        status = os.fstat(sys.stderr.fileno())
+    except OSError:
+        return False
+    return os.environ.get("JOURNAL_STREAM") == f"{status.st_dev}:{status.st_ino}"
 
 
 _PRIORITY_PREFIXES = {"info": "<6>", "warning": "<4>", "error": "<3>"}  # sd-daemon(3): the journal's priorities

@@ -100,7 +100,7 @@ class LinkConfig(Struct, frozen=True):
     """One heartbeat link.
 
     Attributes:
-        name: Unique name, e.g. "eth0", or "eth0.2" for a second link on eth0.
+        name: Unique name, e.g. "eth0", or "eth0#2" for a second link on eth0. A dot would suggest a VLAN.
         device: The network interface, or the path of a serial port.
         target: The multicast group or the peer's unicast address; empty for broadcast and serial links. A unicast
             link to one of this node's own addresses is harmless, so ha.cf can be identical on all nodes.

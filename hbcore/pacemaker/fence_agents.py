@@ -46,6 +46,7 @@ async def describe_agent(name: str) -> AgentDetails:
             default=p.default,
             summary=p.summary,
             description=p.description,
+            choices=list(p.choices),
         )
         for p in meta.parameters
         if p.name not in IMPLICIT_PARAMS and not p.deprecated

@@ -44,6 +44,13 @@ class TypeaheadApp(App[int]):
             super().__init__()
             self.seq = seq
 
+    class KeyDiscarded(Message, bubble=False):
+        """Posted to the current screen for a key that was typed too early, so that it can say so."""
+
+        def __init__(self, key: str) -> None:
+            super().__init__()
+            self.key = key
+
     def __init__(self, *, ansi_color: bool | None = None) -> None:
         super().__init__(ansi_color=ansi_color)
         self._input_queue: deque[events.Event] = deque()
@@ -114,6 +121,8 @@ class TypeaheadApp(App[int]):
                 self._current_input = event
                 self.post_message(event)
                 await self._wait_until_handled()
+            elif isinstance(event, events.Key) and self.screen_stack:
+                self.screen.post_message(self.KeyDiscarded(event.key))
 
     async def _wait_until_handled(self) -> None:
         """Wait until the key, and all messages that it caused, have been handled.

@@ -16,7 +16,6 @@ from hbtui.views.rows import Cell, Column, Row, cell
 
 DATE_MIN_WIDTH = 110  # the events tab shows the date from this width
 RECENT_S = 20 * 3600  # below a day, with a margin for rows that are rebuilt only once an hour
-BRIEF_COLUMNS = (Column("TIME", 8), Column("LEVEL", 5), Column("EVENT", 0))
 
 
 def event_key(event: ClusterEvent) -> str:
@@ -71,22 +70,19 @@ def select_related(events: Iterable[ClusterEvent], status: ClusterStatus, key: s
 
 
 def build_columns(width: int, nodes: Sequence[str]) -> tuple[Column, ...]:
-    """Return the columns of the events tab."""
+    """Return the columns of a table of events."""
     node_width = min(16, max([5, *map(cell_len, formatting.build_short_names(nodes).values())]))
     time_width = 19 if width >= DATE_MIN_WIDTH else 8
     return Column("TIME", time_width), Column("LEVEL", 5), Column("NODE", node_width), Column("EVENT", 0)
 
 
-def build_rows(events: Iterable[ClusterEvent], nodes: Sequence[str], now: float, width: int | None = None) -> list[Row]:
-    """Return a row for each event, with the `build_columns` for this `width`, or with `BRIEF_COLUMNS` if it is None.
+def build_rows(events: Iterable[ClusterEvent], nodes: Sequence[str], now: float, width: int) -> list[Row]:
+    """Return a row for each event, with the `build_columns` for this `width`.
 
     `now` is in Unix seconds.
     """
-    names, with_date = tuple(nodes), width is not None and width >= DATE_MIN_WIDTH
-    return [
-        _build_row(event, names, brief=width is None, with_date=with_date, is_old=now - event.at >= RECENT_S)
-        for event in events
-    ]
+    names, with_date = tuple(nodes), width >= DATE_MIN_WIDTH
+    return [_build_row(event, names, with_date=with_date, is_old=now - event.at >= RECENT_S) for event in events]
 
 
 def format_event_time(at: float, *, is_old: bool) -> str:
@@ -95,11 +91,11 @@ def format_event_time(at: float, *, is_old: bool) -> str:
 
 
 @lru_cache(maxsize=4096)  # twice the number of events that are kept
-def _build_row(event: ClusterEvent, nodes: tuple[str, ...], *, brief: bool, with_date: bool, is_old: bool) -> Row:
+def _build_row(event: ClusterEvent, nodes: tuple[str, ...], *, with_date: bool, is_old: bool) -> Row:
     short_names, style = _build_short_names(nodes), get_state_style(SEVERITY_STYLES, event.severity)
     time_cell = cell(format_datetime(event.at) if with_date else format_event_time(event.at, is_old=is_old), "muted")
-    node_cells = () if brief else (cell(short_names.get(event.node, event.node), "muted"),)
-    return Row(event_key(event), (time_cell, cell(style.label, style.tone), *node_cells, describe(event, short_names)))
+    node_cell = cell(short_names.get(event.node, event.node), "muted")
+    return Row(event_key(event), (time_cell, cell(style.label, style.tone), node_cell, describe(event, short_names)))
 
 
 _build_short_names = lru_cache(maxsize=4)(formatting.build_short_names)

@@ -161,6 +161,21 @@ def select_expanded(
     return expanded
 
 
+def list_problems_first(rows: list[Row], groups: Sequence[GroupStatus]) -> list[Row]:
+    """Move the rows of the groups that are not running properly to the top, for a table that has to scroll."""
+    names = {group.name for group in groups if group.state in ("stopped", "unknown") or is_failed_or_blocked(group)}
+    if not names:
+        return rows
+    first: list[Row] = []
+    rest: list[Row] = []
+    section = rest
+    for row in rows:
+        if row.key.startswith("group:"):
+            section = first if row.key.removeprefix("group:") in names else rest
+        section.append(row)
+    return first + rest
+
+
 def filter_groups(groups: Sequence[GroupStatus], row_filter: RowFilter | None) -> dict[str, list[ResourceStatus]]:
     """Return the matching groups by name. One that matches only through its resources has a list of those."""
     matches: dict[str, list[ResourceStatus]] = {}
@@ -309,7 +324,7 @@ class GroupTable:
         elif not note and mark:
             note = cell(mark, "calm")
         elif not note and is_displaced(group):
-            note = cell(f"{view.glyphs.moved} {self._short_names.get(group.prefer[0], group.prefer[0])}", "calm")
+            note = cell(_("moved"), "calm")
         arrow = view.glyphs.expanded if expanded else view.glyphs.collapsed
         cells = (
             ((f"{arrow} ", "muted"), (group.display_name, "strong")),

@@ -105,14 +105,11 @@ def seconds_since(status: ClusterStatus, view: ViewContext, since: float | None)
 
 
 def note_rows(key: str, text: str, is_problem: bool, view: ViewContext) -> list[Row]:
-    """Return unselectable table rows that show a message, cut to two lines, or to three for a problem.
-
-    The detail pane shows the full text.
-    """
+    """Return unselectable table rows that show a problem in full, or the first two lines of any other message."""
     if not text:
         return []
     runs: Cell = (("    ", "text"), (text, "warn" if is_problem else "muted"))
-    lines = wrap_runs(runs, max(20, view.width))[: 3 if is_problem else 2]
+    lines = wrap_runs(runs, max(20, view.width))[: None if is_problem else 2]
     return [Row(f"{key}/{index}", (line,), is_note=True) for index, line in enumerate(lines)]
 
 

@@ -42,6 +42,9 @@ def list_messages(draft: DraftResult, display_names: Mapping[str, str]) -> list[
     messages = [
         (format_message("review-stops", group=display_names.get(group, group)), "warn") for group in draft.stops
     ]
+    if draft.deletes:
+        groups = ", ".join(display_names.get(group, group) for group in draft.deletes)
+        messages.append((format_message("review-deletes", groups=groups), "warn"))
     messages += [(format_message("review-down", node=node), "warn") for node in draft.down]
     nodes_by_message: dict[tuple[str, str], list[str]] = {}
     for severity in FINDING_TONES:

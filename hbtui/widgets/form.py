@@ -23,7 +23,7 @@ from textual.strip import Strip
 from textual.style import Style
 from textual.suggester import SuggestFromList
 from textual.widget import Widget
-from textual.widgets import Input, OptionList, Select, Static
+from textual.widgets import Button, Input, OptionList, Select, Static
 
 from hbcore.api.client.public import find_secrets, split_parameters
 from hbcore.messages import format_message
@@ -108,6 +108,26 @@ def get_glyphs(node: DOMNode) -> Glyphs:
 def use_plain_scrollbar(widget: Widget) -> None:
     if get_glyphs(widget).ascii:
         widget.vertical_scrollbar.renderer = PlainScrollBar  # type: ignore[misc]
+
+
+def set_label(button: Button, label: str) -> None:
+    """Change a button's label and adjust its width, which Textual would leave as it was."""
+    if str(button.label) != label:
+        button.label = Content(label)
+        button.refresh(layout=True)
+
+
+class MessageArea(VerticalScroll):
+    """A container for errors and notices. Beyond half of the terminal, it scrolls instead of cutting them off."""
+
+    DEFAULT_CSS = "MessageArea { height: auto; max-height: 50vh; scrollbar-size-vertical: 1; }"
+
+    def on_mount(self) -> None:
+        use_plain_scrollbar(self)
+
+    def allow_focus(self) -> bool:
+        """Tab stops here only if there is something to scroll to."""
+        return self.max_scroll_y > 0
 
 
 class TextInput(Input):

@@ -100,14 +100,17 @@ def build_parameter_fields(agent: AgentDetails, *, prefix: str = "", common: Con
 
 def _build_parameter_field(parameter: AgentParameter, prefix: str, *, advanced: bool) -> FormField:
     default = parameter.default or ""
-    choices: tuple[str | tuple[str, str], ...] = ()
+    values: Sequence[str] = parameter.choices
     if parameter.type == "boolean":  # some agents understand only the spelling that their default has
-        spelling = next((pair for pair in _BOOLEAN_SPELLINGS if default.lower() in pair), _BOOLEAN_SPELLINGS[0])
-        choices = (("", f"{_('default')} ({default})" if default else _("default")), *spelling)
+        values = next((pair for pair in _BOOLEAN_SPELLINGS if default.lower() in pair), _BOOLEAN_SPELLINGS[0])
+    unset = f"{_('default')} ({default})" if default else _("default")
+    if parameter.required and not default:
+        unset = "-"
+    choices: Sequence[str | tuple[str, str]] = [("", unset), *values] if values else []
     return FormField(
         prefix + parameter.name,
         parameter.name,
-        default,
+        default or ("" if parameter.required else _("optional")),
         kind="choice" if choices else "secret" if is_secret_name(parameter.name) else "text",
         choices=choices,
         required=parameter.required and not default,

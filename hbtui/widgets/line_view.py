@@ -62,7 +62,7 @@ class LineView(ScrollView, can_focus=True):
         """Set the border title as plain text, and only if it changed, since Textual then repaints the whole widget."""
         if text != self._title:
             self._title = text
-            self.border_title = Content(text)
+            self.border_title = Content(f"{text} " if text else "")  # apart from the rule
             self.set_class(bool(text), "-titled")
 
     def on_mount(self) -> None:

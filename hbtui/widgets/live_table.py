@@ -19,6 +19,7 @@ from textual.strip import Strip
 from hbcore.messages.i18n import _
 from hbtui.views.glyphs import UNICODE, Glyphs
 from hbtui.views.rows import Cell, Column, Row
+from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.line_view import LineView
 
 GUTTER_WIDTH = 1  # for the marker of the selected row
@@ -44,6 +45,7 @@ class LiveTable(LineView):
 
     Attributes:
         toggle_width: A click on this many cells at the start of a row posts `Toggled`.
+        follow_cursor: Whether to scroll to the selected row when it changes its place.
     """
 
     BINDINGS = [
@@ -56,7 +58,7 @@ class LiveTable(LineView):
         Binding("enter", "open", "Open", show=False, id="table.open"),
     ]
 
-    empty_text = reactive("")  # shown while there are no rows; a change repaints the table
+    empty_text = reactive("", layout=True)  # shown while there are no rows; it may be an error of several lines
 
     class RowMessage(Message):
         """The base of the messages about one row."""
@@ -100,6 +102,7 @@ class LiveTable(LineView):
         self.cursor_key = ""
         self.header_height = 1  # 0 while the header is hidden
         self.toggle_width = 0
+        self.follow_cursor = False
         self._cursor_visible = True
         self._index_by_key: dict[str, int] = {}
 
@@ -122,6 +125,8 @@ class LiveTable(LineView):
             self._set_cursor(self._nearest_selectable(0, 1), scroll=False)
         elif self.cursor_key not in self._index_by_key:
             self._set_cursor(self._nearest_selectable(old_index, 1), scroll=False)
+        elif self.cursor_index != old_index and self.follow_cursor and self._cursor_visible:
+            self.call_after_refresh(self.on_resize)
         if columns != self.columns or len(old_rows) != len(rows):
             self.columns = columns
             self._update_virtual_size()
@@ -230,7 +235,10 @@ class LiveTable(LineView):
     # -- Painting ------------------------------------------------------------------------------------------------------
 
     def get_content_height(self, container: Size, viewport: Size, width: int) -> int:
-        return max(len(self.rows), 1) + self.header_height
+        return (len(self.rows) or len(self._wrap_empty_text(width - GUTTER_WIDTH))) + self.header_height
+
+    def _wrap_empty_text(self, width: int) -> list[Cell]:
+        return wrap_runs(((self.empty_text, "muted"),), max(MIN_FLEXIBLE_WIDTH, width))
 
     def _refresh_row(self, index: int) -> None:
         if index >= 0 and index >= self.scroll_offset.y:
@@ -247,8 +255,8 @@ class LiveTable(LineView):
             if row.is_note:
                 return self._build_note_strip(row.cells[0], width)
             return self._build_row_strip(row.cells, width, row.key == self.cursor_key and self._cursor_visible)
-        if not self.rows and y == self.header_height and self.empty_text:
-            return self._build_note_strip(((self.empty_text, "muted"),), width)
+        if not self.rows and self.empty_text and index < len(lines := self._wrap_empty_text(width)):
+            return self._build_note_strip(lines[index], width)
         return self.build_blank_strip(width + GUTTER_WIDTH)
 
     def _build_note_strip(self, runs: Cell, width: int) -> Strip:

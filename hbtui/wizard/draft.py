@@ -16,7 +16,9 @@ from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings, Resour
 from hbcore.api.requests.resource import META_PREFIX
 from hbcore.api.schema import GroupConfigInfo
 from hbtui.views.formatting import split_names
+from hbtui.wizard.catalog import WEB_SERVERS
 from hbtui.wizard.resources import (
+    ADDRESS_AGENTS,
     CHECK,
     DEVICE_KEY,
     DRBD_KEY,
@@ -138,14 +140,15 @@ class GroupDraft:
         """Return the resource whose health check to edit, or None for the group's own, and the key of its field.
 
         That is `resource` if it is a service or has a check, or else the last one of which this is true. If there is no
-        check yet and nothing has been entered, one for HTTP is proposed.
+        check yet and nothing has been entered, one for HTTP is proposed, except for a service that is no web server.
         """
         checked = [item for item in self.resources if item.values.get(f"{CHECK}kind")]
         services = [item for item in self.resources if item.kind in ("service", "agent")]
         if resource not in (*checked, *services):
             resource = next(reversed(checked or services), None)
         values, prefix = (resource.values, CHECK) if resource else (self.options, self.check_prefixes[0])
-        if not values.get(f"{prefix}kind") and not self.is_edited:
+        may_serve_http = resource is None or resource.title.removesuffix(".service") in WEB_SERVERS
+        if not values.get(f"{prefix}kind") and not self.is_edited and may_serve_http:
             values |= build_check_values({"http": DEFAULT_URL}, prefix)
         return resource, prefix + (values.get(f"{prefix}kind") or "kind")
 
@@ -239,7 +242,7 @@ class GroupDraft:
         policy, resource_checks = [], []
         for position, resource in enumerate(self.resources, 1):
             original = resource.original
-            subject = original.name if by_name and original else str(position)
+            subject = original.name if by_name and original else self._name_resource(resource, position)
             old = original.values if original else {}
             # A resource that gets another agent loses its settings, so all of them are sent again.
             resend = original is not None and original.program != resource.program
@@ -257,6 +260,14 @@ class GroupDraft:
         ]
         checks = list(self._list_group_check_changes(old_options))
         return GroupSettings(**settings, policy=policy, resource_check=resource_checks, check=checks)
+
+    def _name_resource(self, resource: WizardResource, position: int) -> str:
+        """Return the name that hbcored will give to a resource if that is evident, and otherwise its position."""
+        name = resource.program.rpartition(":")[2]
+        programs = [other.program.rpartition(":")[2].lower().removesuffix(".service") for other in self.resources]
+        is_service = resource.kind in ("service", "agent") and name not in ADDRESS_AGENTS
+        is_evident = programs.count(name.lower()) == 1 and re.fullmatch(r"[A-Za-z][A-Za-z0-9_-]*", name)
+        return name if self.has_checks and is_service and is_evident else str(position)
 
     def _list_group_check_changes(self, old_options: Mapping[str, str]) -> Iterator[tuple[str, str]]:
         names = list(self.config.checks if self.config else ())

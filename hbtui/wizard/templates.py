@@ -11,6 +11,7 @@ from hbtui.wizard.resources import BALANCER_AGENT, DISK_AGENT, DRBD_AGENT, Resou
 DEFAULT_MOUNT_POINT = "/srv/data"  # mounting on /srv itself would hide its contents
 DEFAULT_URL = "http://127.0.0.1/"
 PATRONI_URL = "http://127.0.0.1:8008"  # the default address of its REST API
+PATRONI_PRIMARY_URL = f"{PATRONI_URL}/primary"
 
 # The kind, agent and initial values of each part.
 PARTS: dict[str, tuple[ResourceKind, str, Mapping[str, str]]] = {
@@ -39,6 +40,7 @@ class GroupTemplate(Struct, frozen=True):
         parts: Its resources, as keys of `PARTS`.
         requires: The backend capability without which it is not offered; see `StatusSource.supports`.
         options: The initial values of the group's fields.
+        demo_blocker: The code of the message that says why it cannot work in the demo, if so.
     """
 
     name: str
@@ -47,6 +49,7 @@ class GroupTemplate(Struct, frozen=True):
     parts: tuple[str, ...]
     requires: str = ""
     options: Mapping[str, str] = {}
+    demo_blocker: str = ""
 
     @property
     def check_count(self) -> int:
@@ -70,6 +73,7 @@ TEMPLATES = (
         "Virtual IP, existing DRBD volume, MariaDB",
         ("address", "drbd", "disk", "database"),
         "drbd-promote",
+        demo_blocker="tui-demo-no-drbd",
     ),
     GroupTemplate(
         "proxy",
@@ -88,7 +92,7 @@ TEMPLATES = (
         "checks",
         {
             "check0.kind": "http",
-            "check0.http": f"{PATRONI_URL}/primary",
+            "check0.http": PATRONI_PRIMARY_URL,
             "check0.interval": "1",
             "check0.timeout": "3",
             "check0.rise": "1",
@@ -102,9 +106,17 @@ TEMPLATES = (
             "check1.rise": "1",
             "all-fail": "stop",
         },
+        demo_blocker="tui-demo-no-patroni",
     ),
     GroupTemplate("vip", "Virtual IP", "Only an address", ("address",)),
-    GroupTemplate("lb", "Load balancer", "Virtual IP, real servers (LVS)", ("address", "balancer"), "directors"),
+    GroupTemplate(
+        "lb",
+        "Load balancer",
+        "Virtual IP, real servers (LVS)",
+        ("address", "balancer"),
+        "directors",
+        demo_blocker="tui-demo-no-balancer",
+    ),
     CUSTOM,
     GroupTemplate(
         "clone", "Clone", "A service on every node, or with a primary", ("service",), "group-promote", {"clone": "yes"}

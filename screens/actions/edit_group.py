@@ -17,6 +17,11 @@ def add_group(app: BaseApp) -> None:
     app.push_screen(GroupWizard(app.model))
 
 
+def find_addition_blocker(app: BaseApp) -> str | None:
+    """The wizard takes the nodes and the names in use from the status, which arrives after the connection."""
+    return format_message("tui-not-connected") if app.model.status is None else None
+
+
 def edit_group(app: BaseApp, *, at_check: bool = False) -> None:
     if (group := app.model.selected_group()) is not None:
         job = _open_editor(app, group.name, app.model.selected_resource(), at_check=at_check)
@@ -57,7 +62,8 @@ def find_removal_blocker(app: BaseApp) -> str | None:
 
 ACTIONS = (
     UiAction("group.add", "a", "Add group", add_group, "Create a new resource group with the wizard", "groups",
-             mutates=True, requires="add", footer=6, when=lambda app: app.view.ID == "overview"),
+             mutates=True, requires="add", footer=6, when=lambda app: app.view.ID == "overview",
+             blocker=find_addition_blocker),
     UiAction("group.edit", "e", "Edit", edit_group, "Edit the group's resources, checks and policy", "groups",
              ("group", "resource"), mutates=True, requires="edit", footer=4),
     UiAction("group.check", "h", "Health check", partial(edit_group, at_check=True),

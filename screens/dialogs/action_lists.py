@@ -62,6 +62,9 @@ class ActionList(PickerDialog):
         self.row_key = app.view.selection
         app.clear_notifications()  # they would cover entries
 
+    def wrap_rows(self, rows: list[Row]) -> list[Row]:
+        return _wrap_descriptions(rows, self.columns, self.frame_width - FRAME_WIDTH)
+
     def list_hints(self) -> Sequence[KeyHint]:
         return KeyHint("Enter", _("Run"), self.table.action_open), KeyHint("Esc", _("Close"), self.action_leave)
 
@@ -96,6 +99,7 @@ class ActionMenu(ActionList):
                 rows += [self.build_row(app, action) for action in actions]
         title = format_message("tui-actions-for", name=subject) if subject and for_row else _("Actions")
         super().__init__(app, title, rows)
+        self.rows = self.wrap_rows(self.rows)
 
     @staticmethod
     def rank_action(app: BaseApp, action: UiAction) -> tuple[bool, bool, int]:
@@ -148,9 +152,6 @@ class HelpDialog(ActionList):
         }
         super().__init__(app, _("Help"), self.build_rows(app, ""))
         self.rows = self.wrap_rows(self.rows)
-
-    def wrap_rows(self, rows: list[Row]) -> list[Row]:
-        return _wrap_descriptions(rows, self.columns, self.frame_width - FRAME_WIDTH)
 
     def compose(self) -> ComposeResult:
         with self.frame:

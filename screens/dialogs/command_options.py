@@ -134,7 +134,7 @@ class CommandOptions(Vertical):
             self.error = ""
             self._change(duration_s=0)
             if self.duration_input.has_focus:
-                self.screen.focus_next("#cancel")
+                self.screen.set_focus(None)
 
     def on_input_changed(self) -> None:
         if self.duration_input.has_focus:

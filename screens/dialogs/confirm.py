@@ -3,7 +3,8 @@
 Success closes the dialog and shows a toast. A failure stays on screen. The operation belongs to the app, so it
 continues and reports its outcome if the dialog is closed early.
 
-Enter never applies anything when the dialog opens. Keys typed before a command's plan is visible are discarded. A `y`
+Enter neither applies nor cancels when the dialog opens, since it may be left over from a form. Keys
+typed before a command's plan is visible are discarded. A `y`
 typed before the preview of a change arrives counts only if that has no refusal, error, warning, move or stop,
 and is not an undo, whose content the user has not chosen.
 """
@@ -33,6 +34,7 @@ from hbtui.views import preview as preview_view
 from hbtui.views.rows import Cell
 from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.bar import Bar
+from hbtui.widgets.form import set_label
 from hbtui.widgets.key_line import KeyHint, KeyLine
 from screens.base import BaseApp
 from screens.dialogs.command_options import CommandOptions
@@ -42,8 +44,10 @@ MAX_STATUS_AGE_S = 5.0  # confirming that a node is off requires a recent status
 MAX_REASON_LENGTH = 200
 NAME_LEVEL, COUNTDOWN_LEVEL = 3, 4  # see `ActionPlan.level`
 TOAST_TIMEOUT_S, PROBLEM_TOAST_TIMEOUT_S = 10.0, 30.0
+SCROLL_LINES = {"up": -1, "down": 1, "pageup": -10, "pagedown": 10}
 MAX_WIDTH = 88
 FRAME_WIDTH = 5  # the border, the padding and the scrollbar
+MAX_DOCKED_NOTE_LINES = 6  # a longer note is shown at the top, where it can be scrolled
 RESERVED_LINES = 16  # for everything except the steps
 
 
@@ -100,6 +104,8 @@ class ConfirmDialog(ModalScreen[bool]):
     BINDINGS = [
         Binding("escape", "leave", show=False),
         Binding("y", "apply", show=False),
+        Binding("enter", "enter", show=False),
+        *(Binding(key, f"scroll({lines})", show=False) for key, lines in SCROLL_LINES.items()),
         Binding("d", "toggle_details", show=False),
         Binding("r", "reason_or_retry", show=False),
         Binding("c", "copy", show=False),
@@ -107,11 +113,11 @@ class ConfirmDialog(ModalScreen[bool]):
         Binding("left", "app.focus_previous", show=False),
         Binding("right", "app.focus_next", show=False),
     ]
-    AUTO_FOCUS = "#cancel"
+    AUTO_FOCUS = ""
 
     app = getters.app(BaseApp)
 
-    def __init__(self, operation: Operation, title: str = "", confirm_name: str = "") -> None:
+    def __init__(self, operation: Operation, title: str = "", confirm_name: str = "", warning: str = "") -> None:
         super().__init__()
         self.operation = operation
         self.model = operation.model
@@ -121,7 +127,10 @@ class ConfirmDialog(ModalScreen[bool]):
         self.sent_at: float | None = None
         self.failure: Outcome | None = None
         self.is_finished = self.shows_details = self.shows_reason = False
-        self._title, self._confirm_name = title, confirm_name
+        self._title = title
+        self._given_name = confirm_name
+        self._warning = warning
+        self._key_hint = ""  # the message code that says why the last key did nothing
         self._armed_at: float | None = None
         self._shown_title = ""
         command = operation.command
@@ -144,6 +153,19 @@ class ConfirmDialog(ModalScreen[bool]):
     @property
     def level(self) -> int:
         return self.operation.preview.level if isinstance(self.operation.preview, ActionPlan) else 0
+
+    @property
+    def _confirm_name(self) -> str:
+        """The name that the caller requires, or else one for a change that deletes groups, however it was requested.
+
+        The undo of an addition needs none.
+        """
+        preview = self.operation.preview
+        if self._given_name or not isinstance(preview, DraftResult) or not preview.deletes or self.operation.undoes:
+            return self._given_name
+        if len(preview.deletes) > 1 and self.model.status is not None:
+            return self.model.status.cluster
+        return preview.display_names.get(preview.deletes[0], preview.deletes[0])
 
     @property
     def is_confirmable(self) -> bool:
@@ -236,8 +258,9 @@ class ConfirmDialog(ModalScreen[bool]):
     def refresh_preview(self, note: Cell = (), *, keep_name: bool = False) -> None:
         """Request a new preview, and show it with the message `note`. Nothing can be applied until it arrives."""
         self.is_loading, self.note, self._armed_at = True, note, None
+        self._key_hint = ""
         if self.focused is self.name_input:
-            self.set_focus(self.cancel_button)
+            self.set_focus(None)
         if not keep_name:
             self.name_input.value = ""
         self.paint()
@@ -254,13 +277,23 @@ class ConfirmDialog(ModalScreen[bool]):
         preview, confirmed_early = self.operation.preview, self.confirmed_early
         self.confirmed_early = False
         if isinstance(preview, DraftResult) and not (
-            validation.needs_review(preview) or self.note or self.name_missing or self.operation.undoes
+            validation.needs_review(preview) or self.note or self._warning or self.name_missing or self.operation.undoes
         ):
             if confirmed_early:
                 self.action_apply()
         elif not isinstance(self.focused, Input):  # what is typed into a field confirms nothing
             self.app.discard_typeahead()
-            self.set_focus(self.name_input if self.name_row.display and self.name_missing else self.cancel_button)
+            self.set_focus(self.name_input if self.name_row.display and self.name_missing else None)
+            if confirmed_early:
+                self.show_key_hint("tui-plan-too-early")
+
+    def on_typeahead_app_key_discarded(self, event: BaseApp.KeyDiscarded) -> None:
+        if event.key == "y":
+            self.show_key_hint("tui-plan-too-early")
+
+    def show_key_hint(self, code: str) -> None:
+        self._key_hint = code
+        self.paint()
 
     def on_command_options_changed(self) -> None:
         if self.options is not None and self.sent_at is None and self.options.action != self.operation.command:
@@ -295,24 +328,34 @@ class ConfirmDialog(ModalScreen[bool]):
         if title != self._shown_title:
             self._shown_title, self.frame.border_title = title, Content(title)
         self.set_class(self.level >= NAME_LEVEL or bool(self._confirm_name), "-grave")
-        self.impact_bar.show(self.render_impact(width))
+        impact, notes = self.render_impact(width), self.render_notes(blocker, width)
+        if len(notes) > MAX_DOCKED_NOTE_LINES:
+            impact = [*notes, (), *impact]
+            notes = []
+        self.impact_bar.show(impact)
+        self.note_bar.show(notes)
         command = preview.command if preview is not None else ""
         self.command_bar.show([] if self.shows_details else preview_view.render_command(command, width, in_full=False))
         if self.options is not None:
             self.options.display = not is_sent
         self.name_row.display = self.is_confirmable and bool(self.accepted_names)
         self.reason_row.display = self.is_confirmable and self.shows_reason
-        notes = (
-            [self.render_progress()]
-            if is_sent
-            else [self.note if preview else (), ((blocker, "warn"),) if blocker else ()]
-        )
-        self.note_bar.show([line for note in notes if note for line in wrap_runs(note, width)[:4]])
         self.apply_button.display = self.is_confirmable
         self.apply_button.disabled = blocker is not None
         can_cancel = self.is_confirmable or (self.is_loading and not is_sent)
-        self.cancel_button.label = f"Esc {_('Cancel' if can_cancel else 'Close')}"
+        set_label(self.cancel_button, f"Esc {_('Cancel' if can_cancel else 'Close')}")
         self.key_line.show(self.list_hints())
+
+    def render_notes(self, blocker: str | None, width: int) -> list[Cell]:
+        """Return the progress or the failure or, before the operation is sent, what the user has to do."""
+        if self.sent_at is not None:
+            return wrap_runs(self.render_progress(), width)
+        lines = wrap_runs(self.note, width) if self.note and self.operation.preview else []
+        if blocker:
+            lines += wrap_runs(((blocker, "warn"),), width)
+        elif self._key_hint and blocker is None:
+            lines += wrap_runs(((format_message(self._key_hint), "busy"),), width)
+        return lines
 
     def render_impact(self, width: int) -> list[Cell]:
         model, preview, command = self.model, self.operation.preview, self.operation.command
@@ -335,6 +378,8 @@ class ConfirmDialog(ModalScreen[bool]):
                 ((format_message("tui-plan-nothing"), "text"),),
                 *preview_view.render_warnings(warnings, model, width),
             ]
+        if self._warning:
+            warnings.insert(0, (self._warning, "warn"))
         if isinstance(command, Action) and command.confirm_off:
             warnings.insert(0, (format_message("tui-fence-why", node=command.node), "warn"))
         if self.operation.undoes_later_change:
@@ -409,14 +454,23 @@ class ConfirmDialog(ModalScreen[bool]):
         self.leave_field()
 
     def leave_field(self) -> None:
-        """Move the focus to the name while that is incorrect, from there to Apply, and otherwise to Cancel."""
+        """Move the focus to the name while that is incorrect, and from there to Apply."""
         if self.name_missing and self.name_row.display:
             self.set_focus(self.name_input)
             return
         if self.focused not in (self.name_input, self.reason_input):
             self.app.discard_typeahead()  # the plan for the typed duration may not be visible yet
         is_ready = self.focused is self.name_input and self.find_blocker() is None
-        self.set_focus(self.apply_button if is_ready else self.cancel_button)
+        self.set_focus(self.apply_button if is_ready else None)
+
+    def action_enter(self) -> None:
+        if self.is_confirmable or self.is_loading:
+            self.show_key_hint("tui-plan-press-y")
+        else:
+            self.action_leave()
+
+    def action_scroll(self, lines: int) -> None:
+        self.frame.scroll_relative(y=lines, animate=False)
 
     def action_option(self, key: str) -> None:
         for hint in self.options.list_hints() if self.options is not None and self.sent_at is None else ():
@@ -472,6 +526,7 @@ class ConfirmDialog(ModalScreen[bool]):
         elif outcome.kind == "failed":
             self.failure = outcome
             self.paint()
+            self.frame.scroll_home(animate=False)
         else:
             # A group that fails repeatedly changes its state faster than an operator can type its name again.
             keep_name = self.level == NAME_LEVEL

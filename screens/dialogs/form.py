@@ -19,7 +19,7 @@ from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.views.glyphs import Tone
 from hbtui.widgets.bar import build_content
-from hbtui.widgets.form import Form, FormField
+from hbtui.widgets.form import Form, FormField, MessageArea
 from hbtui.widgets.form_fields import attribute_findings
 from screens.base import BaseApp
 
@@ -46,7 +46,7 @@ class FormDialog(ModalScreen[bool]):
         align: center middle;
         #form-frame { width: 98%; max-width: 88; max-height: 100%; padding: 1 1 0 1; }
         #form-intro { padding: 0 0 1 2; color: $foreground 75%; }
-        #form-result { padding-left: 2; max-height: 6; }
+        #form-result { padding-left: 2; }
         #form-buttons { padding: 1 0 0 2; }
     }
     """
@@ -90,6 +90,8 @@ class FormDialog(ModalScreen[bool]):
         self.intro.display = bool(intro)
         self.result = Static(markup=False, id="form-result")
         self.result.display = False
+        self.result_area = MessageArea(self.result)
+        self._test_failure = ""  # of the current values
         self._discard_armed = False
 
     def compose(self) -> ComposeResult:
@@ -97,7 +99,7 @@ class FormDialog(ModalScreen[bool]):
             frame.border_title = Content(self.title_text)
             yield self.intro
             yield self.form
-            yield self.result
+            yield self.result_area
             with HorizontalGroup(id="form-buttons", classes="button-row"):
                 yield Button(f"^R {_('Review')}", "primary", id="review", action="screen.review", compact=True)
                 if self.test is not None:
@@ -114,7 +116,7 @@ class FormDialog(ModalScreen[bool]):
 
     def fit_form(self) -> None:
         """Limit the form's height, so that it scrolls and the buttons stay visible."""
-        others = [widget for widget in (self.intro, self.result, *self.query("#band")) if widget.display]
+        others = [widget for widget in (self.intro, self.result_area, *self.query("#band")) if widget.display]
         frame_and_buttons = 5
         reserved = frame_and_buttons + sum(widget.outer_size.height for widget in others)
         self.form.styles.max_height = max(5, self.app.size.height - reserved)
@@ -135,6 +137,7 @@ class FormDialog(ModalScreen[bool]):
 
     def on_form_changed(self) -> None:
         """Withdraw the result, which applied to other values."""
+        self._test_failure = ""
         self.reset_result()
 
     def reset_result(self) -> None:
@@ -162,7 +165,8 @@ class FormDialog(ModalScreen[bool]):
             elif isinstance(request, ChangeRequest):
                 self.show_findings(request)
 
-        self.app.confirm(request, self.title_text, on_close=on_close)
+        warning = format_message("tui-field-test-failed", reason=self._test_failure) if self._test_failure else ""
+        self.app.confirm(request, self.title_text, on_close=on_close, warning=warning)
 
     @work(exclusive=True, group="check")
     async def show_findings(self, request: ChangeRequest) -> None:
@@ -191,6 +195,7 @@ class FormDialog(ModalScreen[bool]):
         except (FieldError, ControlError) as error:
             self.show_error(error)
         else:
+            self._test_failure = "" if passed else details
             self.show_result(details, "ok" if passed else "bad")
 
     def action_leave(self) -> None:

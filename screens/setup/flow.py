@@ -24,7 +24,7 @@ from hbtui.terminal.typeahead import discard_typeahead
 from hbtui.views.formatting import split_names
 from hbtui.views.glyphs import Tone
 from hbtui.widgets.bar import Bar, build_content
-from hbtui.widgets.form import Form, FormField
+from hbtui.widgets.form import Form, FormField, MessageArea, set_label
 from screens.base import BaseApp
 from screens.dialogs.form import FieldError
 from screens.setup.report import Report
@@ -165,8 +165,9 @@ class Flow(ModalScreen[None]):
         Form { height: 1fr; padding-right: 2; }
         Form HelpLine { background: $background; }
         Report { padding: 0 1 0 2; }
-        #flow-status { max-height: 7; min-height: 2; padding: 0 2; border-top: solid $border-blurred; }
-        &.-ascii #flow-status { border-top: ascii $border-blurred; }
+        #flow-status { min-height: 1; padding: 0 2; }
+        MessageArea { border-top: solid $border-blurred; }
+        &.-ascii MessageArea { border-top: ascii $border-blurred; }
         #flow-buttons { padding: 0 2; }
     }
     """
@@ -207,7 +208,7 @@ class Flow(ModalScreen[None]):
         }
         yield self.title_bar
         yield Vertical(*self.steps, id="flow-body")
-        yield self.status
+        yield MessageArea(self.status)
         yield HorizontalGroup(*self.buttons.values(), id="flow-buttons", classes="button-row")
 
     def on_mount(self) -> None:
@@ -230,13 +231,13 @@ class Flow(ModalScreen[None]):
         if sum(display_width(text) for text, __ in runs) > self.size.width:  # name only the current step
             runs[1:] = [(text if tone == "badge" else text[:3], tone) for text, tone in runs[1:]]
         self.title_bar.show([tuple(runs)])
-        buttons["next"].label = f"{step.NEXT_KEY} {step.next_label}"
+        set_label(buttons["next"], f"{step.NEXT_KEY} {step.next_label}")
         buttons["next"].disabled = self.is_busy or not step.is_ready
         buttons["repeat"].label = f"r {_('Check again')}"
         buttons["repeat"].display, buttons["repeat"].disabled = step.CAN_REPEAT, self.is_busy
         can_go_back = self.index > 0 and not (step.IS_FINAL and (self.is_busy or step.is_ready))
         buttons["back"].label, buttons["back"].display = f"Esc {_('Back')}", can_go_back
-        buttons["leave"].label = _("Cancel") if can_go_back else f"Esc {_('Cancel')}"
+        set_label(buttons["leave"], _("Cancel") if can_go_back else f"Esc {_('Cancel')}")
         buttons["leave"].display = not (step.IS_FINAL and step.is_ready)
 
     def show_status(self, text: str = "", tone: Tone = "busy") -> None:

@@ -27,6 +27,20 @@ STATE_STYLES: dict[CheckState, tuple[str, Tone]] = {  # the glyph and the tone
     "warning": ("warn", "warn"),
     "error": ("bad", "bad"),
 }
+# The results that say what was left untested, and so must not get a check mark.
+UNTESTED_CODES = (
+    "fence-unchecked",
+    "group-test-closed",
+    "group-test-moved",
+    "group-test-no-address",
+    "group-test-no-client",
+    "group-test-no-port",
+    "group-test-ports-unknown",
+    "group-test-remaining",
+    "group-test-skipped-node",
+    "group-test-too-many",
+    "group-test-unrelated",
+)
 
 
 class ProvisionFlow(Flow):
@@ -192,7 +206,8 @@ class RunStep(ReportStep):
 
     def render_outcome(self, outcome: ProvisionOutcome) -> Iterator[Line]:
         glyphs = self.flow.app.model.glyphs
-        yield from (mark(glyphs, "ok", message.text) for message in outcome.messages)
+        for message in outcome.messages:
+            yield mark(glyphs, "unknown" if message.code in UNTESTED_CODES else "ok", message.text)
         if outcome.missing:
             yield from (Line(), Line(format_message("setup-missing"), "strong"))
             yield from (mark(glyphs, "warning", message.text) for message in outcome.missing)

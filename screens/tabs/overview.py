@@ -65,6 +65,7 @@ class OverviewTab(View):
         self.nodes = self.active_table = LiveTable("", model.glyphs, id="nodes")
         self.groups = LiveTable("", model.glyphs, id="groups").add_class("-ruled")
         self.groups.toggle_width = 2
+        self.groups.follow_cursor = True
         self.events = LiveTable("", model.glyphs, follow_top=True, id="events").add_class("-ruled")
         self.events.header_height = 0
         self.detail = DetailPane(model, "", DETAIL_EVENTS)
@@ -203,6 +204,8 @@ class OverviewTab(View):
             expand_all=all_rows + EXPAND_ALL_SPARE_LINES <= self.app.size.height,
         )
         group_columns, group_rows = self._group_table.build(status, view, matches, self._expanded)
+        if 2 + len(group_rows) > max_groups_height:
+            group_rows = overview.list_problems_first(group_rows, status.groups)
         groups_height = min(max_groups_height, 2 + max(1, len(group_rows)))
         self.nodes.styles.height, self.groups.styles.height = nodes_height, groups_height
         self.groups.display = True
@@ -224,6 +227,6 @@ class OverviewTab(View):
                 if failover_lines and event.code == failover.SUMMARY_EVENT and event.at > now - failover.RECENT_S
             }
             latest = [event for event in latest if pinned.get(event.subject) is not event]
-            rows += events.build_rows(reversed(latest), model.node_names, now)
-            self.events.show(events.BRIEF_COLUMNS, rows)
+            rows += events.build_rows(reversed(latest), model.node_names, now, 0)
+            self.events.show(events.build_columns(0, model.node_names), rows)
             self.events.empty_text = format_message("tui-no-events")

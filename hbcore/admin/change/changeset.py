@@ -122,6 +122,12 @@ class Changeset(Struct, frozen=True):
         return sorted(set(_parse_groups(self.before)) - set(_parse_groups(self.after)))
 
     @property
+    def deleted_groups(self) -> list[str]:
+        """The removed groups that do not continue under another name."""
+        renamed = self.renamed_groups.values()
+        return [name for name in self.removed_groups if name not in renamed]
+
+    @property
     def renamed_groups(self) -> dict[str, str]:
         """A mapping from each group name that the change introduces to its old name, or to "" for a new group.
 

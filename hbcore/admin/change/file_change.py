@@ -125,6 +125,7 @@ def apply_settings(files: FileContents, editor: SettingsEditor) -> FileContents:
 def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:
     """Return the diff, findings and effects of a changeset."""
     running_names = draft.rollout.status.display_names if draft.rollout else {}
+    old_names = parse_draft(draft.before).display_names
     stale_nodes = draft.transition.stale_nodes if draft.transition and not draft.needs_commit else []
     # A peer whose ha.cf stays as it is may go down or return between the preview and the change.
     local_node = draft.rollout.local_node if draft.rollout else ""
@@ -138,9 +139,10 @@ def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:
         command=context.command,
         files=draft.diff_files(),
         findings={node: result.findings for node, result in draft.validations.items()},
+        deletes=draft.deleted_groups,
         down=draft.down_nodes,
         effects=list(draft.effects),
-        display_names=running_names | parse_draft(draft.after).display_names if draft.rollout else {},
+        display_names=old_names | running_names | parse_draft(draft.after).display_names,
         steps=steps,
         settings=list_setting_changes(draft.before, draft.after),
         base=compute_shared_digest(draft.edited or draft.before) + "".join(ha_cf_bases),

@@ -63,7 +63,6 @@ SUGGESTIONS = ("drbd-check-ping-interval",)
 OTHER_CLUSTER_MANAGERS = (
     "heartbeat",
     "corosync",
-    "pacemakerd",
     "pacemaker",
     "keepalived",
     "ucarp",
@@ -71,6 +70,7 @@ OTHER_CLUSTER_MANAGERS = (
     "cman",
     "rgmanager",
 )
+MANAGER_PROCESSES = {"pacemaker": "pacemakerd"}  # those that are not named after their unit
 # Service accounts that are not named after their service, on Debian, Red Hat and SUSE.
 SERVICE_USERS = {
     "httpd": ("www-data", "wwwrun"),
@@ -101,7 +101,7 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
     local_ips = sorted(procfs_net.list_local_addresses(root / "proc"))
     display_names = config.display_names if config else {}  # as in `services`, even if hbcored has not reloaded
     services: list[ServiceFact] = []
-    managers = [ClusterManagerFact(name, True) for name in OTHER_CLUSTER_MANAGERS if name in processes.values()]
+    managers = [ClusterManagerFact(name, True) for name in _list_running_managers(set(processes.values()))]
     is_enabled = True
     try:
         services = list(find_managed_services(config, root, set(processes.values()))) if config else []
@@ -310,7 +310,12 @@ def find_occupied_ports(root: Path, ports: set[int]) -> Iterator[OccupiedPort]:
             yield OccupiedPort(port, program)
 
 
-def find_other_managers(root: Path, running: set[str]) -> Iterator[ClusterManagerFact]:
+def _list_running_managers(processes: set[str]) -> list[str]:
+    return [name for name in OTHER_CLUSTER_MANAGERS if MANAGER_PROCESSES.get(name, name) in processes]
+
+
+def find_other_managers(root: Path, processes: set[str]) -> Iterator[ClusterManagerFact]:
+    running = _list_running_managers(processes)
     if has_systemd(root):
         units = query_units(f"{name}.service" for name in OTHER_CLUSTER_MANAGERS)
         # By primary name, because heartbeat.service may be an alias of hbcored.service.

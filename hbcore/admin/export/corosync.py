@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from ipaddress import ip_address
 
 from hbcore.admin.export.conversion import Conversion
+from hbcore.admin.export.fencing import find_longest_delay_ns
 from hbcore.api.errors import ControlError
 from hbcore.model.config import MS, ClusterConfig
 
@@ -48,8 +49,7 @@ def render_conf(conversion: Conversion, nodes: Sequence[str], arbiter: str, addr
     _report_links(conversion, len(addresses.get(nodes[0], ())))
     # A stall that outlasts the token can end a node's membership, so the token must cover the grace period.
     token_ms = max(config.timing.deadtime_ns, config.timing.grace_ns) // MS
-    times = {"seconds": f"{token_ms / 1000:g}", "failover": f"{token_ms * (1 + CONSENSUS_FACTOR) / 1000:g}"}
-    conversion.note(conversion.source.locate_timer("deadtime"), "export-token", **times)
+    _report_failover_time(conversion, token_ms)
     quorum: list[tuple[str, str | int | _Section]] = [("provider", "corosync_votequorum")]
     if arbiter:
         net = [("host", addresses.get(arbiter, [arbiter])[0]), ("algorithm", "ffsplit"), ("tls", "required")]
@@ -70,6 +70,18 @@ def render_conf(conversion: Conversion, nodes: Sequence[str], arbiter: str, addr
     logging = [("to_syslog", "yes"), ("to_stderr", "no")]
     sections = [("totem", totem), ("nodelist", nodelist), ("quorum", quorum), ("logging", logging)]
     return "".join(_render_section(sections, ""))
+
+
+def _report_failover_time(conversion: Conversion, token_ms: int) -> None:
+    location = conversion.source.locate_timer("deadtime")
+    detection_s = token_ms * (1 + CONSENSUS_FACTOR) / 1000
+    times = {"seconds": f"{token_ms / 1000:g}", "failover": f"{detection_s:g}"}
+    if delay_s := find_longest_delay_ns(conversion.config) / MS / 1000:
+        conversion.note(
+            location, "export-token-delay", delay=f"{delay_s:g}", total=f"{detection_s + delay_s:g}", **times
+        )
+    else:
+        conversion.note(location, "export-token", **times)
 
 
 def get_node_id(config: ClusterConfig, node: str) -> int:

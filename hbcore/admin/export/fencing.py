@@ -42,12 +42,23 @@ def check_protection(conversion: Conversion, nodes: Sequence[str]) -> None:
             conversion.warning(group.location, "export-unfenced", group=group.display_name)
 
 
+def find_longest_delay_ns(config: ClusterConfig) -> int:
+    """Return the longest time for which Pacemaker will wait before it uses a fence device."""
+    if _choose_protected_node(config) in config.fenceable_nodes:
+        return _get_head_start_ns(config)
+    return max((device.delay_ns for device in config.fencing), default=0)
+
+
+def _get_head_start_ns(config: ClusterConfig) -> int:
+    return -(-config.timing.fence_delay_ns // SECOND) * SECOND  # Pacemaker's fencer waits whole seconds
+
+
 def add_devices(conversion: Conversion) -> dict[str, str]:
     """Add the fence devices and their levels, and return the cluster properties that they need."""
     config, topology = conversion.config, Element("fencing-topology")
     powers_on = any(device.reboot for device in config.fencing)
     protected = _choose_protected_node(config)
-    head_start_ns = -(-config.timing.fence_delay_ns // SECOND) * SECOND  # Pacemaker's fencer waits whole seconds
+    head_start_ns = _get_head_start_ns(config)
     location = conversion.source.locate_key("timing", "fence_delay")
     if location.line and protected not in config.fenceable_nodes:
         conversion.note(location, "export-omitted", setting="fence_delay")

@@ -89,6 +89,13 @@ def plan_node_change(request: NodeRequest, context: AdminContext) -> ChangePlan:
     preview = replace(build_preview(draft, context), down=down, details={"nodes": nodes, "joined": None})
     if (cluster := change.cluster) and cluster.config_digest != draft.validations[cluster.local_node].config_digest:
         preview = replace(preview, steps=[make_message("node-step-load", nodes=", ".join(nodes))])
+    if removed := change.edit.remove:
+        # Until the first step is done, a peer's ha.cf still lists the node, which then looks like an unfenced server.
+        findings = {
+            node: [item for item in found if (item.code, item.values) != ("node-not-fenced", [removed])]
+            for node, found in preview.findings.items()
+        }
+        preview = replace(preview, findings=findings)
     if note := _explain_no_change(request, change):
         preview = replace(preview, findings={node: [*found, note] for node, found in preview.findings.items()})
 

@@ -166,7 +166,10 @@ def _build_risk(exposure: _Exposure, acceptance: RiskAcceptance | None) -> Risk:
     if acceptance is not None:
         covered_groups = set(acceptance.groups)
         uncovered = [node for node in nodes if node not in acceptance.nodes]
-        uncovered += [group.display_name for group in exposure.groups if group.name not in covered_groups]
+        groups = exposure.groups
+        if exposure.name == "paused-vm":  # a property of the machines; only data at stake calls for a new decision
+            groups = [group for group in groups if group.exclusive]
+        uncovered += [group.display_name for group in groups if group.name not in covered_groups]
     return Risk(
         name=exposure.name,
         state="open" if acceptance is None or uncovered else "accepted",

@@ -53,8 +53,10 @@ def resolve_node_target(node: str, target: ConnectionTarget | str) -> Connection
         return entry_target
     host = parse_host(node).host  # the name came from a node, so allow only a host name
     if entry_target.is_local:
-        directory = Path(entry_target.socket or default_socket_path()).parent
-        return replace(parse_target(str(directory / "nodes" / host)), sudo=entry_target.sudo)
+        socket = Path(entry_target.socket or default_socket_path())
+        with contextlib.suppress(OSError):  # not a link
+            socket = socket.parent / socket.readlink()  # `resolve` would turn /proc/PID/root into /
+        return replace(parse_target(str(socket.parent / "nodes" / host)), sudo=entry_target.sudo)
     return replace(entry_target, host=host)
 
 

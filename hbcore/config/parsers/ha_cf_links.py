@@ -219,7 +219,7 @@ class LinkParser:
             return
         names = {link.name for link in self.links}
         stem = device.rpartition("/")[2]
-        candidates = (stem if n == 1 else f"{stem}.{n}" for n in range(1, MAX_LINKS + 2))
+        candidates = (stem if n == 1 else f"{stem}#{n}" for n in range(1, MAX_LINKS + 2))
         name = next(c for c in candidates if c not in names)
         self.links.append(
             LinkConfig(name, media, device, target, port, ttl, loop, SourceLocation(self._report.file, line), baud)

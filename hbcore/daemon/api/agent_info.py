@@ -17,6 +17,7 @@ def to_api_agent(name: str, entry: AgentCatalogEntry) -> schema.AgentDetails:
             default=p.default,
             summary=p.summary,
             description=p.description,
+            choices=list(p.choices),
         )
         for p in entry.metadata.parameters
     ]

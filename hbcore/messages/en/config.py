@@ -411,8 +411,8 @@ HARESOURCES = {
     "ip-broadcast-unusual": "{value} is not the subnet's usual broadcast address, and the group's owner cannot reach a "
     "host that has it: use {suggestion}, or omit it",
     "vip-duplicate": "{ip} is already used on line {other}, and a virtual IP can appear only once: remove one",
-    "disk-duplicate": "{device} is already mounted by the group on line {other}. The two groups could mount it on "
-    "different nodes and corrupt it: merge them, or use another device",
+    "disk-duplicate": "{device} is already mounted by group {owner} (line {other}). The two groups could mount it "
+    "on different nodes and corrupt it: merge them, or use another device",
     "vip-is-ping": "{ip} is a ping node (ha.cf line {other}) and cannot be a virtual IP: use another address",
     "vip-is-link": "{ip} is a node's heartbeat address (ha.cf line {other}) and cannot be a virtual IP: use another "
     "address",
@@ -733,8 +733,8 @@ MESSAGES: dict[str, str] = {
     # DRBD groups
     "drbddisk-argument": "`{value}` must name exactly one DRBD resource, as in drbddisk::r0, with at most {limit} "
     "letters, digits and _.+@- characters. Write one drbddisk for each resource",
-    "drbddisk-duplicate": "DRBD resource {name} is already promoted by the group on line {other}: move everything "
-    "that uses it into one group",
+    "drbddisk-duplicate": "DRBD resource {name} is already promoted by group {owner} (line {other}): move "
+    "everything that uses it into one group",
     "drbddisk-node-count": "DRBD resource {name} requires exactly two nodes that run groups, but there are more: "
     "{nodes}. List the others under `witness` in hbcore.yaml",
     "drbddisk-not-exclusive": "group {group} has a DRBD resource, so it is always exclusive: remove this setting",

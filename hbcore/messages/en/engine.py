@@ -232,7 +232,7 @@ MESSAGES: dict[str, str] = {
     "why-failback": "preferred node {preferred_node} is back",
     "why-failback-off": "failback is manual (auto_failback in ha.cf, or failback in hbcore.yaml)",
     "why-failback-after-start": "fails back to {preferred_node} once it has finished starting",
-    "why-failback-waits": "fails back once {preferred_node} has been stable for at least two deadtimes",
+    "why-failback-waits": "waits before failing back, to be sure that {preferred_node} stays up",
     "why-failback-damped": "automatic failback is suspended because the group is flapping: it left {preferred_node} "
     "again after three failbacks in ten minutes. When {preferred_node} is stable, run `hbctl group cleanup {group}`",
     "why-failback-failed-earlier": "fails back once the recent failure on {preferred_node} has expired. To fail back "
@@ -497,7 +497,7 @@ MESSAGES: dict[str, str] = {
     "plan-start-if-vip-free": "only if {other} no longer holds the virtual IP",
     "plan-confirm-removed-node": "you confirm that the removed node {node} no longer runs the group",
     "plan-moves-with-other-group": "because another group moves",
-    "by-failback": "fails back once its preferred node has been stable for two deadtimes",
+    "by-failback": "fails back after a wait, to be sure that its preferred node stays up",
     "why-cannot-start-yet": "no node can start it at present",
     "change-cannot-start": "the change would interrupt {group}, and no node could start it again. See `hbctl status`",
     "change-needs-nodes": "the changed group {group} could not start while {nodes} cannot be reached. Bring that "

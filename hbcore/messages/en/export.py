@@ -88,6 +88,9 @@ DIFFERENCES = {
     "export-link-omitted": "the link on {device} is omitted: give each node's address on it with --address",
     "export-token": "Corosync's token timeout is set to {seconds} s, the longer of deadtime and grace: it then takes "
     "{failover} s to declare a node lost, and no group fails over sooner",
+    "export-token-delay": "Corosync's token timeout is set to {seconds} s, the longer of deadtime and grace: it then "
+    "takes {failover} s to declare a node lost. A fencing delay adds up to {delay} s, so a failover may begin only "
+    "after {total} s",
     "export-two-node": "after both nodes have been down, Pacemaker starts nothing until both are up again",
     "export-arbiter": "witness {node} has no fence device, so it becomes a quorum device: run corosync-qnetd there "
     "instead of Pacemaker, and corosync-qdevice on the other nodes",

@@ -49,7 +49,7 @@ MESSAGES: dict[str, str] = {
     "check-result-ok": "ok",
     "check-result-failed": "failed",
     # Protection
-    "fence-method-device": "protected by a fence device: {nodes}",
+    "fence-method-device": "a fence device is configured for {nodes}",
     "fence-method-watchdog": "protected only by the watchdog, which is unsafe for a virtual machine that can be "
     "paused: {nodes}",
     "fence-method-timeout": "no fence device for {nodes}. After a node failure, exclusive groups fail over without "

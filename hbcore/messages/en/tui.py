@@ -117,8 +117,8 @@ MESSAGES: dict[str, str] = {
     "tui-health-unknown": "UNKNOWN",
     "tui-help-key": "(? help)",
     "tui-protection-full": "full",
-    "tui-protection-address": "address",
-    "tui-protection-two-node": "two-node",
+    "tui-protection-address": "virtual IPs only",
+    "tui-protection-two-node": "network probe only",
     "tui-protection-none": "none",
     "tui-alarms-more": "+{count} more",
     "tui-via": "via {node}",
@@ -168,6 +168,7 @@ MESSAGES: dict[str, str] = {
     "hbtui-help-once": "print the status as text and exit",
     "hbtui-help-json": "print the status as JSON and exit",
     "hbtui-help-ascii": "use only ASCII characters",
+    "hbtui-help-socket": "connect to this control socket, as with hbctl; the same as giving it as a TARGET",
     "hbtui-help-sudo": "use sudo on each target; over SSH, it must not need a password",
     "hbtui-help-viewer": "read-only mode",
     # Screens

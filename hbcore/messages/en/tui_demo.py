@@ -20,6 +20,8 @@ MESSAGES: dict[str, str] = {
     "tui-demo-no-web-server": "No node is serving the web page.",
     "tui-demo-no-faults": "There is no fault to undo.",
     "tui-demo-no-balancer": "Not in the demo: requires IPVS and real servers",
+    "tui-demo-no-drbd": "Not in the demo: requires a DRBD volume",
+    "tui-demo-no-patroni": "Not in the demo: requires Patroni",
     # The hint line
     "tui-demo-about": "Real daemons run in private namespaces. Nothing on this machine is changed.",
     "tui-demo-try": "Try: ",

@@ -11,6 +11,7 @@ MESSAGES: dict[str, str] = {
     "tui-field-integer": "Enter a whole number.",
     "tui-field-range": "Enter a number from {minimum} to {maximum}.",
     "tui-field-url": "Enter a URL that starts with http:// or https://.",
+    "tui-field-test-failed": "The test of these values has failed. {reason}",
     "tui-field-testing": "Testing...",
     "tui-field-discard": "Press Esc again to discard your input.",
     "tui-search-hint": "Type to search",

@@ -72,7 +72,7 @@ def disk_alarms(c: Cluster, node: str) -> list[str]:
 
 def test_read_only_disk_is_reported_everywhere_and_full_disks_still_vote(c: Cluster) -> None:
     links = [(link["name"], link["peer"], link["state"]) for link in c.status("node1")["links"]]
-    assert links == [("eth0.2", "node2", "up"), ("eth0.3", "node3", "up")]
+    assert links == [("eth0#2", "node2", "up"), ("eth0#3", "node3", "up")]
 
     assert c.run("node3", "sh", "-c", f"mount --bind {STATE} {STATE} && mount -o remount,bind,ro {STATE}").code == 0
     until(lambda: all(disk_alarms(c, node) == ["node3"] for node in NODES), 60, 0.5)

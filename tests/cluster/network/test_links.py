@@ -39,8 +39,8 @@ node node1.xiaofei.com
 node node2.xiaofei.com
 ping_group routers 192.168.100.254 fd00:100::254
 """
-WORKING_LINKS = ("eth0", "eth0.2", "eth0.3")  # plus one ucast6 link
-UNROUTABLE_LINK = "eth0.6"
+WORKING_LINKS = ("eth0", "eth0#2", "eth0#3")  # plus one ucast6 link
+UNROUTABLE_LINK = "eth0#6"
 KEYS = "auth 2\n2 sha1 {}\n"
 
 
@@ -73,7 +73,7 @@ def links_are_up(c: Cluster, node: str) -> bool:
 
 def peer_ucast6_link(node: str) -> tuple[str]:
     """Return the name of the ucast6 link that points at the node's peer."""
-    return ("eth0.5",) if node == "node1" else ("eth0.4",)
+    return ("eth0#5",) if node == "node1" else ("eth0#4",)
 
 
 def reasons(c: Cluster, node: str) -> set[str]:
@@ -163,7 +163,7 @@ def test_rejected_traffic_explains_silence_only_if_it_comes_from_the_peer(c: Clu
     assert c.run("node2", "nft", "-f", "-", stdin=f"table inet fw {{\n{chain}}}\n").code == 0
     for source, is_named in (("192.168.100.77", False), ("192.168.100.2", True)):
         assert c.run("node2", sys.executable, "-c", SEND_NOISE, source).code == 0
-        link = links(c, "node1")["eth0.2"]
+        link = links(c, "node1")["eth0#2"]
         assert link["state"] == "down" and (source in str(link["reason"])) is is_named
     assert c.run("node2", "nft", "delete", "table", "inet", "fw").code == 0
     wait_two_way(c)

@@ -198,7 +198,7 @@ def test_rows_have_the_values_of_nodes_groups_and_resources() -> None:
     assert nodes[2] == ["✔", "node3", "online", "1/1", "0.4", "ms", "none", "cache", "app6"]
     groups = [" ".join(text.split()) for text in text_of(group_rows(status, expand_all=True))]
     assert groups[:4] == [
-        "▾ web started node2 192.168.100.100 - 41s ⇄ node1",
+        "▾ web started node2 192.168.100.100 - 41s moved",
         "├ vip started 192.168.100.100 41s",
         "└ apache2 started 41s",
         "▾ db started node2 192.168.100.101 passing 12d03h",
@@ -273,7 +273,10 @@ def test_every_row_has_a_unique_key_and_a_detail_page(status: ClusterStatus) -> 
     cluster, view = FakeCluster(status), ViewContext(UNICODE)
     for _ in range(3):
         cluster.emit_event("link", "again")
-    node_rows, event_rows = overview.build_node_table(status, view)[1], events.build_rows(cluster.log, [], status.at)
+    node_rows, event_rows = (
+        overview.build_node_table(status, view)[1],
+        events.build_rows(cluster.log, [], status.at, 80),
+    )
     rows = [*node_rows, *group_rows(status, expand_all=True), *event_rows]
     assert len({row.key for row in rows}) == len(rows)
     for row in rows:

@@ -401,6 +401,10 @@ class ShopNode(FakeCluster):
         return super()._destination(action, replace(group, prefer=reachable))
 
     def plan_effects(self, action: schema.Action) -> list[schema.PlannedEffect]:
+        if action.verb == "standby" and action.node is not None:
+            message = build_message("mode-standby", node=action.node)
+            effects = super().plan_effects(action)
+            return [replace(item, message=message) if item.kind == "mode" else item for item in effects]
         if action.verb != "fence" or action.node is None:
             return super().plan_effects(action)
         message = build_message("declared-off", node=action.node)

@@ -38,10 +38,12 @@ def fence_only(status: ClusterStatus, node: str) -> ClusterStatus:
     return replace(status, fence_devices=[FenceDeviceStatus(node=node, agent="fence_apc", checked_at=status.at)])
 
 
-def test_acceptance_does_not_cover_a_later_group() -> None:
+def test_acceptance_does_not_cover_a_later_exclusive_group() -> None:
     status = accept_all(with_gap(healthy_status(), "H5"))
     assert list_open_risks(status) == []
-    added = replace(status.groups[0], name="192.0.2.9", title="mail")
+    added = replace(status.groups[0], name="192.0.2.9", title="mail", exclusive=False)
+    assert list_open_risks(replace(status, groups=[*status.groups, added])) == [], "the machines are the same"
+    added = replace(added, exclusive=True)
     (risk,) = list_open_risks(replace(status, groups=[*status.groups, added]))
     assert (risk.name, risk.uncovered) == ("paused-vm", ["mail"])
 

@@ -115,7 +115,7 @@ def test_udpport_applies_to_later_links_without_their_own_port() -> None:
 
 def test_link_names_are_unique() -> None:
     text = "node a b\nucast eth0 10.0.0.2\nmcast eth0 225.0.0.1 694 1 0\nucast eth0.2 10.0.0.3\nucast eth0 10.0.0.4\n"
-    assert [link.name for link in parse_valid(text).links] == ["eth0", "eth0.2", "eth0.2.2", "eth0.3"]
+    assert [link.name for link in parse_valid(text).links] == ["eth0", "eth0#2", "eth0.2", "eth0#3"]
 
 
 def test_repeated_directive_uses_the_last_value_and_is_reported() -> None:
@@ -334,9 +334,9 @@ def test_bcast_ipv6_and_serial_links_are_parsed() -> None:
         ("eth0", Media.BCAST, "eth0", "", 695, 1, False, 0),
         ("eth1", Media.BCAST, "eth1", "", 695, 1, False, 0),
         ("eth2", Media.BCAST, "eth2", "", 695, 1, False, 0),
-        ("eth0.2", Media.UCAST6, "eth0", "fe80::2", 695, 1, False, 0),
-        ("eth0.3", Media.UCAST6, "eth0", "fd00::2", 695, 1, False, 0),
-        ("eth1.2", Media.MCAST6, "eth1", "ff15::694", 694, 2, True, 0),
+        ("eth0#2", Media.UCAST6, "eth0", "fe80::2", 695, 1, False, 0),
+        ("eth0#3", Media.UCAST6, "eth0", "fd00::2", 695, 1, False, 0),
+        ("eth1#2", Media.MCAST6, "eth1", "ff15::694", 694, 2, True, 0),
         ("ttyS0", Media.SERIAL, "/dev/ttyS0", "", 0, 1, False, 115200),
         ("ttyUSB0", Media.SERIAL, "/dev/ttyUSB0", "", 0, 1, False, 115200),
     ]
