@@ -500,6 +500,7 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
         promoted_max: How many of them may be promoted; 0 if it is not promotable.
         takeover: "manual" if, by configuration, the group waits for an operator when its node is lost.
         failover_blocker: Why the group could not fail over now. Null if it could, or if it is not started.
+        has_checks: Whether the group or one of its resources has a health check, even if there is no result.
         health: The combined result of the group's health checks on each node, from the heartbeats. Empty if it has no
             checks.
         maintenance: With hbcored, "pending" until a requested maintenance has taken effect, then "on", and "ending"
@@ -526,6 +527,7 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
     promoted_max: int = 0
     takeover: Literal["auto", "manual"] = "auto"
     failover_blocker: Message | None = None
+    has_checks: bool = False
     health: dict[str, CheckState] = {}
     maintenance: Literal["off", "pending", "on", "ending"] = "off"
 

@@ -134,6 +134,7 @@ CHECK_STYLES = {
     "passing": StateStyle("ok", "ok", "passing"),
     "failing": StateStyle("bad", "bad", "failing"),
     "follower": StateStyle("off", "muted", "follower"),
+    "idle": StateStyle("off", "muted", "idle"),
     "unknown": StateStyle("unknown", "warn", "unknown"),
 }
 REPLICA_STYLES = {

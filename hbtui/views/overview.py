@@ -139,6 +139,10 @@ def is_failed_or_blocked(group: GroupStatus) -> bool:
     return not {"failed", "blocked"}.isdisjoint([group.state, *(item.state for item in group.resources)])
 
 
+def _has_problem(group: GroupStatus) -> bool:
+    return group.state in ("stopped", "unknown") or is_failed_or_blocked(group)
+
+
 def select_expanded(
     groups: Sequence[GroupStatus], choices: Mapping[str, bool], spare_lines: int, *, expand_all: bool
 ) -> set[str]:
@@ -148,13 +152,16 @@ def select_expanded(
         groups: The listed groups.
         choices: Whether a group is expanded, for the groups that the user has expanded or collapsed.
         spare_lines: The lines that are left with one row per group; negative if the table scrolls anyway. A failed
-            group is expanded unless that would push another group out of view.
+            group is expanded unless that would push another group out of view or, in a table that scrolls, another
+            one with a problem.
         expand_all: Expand every group that the user has not collapsed.
     """
     expanded = {group.name for group in groups if choices.get(group.name, expand_all)}
     remaining = spare_lines - sum(len(group.resources) for group in groups if group.name in expanded)
+    if spare_lines < 0:  # see `list_problems_first`
+        remaining = spare_lines + sum(not _has_problem(group) for group in groups)
     for group in groups:
-        fits = spare_lines < 0 or len(group.resources) <= remaining
+        fits = len(group.resources) <= remaining
         if fits and group.name not in choices and group.name not in expanded and is_failed_or_blocked(group):
             expanded.add(group.name)
             remaining -= len(group.resources)
@@ -163,7 +170,7 @@ def select_expanded(
 
 def list_problems_first(rows: list[Row], groups: Sequence[GroupStatus]) -> list[Row]:
     """Move the rows of the groups that are not running properly to the top, for a table that has to scroll."""
-    names = {group.name for group in groups if group.state in ("stopped", "unknown") or is_failed_or_blocked(group)}
+    names = {group.name for group in groups if _has_problem(group)}
     if not names:
         return rows
     first: list[Row] = []
@@ -242,7 +249,7 @@ class GroupTable:
             if group.name not in matches:
                 continue
             resources = matches[group.name] or (group.resources if group.name in expanded else ())
-            has_checks = group.name in checked or bool(group.health)
+            has_checks = group.has_checks or group.name in checked or bool(group.health)
             check = get_check_state(status, group) if has_checks else ""
             uptime, override = _format_uptime(status, view, group), overrides.get(group.name, "")
             members = [

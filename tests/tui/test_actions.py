@@ -95,10 +95,12 @@ async def test_standby_shows_the_impact_first_and_y_applies_that_plan() -> None:
 async def test_enter_and_escape_do_not_apply_a_plan() -> None:
     async with running_tui(WIDE) as tui:
         await tui.select(NODE1_ROW)
-        for keys in (["enter"], ["escape"], ["r", "x", "enter", "enter"]):
+        for keys in ([], ["enter"], ["r", "x", "enter", "enter"]):
             await tui.press("s")
             await tui.wait_for_preview()
             await tui.press(*keys)
+            assert has_dialog(tui), "an Enter that is left over from a form must not cancel the review either"
+            await tui.press("escape")
             await tui.until(lambda: not has_dialog(tui))
         assert executed(tui) == []
 
@@ -183,7 +185,7 @@ async def test_scope_destination_and_duration_are_sent_as_chosen() -> None:
         await tui.confirm()
         await tui.select(f"node:{first}")
         await tui.press("t")
-        await tui.click("its own")
+        await tui.click("that prefer it")
         await tui.shows(f"takeover {first} local")
         await tui.confirm()
         assert [(action.verb, action.node, action.scope, action.duration_s) for action in executed(tui)] == [

@@ -113,9 +113,9 @@ async def test_cursor_moves_through_nodes_and_groups_and_expands_the_tree() -> N
 
 async def test_mouse_selects_rows_folds_groups_and_opens_tabs_and_alarms() -> None:
     async with running_tui(NARROW, lose_first_node(shop_status(3, 30))) as tui:
-        await click_on(tui, "▸ db")
-        await tui.shows("postgresql")
-        await selects(tui, f"group:{DB}")
+        await click_on(tui, "▸ app7")
+        await tui.shows("app7d")
+        await selects(tui, "group:192.168.100.106")
         await tui.press("end")
         await tui.shows("▸ app30")
         await click_on(tui, "UPTIME")
@@ -157,13 +157,18 @@ async def test_bell_rings_once_for_a_new_alarm_but_not_for_maintenance() -> None
         tui.app.repaint()
         await tui.pilot.pause()
         assert not bells and "as an alarm" not in tui.text and "8/8" in tui.lines[0]
-        tui.app.notify("an earlier toast", timeout=600)
-        await tui.until(lambda: bool(tui.app._notifications))
         tui.cluster.update_status(alarms=[maintenance, *lose_first_node(shop_status()).alarms])
         await tui.shows("node1 is unreachable")
         tui.app.repaint()
         assert len(bells) == 1 and "web" in tui.lines[3]
-        await tui.until(lambda: not tui.app._notifications)  # it could hide the events that explain the alarm
+
+
+async def test_failing_group_stays_in_view_in_a_long_list_and_beside_a_toast() -> None:
+    async with running_tui(NARROW, shop_status(3, 30)) as tui:
+        tui.cluster.set_group("192.168.100.129", state="stopped")
+        tui.app.notify("\n".join(f"toast line {number}" for number in range(8)), timeout=600)
+        await tui.shows("toast line 0", "toast line 7", "▸ app30")
+        assert tui.app.view.region.bottom <= tui.app.screen.query_one("Toast").region.y
 
 
 @pytest.mark.system

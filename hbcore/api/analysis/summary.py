@@ -62,12 +62,17 @@ def list_addresses(group: GroupStatus) -> list[str]:
 
 
 def get_check_state(status: ClusterStatus, group: GroupStatus, resource: str | None = None) -> str:
-    """Return the worst state of the health checks of a group, or of one resource, where it runs; "" if it has none."""
+    """Return the worst state of the health checks of a group, or of one resource, where it runs; "" if it has none.
+
+    A group whose checks have no result is "unknown" if it may be running, and otherwise "idle".
+    """
     states = {
         check.state
         for check in status.list_group_checks(group)
         if check.node in group.nodes and resource in (None, check.resource)
     }
+    if not states and resource is None and group.has_checks:
+        return "unknown" if group.state in ("started", "unknown", "blocked") else "idle"
     return next((state for state in _CHECK_STATES_WORST_FIRST if state in states), "")
 
 

@@ -314,6 +314,7 @@ def _build_group(
         failback="auto" if state.config.has_auto_failback(definition) and not group.failback.manual else "manual",
         takeover="manual" if _needs_operator(state, group, holder) else "auto",
         failover_blocker=_find_failover_blocker(state, group, holder, now_ns) if run_state == "started" else None,
+        has_checks=bool(definition.checks) or any(resource.check for resource in definition.resources),
         health=_build_health(state, group, now_ns) if definition.checks else {},
     )
     if stage := get_maintenance_stage(state, group, now_ns):

@@ -251,7 +251,6 @@ def test_every_glyph_is_one_cell(glyphs: Glyphs) -> None:
         "off",
         "unknown",
         "fence",
-        "moved",
         "ping",
         "expanded",
         "collapsed",

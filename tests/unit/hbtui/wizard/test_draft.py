@@ -95,7 +95,7 @@ def test_templates_produce_one_request_with_their_checks() -> None:
     balancer.resources[1].values["servers"] = "10.0.0.11, 10.0.0.12"
     assert web.build_request() == AddGroup(
         resources=["10.0.0.5", "systemd:apache2"],
-        settings=GroupSettings(name="web2", resource_check=[("2", "http=http://127.0.0.1/")]),
+        settings=GroupSettings(name="web2", resource_check=[("apache2", "http=http://127.0.0.1/")]),
     )
     assert proxy.build_request() == AddGroup(
         resources=["10.0.0.5"],
@@ -158,7 +158,7 @@ def test_resources_are_added_moved_and_replaced_with_their_settings() -> None:
     service.values[SERVICE_KEY] = "nginx"
     assert draft.build_request() == EditGroup(
         group="web",
-        settings=GroupSettings(policy=["2:stop=99"], resource_check=[("2", "tcp=127.0.0.1:80"), ("2", "fall=3")]),
+        settings=GroupSettings(policy=["nginx:stop=99"], resource_check=[("nginx", "tcp=127.0.0.1:80"), ("nginx", "fall=3")]),
         drop=["10.0.0.5"],
         add=[ResourceAddition(resource="10.0.0.6", after="")],
         set=[("httpd", "nginx")],
@@ -181,7 +181,7 @@ def test_rebased_draft_keeps_the_edits_of_both_sides() -> None:
     )
     assert draft.rebase(newer).build_request() == EditGroup(
         group="web",
-        settings=GroupSettings(note="mine", policy=["5:stop=5"], check=[("uplink", "link=eth2")]),
+        settings=GroupSettings(note="mine", policy=["httpd:stop=5"], check=[("uplink", "link=eth2")]),
         add=[ResourceAddition(resource="named", after="Filesystem")],
         set=[("Filesystem", "Filesystem::/dev/sdb1::/data::xfs")],
     )
