@@ -164,7 +164,7 @@ class BaseApp(TypeaheadApp):
             warning: What the user should know besides the preview, such as a test that has failed.
             target: The connection to send it through; by default, the one that is displayed.
             on_close: Called when the dialog closes, with True if the cluster has accepted the command.
-            undoes: The log entry whose next undo step the command is.
+            undoes: The log entry of the command that this one undoes.
         """
         raise NotImplementedError
 

@@ -256,6 +256,7 @@ def _follow_placement(state: EngineState, group: Group, now_ns: int) -> None:
     placement = choose_placement(state, group, now_ns)
     if placement.node is None:
         if group.phase in ACTIVE_PHASES:
+            group.log.add("group-stopping", kind="stop", why=placement.code)
             group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, placement.code)
     elif placement.node != state.node_name:
         _hand_over(state, group, placement.node, placement.code, now_ns)
@@ -375,7 +376,14 @@ def _conclude_move(state: EngineState, group: Group, now_ns: int) -> None:
         return
     now_s, is_target = state.unix_s(now_ns), pin.value == state.node_name
     is_absent = pin.value in state.peers and state.peers[pin.value].state(now_ns) in ABSENT_PEER_BLOCKERS
-    if is_target and group.lifecycle.is_serving:
+    is_return = pins.is_returning(state.overrides, group.name)
+    if is_return and not state.has_same_overrides(now_ns):
+        return  # the overrides that an undo restores with this pin may arrive in another heartbeat
+    if is_target and group.lifecycle.is_serving and is_return:
+        pins.cancel_move(state.overrides, group.name, now_s=now_s, by=state.node_name)
+        if pin.by == pins.HELD_RETURN_AUTHOR and state.config.has_auto_failback(group.definition):
+            group.failback.hold()
+    elif is_target and group.lifecycle.is_serving:
         pins.complete_move(state.overrides, pin, now_s)
     elif (is_target and _has_fault(group) and group.phase is GroupPhase.IDLE) or (
         group.is_owner and (is_absent or state.is_standby(pin.value))
@@ -421,6 +429,8 @@ def _shut_down(state: EngineState, group: Group, now_ns: int) -> None:
     if not group.is_owner:
         select_policy(state).withdraw_claim(state, group, now_ns)
     if group.phase in STOPPABLE_PHASES:
+        if group.is_owner:
+            group.log.add("group-stopping", kind="stop", why=Blocker.LEAVING)
         group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, Blocker.LEAVING)
     elif group.phase is GroupPhase.IDLE and group.is_owner:
         _release(state, group, now_ns)

@@ -17,7 +17,7 @@ import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster, LabError
-from tests.support.cluster.queries import HOST, until, wait_events_shared
+from tests.support.cluster.queries import HOST, find_undo_id, until, wait_events_shared
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
 from tests.support.paths import ROOT
 
@@ -57,15 +57,43 @@ def test_added_group_reaches_both_nodes_and_can_be_moved_and_undone(c: Cluster) 
     before = _haresources(c)
     result = c.hbctl("node1", "group", "add", SECOND, "--prefer", HOST["node2"], "--note", "mail", "--name", "mail")
     assert result.code == 0, result
+    undo_id = find_undo_id(result.out)
     until(lambda: _owner(c, "node1", SECOND) == _owner(c, "node2", SECOND) == HOST["node2"])
     assert "mail" in c.hbctl("node2", "status").out.split()
     assert c.hbctl("node1", "group", "move", "mail", "node1", "--wait").code == 0
     assert _owner(c, "node1", SECOND) == HOST["node1"]
     (text,) = _haresources(c)
     assert text.endswith(f"# mail\n{HOST['node2']} {SECOND}\n")
-    result = c.hbctl("node2", "group", "undo", "--yes")
+    result = c.hbctl("node2", "undo", undo_id, "--yes")
     assert result.code == 0, result
     assert _haresources(c) == before
+
+
+@pytest.mark.system
+def test_undo_restores_placement_and_overrides_through_the_other_node(c: Cluster) -> None:
+    def change(*words: str) -> str:
+        result = c.hbctl("node1", *words, "--yes")
+        assert result.code == 0, result
+        return find_undo_id(result.out)
+
+    def read_state() -> object:
+        pins = [(pin["group"], pin["node"], pin["expires"]) for pin in c.status("node2")["location_overrides"]]
+        return _owner(c, "node2", SECOND), pins, _haresources(c)
+
+    history = [
+        (read_state(), change(*words.split()))
+        for words in (
+            f"group add {SECOND} --name mail --prefer {HOST['node1']} --failback manual",
+            f"group edit mail --prefer {HOST['node2']}",
+            "group edit mail --failback auto",
+            "group move mail node1 --for 1h",
+            "group delete mail",
+        )
+    ]
+    assert '"undo-config-changed"' in c.hbctl("node2", "undo", history[0][1], "--json").out
+    for state, undo_id in reversed(history):
+        result = c.hbctl("node2", "undo", undo_id, "--yes")
+        assert result.code == 0 and read_state() == state, result
 
 
 @pytest.mark.slow

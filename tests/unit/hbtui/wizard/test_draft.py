@@ -158,7 +158,9 @@ def test_resources_are_added_moved_and_replaced_with_their_settings() -> None:
     service.values[SERVICE_KEY] = "nginx"
     assert draft.build_request() == EditGroup(
         group="web",
-        settings=GroupSettings(policy=["nginx:stop=99"], resource_check=[("nginx", "tcp=127.0.0.1:80"), ("nginx", "fall=3")]),
+        settings=GroupSettings(
+            policy=["nginx:stop=99"], resource_check=[("nginx", "tcp=127.0.0.1:80"), ("nginx", "fall=3")]
+        ),
         drop=["10.0.0.5"],
         add=[ResourceAddition(resource="10.0.0.6", after="")],
         set=[("httpd", "nginx")],
