@@ -7,6 +7,7 @@ from hbcore.api.action_commands import format_action
 from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
 from hbcore.api.analysis.event_filter import SEVERITIES, select_related
 from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.analysis.incidents import Incident, NextAction, list_incidents
 from hbcore.api.analysis.outages import Outage, OutageStep, StepKind, find_outages, format_downtime
 from hbcore.api.analysis.replicas import find_worst_replica, format_progress, list_replica_notes, list_resource_replicas
 from hbcore.api.analysis.risks import Risk, describe_acceptance, describe_risk, list_open_risks, list_risks
@@ -76,7 +77,9 @@ __all__ = [
     "Disconnected",
     "EventUpdate",
     "HostKeyPrompt",
+    "Incident",
     "JournalFollower",
+    "NextAction",
     "NodeView",
     "Notification",
     "Outage",
@@ -120,6 +123,7 @@ __all__ = [
     "get_fencing_state",
     "is_secret_name",
     "list_addresses",
+    "list_incidents",
     "list_links",
     "list_open_risks",
     "list_recovery_options",
