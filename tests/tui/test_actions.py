@@ -15,7 +15,15 @@ from textual import events
 from textual.command import CommandPalette
 
 from hbcore.api.client.public import ControlError
-from hbcore.api.schema import Action, ActionPlan, BackendCapabilities, ClusterStatus, Message, SettleResult
+from hbcore.api.schema import (
+    Action,
+    ActionPlan,
+    BackendCapabilities,
+    ClusterStatus,
+    JournalEntry,
+    Message,
+    SettleResult,
+)
 from hbcore.pacemaker.backend import ABILITIES as PACEMAKER_ABILITIES
 from hbtui.app import TABS, HbApp
 from hbtui.state.command_log import describe_result
@@ -487,6 +495,17 @@ async def test_copy_yields_a_quoted_dry_run_command() -> None:
         await tui.select("group:a; touch x")
         await tui.press("y")
         assert tui.app.clipboard.endswith(f"group move 'a; touch x' {NODE2} --dry-run")
+
+
+async def test_log_page_keeps_the_end_of_the_journal_in_view() -> None:
+    async with running_tui(WIDE) as tui:
+        tui.cluster.journal = [JournalEntry(at=1e9 + n, source="httpd", text=f"entry-{n}.") for n in range(90)]
+        await tui.select(GROUP_ROW)
+        await tui.press("l")
+        await tui.shows("entry-89.")
+        tui.cluster.journal.append(JournalEntry(at=2e9, source="httpd", text="entry-90."))
+        await tui.shows("entry-90.")
+        assert tui.text.count("entry-89.") == 1
 
 
 async def test_only_the_actions_of_the_backend_are_offered() -> None:

@@ -19,7 +19,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.api.action_commands import format_action
-from hbcore.api.schema import Action, Message
+from hbcore.api.schema import Action, ClusterEvent, Message
 from hbcore.api.server.server import ApiServer
 from tests.support.api.hbctl import HBCTL, NODE1, NODE2, ServerThread, runtime, served
 from tests.support.api.memory_backend import FakeBackend, sample_status
@@ -182,6 +182,22 @@ def test_status_watch_follows_changes_and_reports_a_lost_daemon(served: ServerTh
             _wait_for_line(watch.stdout, f"started  {NODE2}")
         finally:
             watch.kill()
+
+
+def test_events_are_filtered_before_the_limit_applies(served: ServerThread) -> None:
+    wanted = ClusterEvent(id=1, at=1.0, node=NODE1, code="wanted", text="wanted", subject="vip", severity="error")
+    others = [replace(wanted, subject="db"), replace(wanted, node=NODE2), replace(wanted, severity="info")]
+    served.cluster.log = [
+        wanted,
+        *(replace(item, id=2, code="other", text="other") for item in others),
+    ]
+    filters = ["events", "--group", "vip", "--node", NODE1, "--severity", "warning", "--limit", "1", "--json"]
+    assert json.loads(served.hbctl(*filters).stdout)["code"] == "wanted"
+    with subprocess.Popen([*HBCTL, *filters, "-f"], env=served.env, stdout=subprocess.PIPE, bufsize=0) as follower:
+        try:
+            _wait_for_line(follower.stdout, "wanted")
+        finally:
+            follower.kill()
 
 
 def test_output_and_agents_commands_print_text_and_json(served: ServerThread) -> None:

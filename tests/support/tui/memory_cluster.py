@@ -37,6 +37,7 @@ from hbcore.api.schema import (
     HistoryParams,
     HistoryRecord,
     HistorySegment,
+    JournalEntry,
     JournalExcerpt,
     JournalParams,
     LinkStatus,
@@ -190,6 +191,7 @@ class FakeCluster:
         self.actions: list[tuple[Action, ActorInfo]] = []
         self.log: list[ClusterEvent] = []
         self.records: list[HistoryRecord] = []
+        self.journal: list[JournalEntry] = []
         self.lvs_directors: list[LvsDirector] = []
         self.server: ApiServer | None = None
         self._ids = itertools.count(1)
@@ -211,7 +213,8 @@ class FakeCluster:
         return self.get_status()
 
     async def get_journal(self, params: JournalParams) -> JournalExcerpt:
-        return JournalExcerpt(node=params.node)
+        entries = self.journal[int(params.after or 0) :]
+        return JournalExcerpt(node=params.node, entries=entries, cursor=str(len(self.journal) or ""))
 
     async def get_directors(self, *, local_only: bool) -> list[LvsDirector]:
         return self.lvs_directors
