@@ -1427,17 +1427,11 @@ class ValidateConfigParams(ApiStruct, frozen=True, kw_only=True):
 class ForecastParams(ApiStruct, frozen=True, kw_only=True):
     """Parameters of "forecast-config", which returns the stops, moves and starts that new groups would cause.
 
-    Only the node that runs a group knows whether it would move. The caller therefore asks each node without `moves`,
-    and then one node with the moves that it has collected.
-
     Attributes:
         groups: The new definitions, in an internal format that only nodes of the same release share.
-        moves: Null to get the moves of the groups that run on this node. Otherwise the destination of each group that
-            moves, to get all remaining effects.
     """
 
     groups: bytes
-    moves: dict[str, str] | None = None
 
 
 class RecoveryEventParams(ApiStruct, frozen=True, kw_only=True):

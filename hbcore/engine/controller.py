@@ -173,7 +173,7 @@ def _start(state: EngineState, group: Group, now_ns: int) -> None:
     if group.phase is GroupPhase.FOUND:
         # The daemon that added the addresses may have died before announcing them.
         state.pending_announcements.add(group.name)
-    group.failback.record_start(state.unix_s(now_ns), unplanned=_is_displaced_by_fault(state, group))
+    group.failback.record_start(state.unix_s(now_ns), unplanned=_is_displaced_by_fault(state, group, now_ns))
     group.lifecycle.begin_start(now_ns)
 
 
@@ -184,17 +184,19 @@ def _can_resume_monitoring(state: EngineState, group: Group, now_ns: int) -> boo
     return not eligibility.find_local_blocker(state, group, now_ns, ignore=ADOPTION_IGNORES)
 
 
-def _is_displaced_by_fault(state: EngineState, group: Group) -> bool:
+def _is_displaced_by_fault(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if the group starts on this node because its preferred node has a fault.
 
-    A pin replaces the preferred node. A fault is assumed unless that is this node, has shut down or is in standby.
+    A pin replaces the preferred node. A fault is assumed unless that is this node, has shut down or is in standby, or
+    an anti-colocation explains why the group avoids it.
     """
     preferred = state.peers.get(state.failback_node(group))
-    return (
-        preferred is not None
-        and preferred.report.mode not in (NodeMode.LEAVING, NodeMode.BYE)
-        and not state.is_standby(preferred.name)
-    )
+    if preferred is None or preferred.report.mode in (NodeMode.LEAVING, NodeMode.BYE):
+        return False
+    has_rivals = group.name in state.constraint_index.gives_way_to
+    if has_rivals and not eligibility.find_move_blocker(state, preferred.name, group, now_ns):
+        return False
+    return not state.is_standby(preferred.name)
 
 
 def _resume_or_stop(state: EngineState, group: Group, now_ns: int) -> None:

@@ -10,7 +10,6 @@ from dataclasses import dataclass, field
 
 import msgspec
 from msgspec import Struct
-from msgspec.structs import replace
 
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
@@ -27,7 +26,7 @@ from hbcore.engine.operator.overrides import (
 )
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef
+from hbcore.model.config import MS, SECOND, ClusterConfig
 from hbcore.model.effects import LogEvent, StoredConfirmation, StoredState
 from hbcore.model.events import SteadyStateBegan, SteadyStateEnded
 from hbcore.model.heartbeat import (
@@ -282,11 +281,6 @@ class EngineState:
         """
         pinned = self.pinned_node(group.name)
         return sorted(group.definition.prefer, key=lambda node: node != pinned)
-
-    @property
-    def ranked_definitions(self) -> list[GroupDef]:
-        """The definitions of all groups, with `prefer` ordered by `rank_nodes`."""
-        return [replace(group.definition, prefer=tuple(self.rank_nodes(group))) for group in self.groups.values()]
 
     def is_ranked_higher(self, group: Group, node: str) -> bool:
         """True if `node` ranks above this node for the group."""
@@ -677,7 +671,7 @@ class EngineState:
     def running_node(self, name: str, now_ns: int) -> str:
         """Return the node, this one or a reachable peer, that has started the named group; "" if there is none.
 
-        A node can hold a group without having started it: `planner.locate_group` returns the holder.
+        A node can hold a group without having started it: `target_placement.locate_group` returns the holder.
         """
         if override := self.maintenance_of(name):  # groups that depend on it must not react to the maintenance
             return override.owner

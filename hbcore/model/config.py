@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 import re
 from enum import StrEnum
+from typing import Literal
 
 from msgspec import Struct, msgpack
 
@@ -408,6 +409,7 @@ class Resource(Struct, frozen=True):
         return self.agent in ("script", "lsb") and not self.drbd_resource and not self.is_source_address
 
 
+FenceMethod = Literal["device", "watchdog", "timeout", "manual", "not-needed"]  # see `ClusterConfig.fence_method`
 RELATIONS = ("together", "apart", "after")  # the constraint fields of GroupDef
 
 
@@ -741,6 +743,24 @@ class ClusterConfig(Struct, frozen=True):
         reserved = {disk for device in self.fencing for disk in device.reserved_disks}
         return {device.node for device in new.fencing if not reserved.issuperset(device.reserved_disks)}
 
+    def fence_method(self, node: str) -> FenceMethod:
+        """Return how the cluster establishes that `node`, once lost, no longer runs its exclusive groups.
+
+        Returns:
+            "device": Its fence device confirms it. A watchdog then does not count.
+            "watchdog": A majority waits until the node's watchdog must have reset it.
+            "manual": A majority waits for `hbctl fence confirm`.
+            "timeout": Its only peer presumes it, after probes have gone unanswered for long enough.
+            "not-needed": It is a witness.
+        """
+        if node in self.fenceable_nodes:
+            return "device"
+        if node in self.witnesses:
+            return "not-needed"
+        if self.uses_majority:
+            return "watchdog" if self.watchdog else "manual"
+        return "timeout"
+
     def has_power_fencing(self, node: str) -> bool:
         """True if a successful fence of the node means that it was powered off or reset."""
         devices = [device for device in self.fencing if device.node == node]
@@ -782,9 +802,8 @@ class ClusterConfig(Struct, frozen=True):
 
     def presumes_stop(self, group: GroupDef) -> bool:
         """True if the exclusive group is taken over on the assumption that its silent owner has stopped it."""
-        unfenced = not set(self.nodes) <= set(self.fenceable_nodes)
         automatic = group.takeover_delay_ns != MANUAL_TAKEOVER
-        return group.exclusive and unfenced and automatic and not self.uses_majority
+        return group.exclusive and automatic and "timeout" in map(self.fence_method, group.prefer)
 
     def peers_of(self, node: str) -> tuple[str, ...]:
         return tuple(name for name in self.nodes if name != node)

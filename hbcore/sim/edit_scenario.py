@@ -157,7 +157,7 @@ class EditScenario:
         now_ns = node.machine.now
         state.extend_steady_state(now_ns)
         try:
-            forecast_change(state, ProposedGroups(files.config.groups, files.config.auto_failback), {}, now_ns)
+            forecast_change(state, ProposedGroups(files.config.groups, files.config.auto_failback), now_ns)
         except CommandRefusedError:
             return False
         is_survivor = not state.uses_majority and runs_nothing(state, state.peer, now_ns)

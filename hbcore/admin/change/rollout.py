@@ -167,23 +167,13 @@ class Rollout:
             raise ControlError.from_message(result.messages[0])
 
     def forecast(self, proposed: ProposedGroups) -> list[PlannedEffect]:
-        """Return the stops, moves and starts that loading these groups would cause, as the daemons predict them.
+        """Return the stops, moves and starts that loading these groups would cause, as the local daemon predicts.
 
         Raises:
-            ControlError: The local daemon, or a peer that runs a group, gave no forecast.
+            ControlError: It gave no forecast.
         """
         params = ForecastParams(groups=msgspec.msgpack.encode(proposed))
         effects = local_daemon.query(lambda client: client.forecast_config(params))
-        holders = {group.node for group in self.groups.values()}
-        with ThreadPoolExecutor(len(self.nodes)) as pool:
-            calls = [
-                pool.submit(self._call_peer, node, lambda client: client.forecast_config(params))
-                for node in list(self.peers)
-                if node in holders
-            ]
-        effects += [effect for call in calls for effect in call.result()]
-        remaining = msgspec.structs.replace(params, moves={effect.subject: effect.to or "" for effect in effects})
-        effects += local_daemon.query(lambda client: client.forecast_config(remaining))
         return sorted(effects, key=lambda effect: EFFECT_ORDER.index(effect.kind))
 
     def await_started(

@@ -13,7 +13,7 @@ from xml.etree.ElementTree import Element, SubElement
 
 from hbcore.admin.export.conversion import Conversion, add_attributes, format_duration
 from hbcore.agents import ocf
-from hbcore.engine.policy.constraints import predict_locations, symmetric_apart
+from hbcore.engine.policy.constraints import NodeOptions, assign_nodes, symmetric_apart
 from hbcore.model.config import SECOND, AllFail, CheckDef, CheckKind, ClusterConfig, GroupDef, SourceLocation
 from hbcore.pacemaker.cib import constraint_edit, policies
 from hbcore.pacemaker.cib.constraints import MOVE_ID_PREFIX
@@ -194,7 +194,7 @@ def _rank_nodes(groups: Sequence[GroupDef]) -> Mapping[str, list[str]]:
     In a failover, hbcored avoids the node of a group that must stay apart, whichever of the two has to yield. A
     colocation works in one direction only, so the nodes on which such groups normally run are ranked last.
     """
-    usual = predict_locations(groups, {g.name: g.prefer[0] for g in groups}, (), (), lambda _group, _node: True)
+    usual = assign_nodes(groups, {group.name: NodeOptions("", group.prefer, group.prefer[:1]) for group in groups})
     apart, rankings = symmetric_apart(groups), {}
     for group in groups:
         occupied = {usual[other] for other in apart[group.name]}

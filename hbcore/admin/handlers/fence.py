@@ -36,7 +36,6 @@ from hbcore.api.requests.fence import (
     FenceAgentInfo,
     FenceCheck,
     FenceDeviceInfo,
-    FenceMethod,
     FencingInfo,
     ListFenceAgents,
     ListFenceDevices,
@@ -49,7 +48,7 @@ from hbcore.config.parsers.fence_devices import AGENT_NAME, TOGETHER
 from hbcore.config.parsers.params import FILE_SUFFIX
 from hbcore.daemon.drivers.fencing import EXIT_OFF, batch_devices, resolve_secret_paths, run_fence_agent
 from hbcore.messages.coded_text import coded, join_sentences
-from hbcore.model.config import SECOND, ClusterConfig, FenceDevice
+from hbcore.model.config import SECOND, ClusterConfig, FenceDevice, FenceMethod
 from hbcore.redact import KNOWN_SECRETS, MASK, is_secret_name
 
 CHECK_TIMEOUT_S = 120.0  # for all checks on one node; below the API's timeout for a request
@@ -71,7 +70,7 @@ def list_devices(request: ListFenceDevices, context: AdminContext) -> FencingInf
     findings = [problem_to_api(p) for p in problems if p.code.startswith(("unsupported-stonith", "fencing-"))]
     return FencingInfo(
         devices=[info for _, info in _describe_devices(config)],
-        methods={node: _classify_node(config, node) for node in config.nodes},
+        methods={node: config.fence_method(node) for node in config.nodes},
         findings=[*findings, *_describe_protection(config)],
     )
 
@@ -99,21 +98,11 @@ def _describe_devices(config: ClusterConfig) -> Iterator[tuple[FenceDevice, Fenc
                 yield device, FenceDeviceInfo(node=node, level=level, agent=device.agent, params=params)
 
 
-def _classify_node(config: ClusterConfig, node: str) -> FenceMethod:
-    if node in config.fenceable_nodes:
-        return "device"
-    if node in config.witnesses:
-        return "not-needed"
-    if config.uses_majority:
-        return "watchdog" if config.watchdog else "manual"
-    return "timeout"
-
-
 def _describe_protection(config: ClusterConfig) -> Iterator[ConfigFinding]:
     """Yield a finding for each way in which nodes are protected. It is a warning if a fence device is missing."""
     nodes_by_method: dict[FenceMethod, list[str]] = defaultdict(list)
     for node in config.resource_nodes:
-        nodes_by_method[_classify_node(config, node)].append(node)
+        nodes_by_method[config.fence_method(node)].append(node)
     for method, nodes in sorted(nodes_by_method.items()):
         is_protected, code = method in ("device", "watchdog"), f"fence-method-{method}"
         yield make_finding("note" if is_protected else "warning", code, nodes=", ".join(nodes), node=nodes[0])

@@ -291,10 +291,8 @@ class DaemonBackend:
             raise ControlError("forecast-mismatch", node=state.node_name)
         state.extend_steady_state(now_ns)
         names = state.config.display_names | {group.name: group.display_name for group in proposed.groups}
-        if params.moves is None:
-            return self._to_api_effects(config_forecast.forecast_local_moves(state, proposed, now_ns), names)
         try:
-            return self._to_api_effects(config_forecast.forecast_change(state, proposed, params.moves, now_ns), names)
+            return self._to_api_effects(config_forecast.forecast_change(state, proposed, now_ns), names)
         except planner.CommandRefusedError as refusal:
             raise ControlError(refusal.code, **name_groups(refusal.code, refusal.message_args, names)) from None
 

@@ -13,9 +13,9 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.operator.planner import locate_group
 from hbcore.engine.policy import clearance, delayed_takeover, eligibility, maintenance
 from hbcore.engine.policy.placement import choose_placement
+from hbcore.engine.policy.target_placement import locate_group
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.messages.coded_text import coded

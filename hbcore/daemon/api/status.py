@@ -41,9 +41,9 @@ from hbcore.engine.groups.resource_state import MonitorFinding, ResourcePhase, R
 from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
-from hbcore.engine.operator.planner import locate_group
 from hbcore.engine.policy import eligibility, health, replication
 from hbcore.engine.policy.protection_gaps import find_protection_gaps, protection_level
+from hbcore.engine.policy.target_placement import locate_group
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState, definition_differs
 from hbcore.messages.coded_text import coded
@@ -343,10 +343,9 @@ def _find_possible_holder(state: EngineState, group: Group, now_ns: int) -> str:
 def _needs_operator(state: EngineState, group: Group, owner: str) -> bool:
     """True if, by configuration, the group does not fail over automatically when its owner is lost."""
     config, owner = state.config, owner or state.preferred_node(group)
-    provable = bool(config.watchdog) or owner in config.fenceable_nodes
     return (
         group.definition.takeover_delay_ns == MANUAL_TAKEOVER
-        or (state.uses_majority and group.exclusive and not provable)
+        or (group.exclusive and config.fence_method(owner) == "manual")
         or bool(replication.forecast_takeover_blocker(state, group, owner))
     )
 

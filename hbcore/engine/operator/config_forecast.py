@@ -1,8 +1,7 @@
 """Forecast the stops, moves and starts that new group definitions would cause.
 
-The forecast builds the state that the engine would have once every live node has loaded the definitions, and applies
-the ordinary placement rules to it. Only the holder of a group decides whether it moves, so each node contributes
-`forecast_local_moves`, and one node completes the result with `forecast_change`. The real state is never changed.
+The forecast builds the state that the engine would have once every live node has loaded the definitions, and compares
+its target placement with the present one. The real state is never changed.
 
 New groups are assumed to be able to run on every live node, their replicas to be current, and new health
 checks to pass.
@@ -16,7 +15,6 @@ from collections.abc import Iterator, Mapping
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
 from hbcore.engine.groups.checks import GroupChecks
 from hbcore.engine.groups.group import Group, strip_check_locations
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES
@@ -24,17 +22,16 @@ from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
 from hbcore.engine.operator import planner
 from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.operator.planner import CommandRefusedError
-from hbcore.engine.policy import clearance, constraints, eligibility, reconfiguration
+from hbcore.engine.policy import clearance, reconfiguration
 from hbcore.engine.policy.constraints import ConstraintIndex
-from hbcore.engine.policy.placement import choose_placement
+from hbcore.engine.policy.target_placement import list_wanted_nodes, place_groups
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandVerb, PlanStep
-from hbcore.model.config import NEVER, GroupDef
+from hbcore.model.config import GroupDef
 from hbcore.model.events import GroupEnvironment
 from hbcore.model.group_change import get_kind, list_stops, subtract
 from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
 
-LONG_AGO_NS = -NEVER // 2  # makes every wait for a stable peer count as over
 REFUSAL_CODES = ("group-in-maintenance", "change-needs-nodes", "change-cannot-start")  # see `forecast_change`
 
 
@@ -55,33 +52,8 @@ class ProposedGroups(Struct, frozen=True):
         return all(g.prefer and nodes.issuperset(g.prefer) and names.issuperset(g.related_groups) for g in self.groups)
 
 
-def forecast_local_moves(state: EngineState, proposed: ProposedGroups, now_ns: int) -> list[PlanStep]:
-    """Return the moves of the groups that run on this node, except those that depend on where other groups end up.
-
-    A group that `all_fail: stop` would stop has a "stop" step, without a destination.
-    """
-    future = _assume_loaded(state, proposed, now_ns)
-    steps = []
-    for name, group in future.groups.items():
-        if future.running_node(name, now_ns) != state.node_name or group.definition.together:
-            continue
-        placement = choose_placement(future, group, now_ns)
-        if placement.node and placement.node != state.node_name and placement.code not in CONSTRAINT_BLOCKERS:
-            code = "plan-moves-to-preferred" if placement.code == "failback" else ""
-            outage_ns = planner.estimate_outage_ns(group)
-            steps.append(PlanStep("move", name, state.node_name, placement.node, outage_ns, code))
-        elif placement.node is None and placement.code != Blocker.STOPPED and not group.frozen:
-            steps.append(PlanStep("stop", name, state.node_name))
-    return steps
-
-
-def forecast_change(
-    state: EngineState, proposed: ProposedGroups, moves: Mapping[str, str], now_ns: int
-) -> list[PlanStep]:
-    """Return the stops, restarts and starts of groups and resources, and the moves due to constraints.
-
-    `moves` has the destination of each group in the results of `forecast_local_moves`. Those are not repeated.
-    A restart is a move within one node.
+def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -> list[PlanStep]:
+    """Return the stops, moves, restarts and starts of groups and resources. A restart is a move within one node.
 
     Raises:
         CommandRefusedError: The change affects a group in maintenance, or would stop what could not start again.
@@ -89,35 +61,33 @@ def forecast_change(
     if name := reconfiguration.find_frozen_change(state, proposed.groups, state.config.voters, now_ns):
         raise CommandRefusedError("group-in-maintenance", group=name)
     future = _assume_loaded(state, proposed, now_ns)
-
-    def can_run(name: str, node: str) -> bool:
-        return not eligibility.find_blocker(future, node, future.groups[name], now_ns, CONSTRAINT_BLOCKERS)
-
     current = {group.name: _find_active_node(state, group.name, now_ns) for group in state.config.groups}
-    new_groups = {
-        name: group for name, group in future.groups.items() if name not in current and future.is_enabled(name)
-    }
-    locations = {name: moves.get(name, current.get(name, "")) for name in future.groups}
-    for name, group in new_groups.items():
-        node = planner.choose_target(future, group, "", now_ns, CONSTRAINT_BLOCKERS)
-        has_prerequisites = all(
-            locations[other] or other in new_groups for other in (*group.definition.after, *group.definition.together)
-        )
-        locations[name] = node if has_prerequisites and can_run(name, node) else ""
-    frozen = {name for name in current if state.maintenance_of(name) is not None}
-    predicted = constraints.predict_locations(future.ranked_definitions, locations, {*moves, *frozen}, (), can_run)
+    before = place_groups(state, now_ns)
     steps = [PlanStep("stop", name, node) for name, node in current.items() if node and name not in future.groups]
-    for name, node in predicted.items():
-        if name in new_groups and node and new_groups[name].definition.follows_leader:
-            steps.append(PlanStep("start", name, code="plan-starts-on-leader"))  # its checks have not run yet
-        elif name in new_groups:
-            steps.append(PlanStep("start", name, node) if node else PlanStep("blocked", name, code="cannot-start-yet"))
-        elif current.get(name) and locations[name] not in ("", node) and name not in frozen:
-            outage_ns = planner.estimate_outage_ns(future.groups[name])
-            steps.append(PlanStep("move", name, current[name], node, outage_ns, "plan-moves-by-constraint"))
-        if name in new_groups or current.get(name):
-            steps += _forecast_resources(state, future.groups[name].definition, proposed, current, node, now_ns)
+    for name, target in place_groups(future, now_ns).items():
+        group, source = future.groups[name], current.get(name, "")
+        if name not in current and future.is_enabled(name):
+            steps.append(_forecast_start(group, target))
+        elif not source:
+            continue
+        elif target == before[name]:  # a move that is due in any case is no effect of the change
+            target = source
+        elif not target:
+            steps.append(PlanStep("stop", name, source))
+        elif target != source:
+            is_failback = not group.definition.together and target in list_wanted_nodes(future, group, source)
+            code = "plan-moves-to-preferred" if is_failback else "plan-moves-by-constraint"
+            steps.append(PlanStep("move", name, source, target, planner.estimate_outage_ns(group), code))
+        steps += _forecast_resources(state, group.definition, proposed, current, target, now_ns)
     return steps
+
+
+def _forecast_start(group: Group, target: str) -> PlanStep:
+    if not target:
+        return PlanStep("blocked", group.name, code="cannot-start-yet")
+    if group.definition.follows_leader:
+        return PlanStep("start", group.name, code="plan-starts-on-leader")  # its checks have not run yet
+    return PlanStep("start", group.name, target)
 
 
 def _find_active_node(state: EngineState, name: str, now_ns: int) -> str:
@@ -221,7 +191,7 @@ def _assume_definition(state: EngineState, definition: GroupDef, now_ns: int) ->
 
 
 def _assume_agreement(peer: PeerView, groups: Mapping[str, Group]) -> PeerView:
-    """Return a view of the peer in which it has long shared all definitions, and is ready for the new groups."""
+    """Return a view of the peer in which it shares all definitions, and is ready for the new groups."""
     reports = {
         group.wire_id: replace(
             peer.group_report(group.wire_id)
@@ -230,7 +200,5 @@ def _assume_agreement(peer: PeerView, groups: Mapping[str, Group]) -> PeerView:
         )
         for group in groups.values()
     }
-    histories = {
-        wire_id: PeerGroupHistory(eligible_since_ns=LONG_AGO_NS, health_since_ns=LONG_AGO_NS) for wire_id in reports
-    }
-    return replace(peer, group_reports=reports, group_histories=histories, two_way_since_ns=LONG_AGO_NS)
+    # A new definition restarts the failback delay.
+    return replace(peer, group_reports=reports, group_histories={wire_id: PeerGroupHistory() for wire_id in reports})

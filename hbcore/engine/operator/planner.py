@@ -6,7 +6,8 @@ not plan again. Each `_plan_*` function returns a `CommandPlan` or raises `Comma
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Mapping
+import dataclasses
+from collections.abc import Callable, Collection, Container, Mapping
 from itertools import dropwhile
 
 from msgspec.structs import replace
@@ -27,9 +28,17 @@ from hbcore.engine.membership import quorum
 from hbcore.engine.operator import maintenance_plans, pins, restart
 from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES, OverrideSet
 from hbcore.engine.operator.postconditions import VERBS_THAT_END_A_REMOVAL, PendingCommand, is_started_on, track_command
-from hbcore.engine.operator.what_if import forecast_node_loss, list_targets, warn_of_unhealthy_targets
+from hbcore.engine.operator.what_if import forecast_node_loss, warn_of_unhealthy_targets
 from hbcore.engine.policy import constraints, eligibility, forced_quorum, health, replication
 from hbcore.engine.policy.placement import FAILBACK_DELAYED, FAILBACK_FAILED_EARLIER
+from hbcore.engine.policy.target_placement import (
+    Assumptions,
+    find_active_node,
+    find_target,
+    list_wanted_nodes,
+    locate_group,
+    place_groups,
+)
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import FORCED_QUORUM_OVERRIDE, IGNORE_ARP_OVERRIDE, EngineState, definition_differs
 from hbcore.model.commands import (
@@ -43,7 +52,7 @@ from hbcore.model.commands import (
 )
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import CommandReceived
-from hbcore.model.heartbeat import MAX_NAME, CheckHealth, GroupRunState, OwnershipState, is_valid_name
+from hbcore.model.heartbeat import MAX_NAME, CheckHealth, GroupRunState, is_valid_name
 
 STOP_CONFIRMED = "confirmed"  # value of a "clear" override: the operator has stopped the blocked resources by hand
 MAX_PENDING_COMMANDS = 64
@@ -58,6 +67,15 @@ QUORUM_VERBS = (
     CommandVerb.RESTART,
     CommandVerb.MAINTENANCE_OFF,
     CommandVerb.DRBD_PROMOTE,
+)
+# The plans of these verbs already cover every group, or move none.
+SELF_CONTAINED_VERBS = (
+    CommandVerb.IF_OFF,
+    CommandVerb.FENCE,
+    CommandVerb.FORCE_QUORUM,
+    CommandVerb.INHERIT,
+    CommandVerb.RESTART,
+    *MAINTENANCE_VERBS,
 )
 # Starting a group during a delayed takeover lifts these blockers.
 MANUAL_TAKEOVER_IGNORED_BLOCKERS = (
@@ -82,7 +100,7 @@ def plan_command(state: EngineState, command: Command, now_ns: int) -> CommandPl
     try:
         if command.verb in QUORUM_VERBS:
             _require_quorum(state, now_ns)
-        return _add_constraint_moves(state, PLANNERS[command.verb](state, command, now_ns), now_ns)
+        return _add_consequences(state, PLANNERS[command.verb](state, command, now_ns), now_ns)
     except CommandRefusedError as refused:
         return CommandPlan(command, refused=refused.code, refused_args=refused.message_args, level=0)
 
@@ -171,25 +189,31 @@ LOG_KIND_BY_VERB = {
 # -- Location and move helpers -----------------------------------------------------------------------------------------
 
 
-def locate_group(state: EngineState, group: Group, now_ns: int) -> str:
-    """Return the node that holds the group according to local knowledge, or "" if there is none.
+def forecast_placement(state: EngineState, overrides: OverrideSet, now_ns: int) -> dict[str, str]:
+    """Return the target placement that applies once all nodes have `overrides` instead of the present ones."""
+    future = dataclasses.replace(state, overrides=overrides)
+    enabled = [name for name in state.groups if future.is_enabled(name)]
 
-    The holder has not necessarily started the group. Under majority voting, a lost node does not count as the holder of
-    a non-exclusive group, because its lease has expired by then.
-    """
-    if group.frozen:
-        return state.running_node(group.name, now_ns)
-    if group.is_owner or (group.holds_lease and (group.exclusive or not state.uses_majority)):
-        return state.node_name
-    holders = [
-        peer
-        for peer in state.peers.values()
-        if (report := peer.group_report(group.wire_id)) is not None
-        and report.ownership is OwnershipState.HOLDS
-        and not peer.left
-        and not (state.uses_majority and not group.exclusive and peer.state(now_ns) is PeerState.LOST)
-    ]
-    return max(holders, key=lambda peer: peer.heard_ns).name if holders else ""  # the latest report wins
+    def has_changed(kind: str, subject: str) -> bool:
+        return overrides.get(kind, subject) != state.overrides.get(kind, subject)
+
+    assumed = Assumptions(
+        online=frozenset(node for node in state.config.nodes if state.is_standby(node) and not future.is_standby(node)),
+        started=frozenset(name for name in enabled if not state.is_enabled(name) or has_changed("reserved", name)),
+        cleared=frozenset(name for name in enabled if has_changed("clear", name)),
+    )
+    return place_groups(future, now_ns, assumed)
+
+
+def _forecast_writes(
+    state: EngineState, command: Command, now_ns: int, *writes: tuple[str, str, str, int]
+) -> dict[str, str]:
+    """Return the target placement after the command has made `writes`, which are as in `CommandPlan.overrides`."""
+    if command.verb is CommandVerb.SHUTDOWN:
+        return place_groups(state, now_ns, Assumptions(lost=frozenset({state.node_name})))
+    overrides = OverrideSet(state.overrides.all())
+    apply_overrides(overrides, CommandPlan(command, overrides=writes), state.unix_s(now_ns), state.node_name)
+    return forecast_placement(state, overrides, now_ns)
 
 
 def estimate_outage_ns(group: Group, services: Container[str] | None = None) -> int:
@@ -214,17 +238,17 @@ def _build_move_step(
     source: str,
     target: str,
     now_ns: int,
-    ignore: Container[str] = (),
+    ignore: Collection[str] = (),
     *,
     last_resort: bool = False,
 ) -> PlanStep:
     """Return a "move" step from `source` to `target`, or a "blocked" step with the reason.
 
     `ignore` contains the blockers that the command itself removes. With `last_resort`, the group cannot stay where it
-    is, so `all_fail: keep` accepts an unhealthy target.
+    is, so `all_fail: keep` accepts an unhealthy target. Constraints are left to the target placement.
     """
     find_blocker = eligibility.find_blocker if last_resort else eligibility.find_move_blocker
-    code = find_blocker(state, target, group, now_ns, ignore)
+    code = find_blocker(state, target, group, now_ns, {*ignore, *CONSTRAINT_BLOCKERS})
     if (
         target == state.node_name
         and not code
@@ -249,55 +273,81 @@ def _build_move_step(
     return step
 
 
+def _block_by_constraint(state: EngineState, step: PlanStep, targets: Mapping[str, str]) -> PlanStep:
+    """Return a "blocked" step for a move or start that only a constraint keeps out of the placement `targets`."""
+    node = step.to or step.node
+    blockers = constraints.find_blockers(state.groups[step.subject].configured, node, targets.__getitem__)
+    return replace(step, kind="blocked", outage_ns=-1, code=next(blockers, Blocker.APART), args=(("node", node),))
+
+
 def _build_failback_step(
-    state: EngineState, group: Group, preferred_node: str, now_ns: int, ignore: Container[str]
+    state: EngineState,
+    group: Group,
+    preferred_node: str,
+    targets: Mapping[str, str],
+    now_ns: int,
+    ignore: Collection[str],
 ) -> PlanStep | None:
-    """Return the step for an automatic failback, which may be blocked; None if no failback is due."""
+    """Return the failback that the placement `targets` implies, or the reason why there is none.
+
+    The result is None if the group does not fail back automatically, or goes to another node.
+    """
     location = locate_group(state, group, now_ns)
     if location in ("", preferred_node) or not state.config.has_auto_failback(group.definition):
         return None
+    if group.definition.together or targets[group.name] not in (location, preferred_node):
+        return None
     step = _build_move_step(state, group, location, preferred_node, now_ns, ignore)
+    if step.kind == "blocked":
+        return step
+    if targets[group.name] == preferred_node:
+        return replace(step, code="by-failback")
     if step.code == MOVE_MAY_FAIL:
         return replace(
             step, kind="blocked", outage_ns=-1, code=FAILBACK_FAILED_EARLIER, args=(("preferred_node", preferred_node),)
         )
-    if step.kind == "move" and group.definition.failback_delay_ns:  # a command does not wait that long
+    if group.definition.failback_delay_ns:  # a command does not wait that long
         return replace(step, kind="blocked", outage_ns=-1, code=FAILBACK_DELAYED)
-    return replace(step, code="by-failback") if step.kind == "move" else step
+    return None if group.failback.manual else _block_by_constraint(state, step, targets)
 
 
-def _add_constraint_moves(state: EngineState, plan: CommandPlan, now_ns: int) -> CommandPlan:
-    """Extend the plan with the moves that its own moves cause through `hbcore.engine.policy.constraints`."""
-    moves = {step.subject: step.to for step in plan.steps if step.kind == "move" and step.node != step.to}
-    if plan.command.verb in (CommandVerb.IF_OFF, CommandVerb.FENCE) or not (
-        moves and state.constraint_index.referenced
-    ):
+def _add_consequences(state: EngineState, plan: CommandPlan, now_ns: int) -> CommandPlan:
+    """Extend the plan with every other start and move by which it changes the target placement."""
+    if plan.command.verb in SELF_CONTAINED_VERBS:
         return plan
-    locations = {name: locate_group(state, group, now_ns) for name, group in state.groups.items()}
-    evacuates_node = plan.command.verb in (CommandVerb.STANDBY, CommandVerb.SHUTDOWN) and plan.command.scope == "all"
-    leaving = {plan.command.node or state.node_name} if evacuates_node else set()
-    staying = [node for node in state.config.nodes if node not in leaving]
-
-    def find_blocker(group: Group, node: str) -> str:
-        return eligibility.find_blocker(state, node, group, now_ns, CONSTRAINT_BLOCKERS)
-
-    predicted = constraints.predict_locations(
-        state.ranked_definitions,
-        locations | moves,
-        moves,
-        leaving,
-        lambda name, node: node in list_targets(state, state.groups[name], staying, find_blocker),
+    before = place_groups(state, now_ns)
+    targets = _forecast_writes(state, plan.command, now_ns, *plan.overrides)
+    planned = {step.subject for step in plan.steps if step.kind in ("move", "start") and not step.group}
+    added = []
+    for name, target in targets.items():
+        group = state.groups[name]
+        source = find_active_node(state, group, now_ns)
+        if name in planned or target in ("", source, before[name]):
+            continue
+        if source:
+            code = _explain_move(state, group, source, target)
+            added.append(PlanStep("move", name, source, target, estimate_outage_ns(group), code))
+        else:
+            added.append(PlanStep("start", name, target))
+    return replace(
+        plan,
+        steps=(*plan.steps, *added),
+        warnings=tuple(dict.fromkeys((*plan.warnings, *warn_of_unhealthy_targets(state, added)))),
+        expected=(*plan.expected, *((step.subject, step.to or step.node) for step in added)),
     )
-    steps, expected = list(plan.steps), list(plan.expected)
-    for name, target in predicted.items():
-        if name not in moves and target not in ("", locations[name]):
-            step = _build_move_step(
-                state, state.groups[name], locations[name], target, now_ns, CONSTRAINT_BLOCKERS, last_resort=True
-            )
-            steps.append(replace(step, code="plan-moves-with-other-group") if step.kind == "move" else step)
-            expected += [(name, target)] if step.kind == "move" else []
-    warnings = tuple(dict.fromkeys((*plan.warnings, *warn_of_unhealthy_targets(state, steps))))
-    return replace(plan, steps=tuple(steps), warnings=warnings, expected=tuple(expected))
+
+
+def _explain_move(state: EngineState, group: Group, source: str, target: str) -> str:
+    """Return the message code for a move that a command causes without asking for it."""
+    if group.definition.together:
+        return "plan-moves-with-other-group"
+    if health.node_health(state, group, source) is CheckHealth.FAILING:
+        return "plan-moves-to-healthy-node"
+    if target == state.failback_node(group) and target in list_wanted_nodes(state, group, source):
+        return "by-failback"
+    if group.name in state.constraint_index.gives_way_to:
+        return "plan-moves-by-constraint"
+    return "plan-moves-to-preferred"
 
 
 def _exclude_followers(groups: list[Group]) -> list[Group]:
@@ -325,41 +375,60 @@ def select_takeover_groups(state: EngineState, command: Command) -> list[Group]:
     return _select_groups(state, replace(command, scope=scope), command.node or state.node_name)
 
 
-def choose_target(state: EngineState, group: Group, source: str, now_ns: int, ignore: Container[str] = ()) -> str:
-    """Return the best-ranked node other than `source` that can run the group or, if none can, the best-ranked one."""
-    candidates = eligibility.sort_candidates(
-        state, [node for node in state.rank_nodes(group) if node != source], group, now_ns
+def _choose_alternative(state: EngineState, group: Group, source: str, now_ns: int) -> str:
+    """Return the group's target if it had to leave `source`, or else the best-ranked other node."""
+    target = find_target(state, group, now_ns, Assumptions(evicted={group.name: source}))
+    if target not in ("", source):
+        return target
+    others = [node for node in state.rank_nodes(group) if node != source]
+    eligible = (
+        node for node in others if not eligibility.find_blocker(state, node, group, now_ns, CONSTRAINT_BLOCKERS)
     )
-    return next(
-        (node for node in candidates if not eligibility.find_blocker(state, node, group, now_ns, ignore)), candidates[0]
-    )
+    return next(eligible, others[0])
 
 
 # -- Planners, one per command -----------------------------------------------------------------------------------------
 
 
 def _build_evacuation_steps(
-    state: EngineState, groups: list[Group], node: str, now_ns: int, *, last_resort: bool = True
+    state: EngineState, groups: list[Group], node: str, targets: Mapping[str, str], now_ns: int
 ) -> list[PlanStep]:
-    """Return the steps that move `groups` off `node`. Raise CommandRefusedError if one of them has nowhere to go."""
+    """Return the steps that move `groups` from `node` to their `targets`.
+
+    Raises:
+        CommandRefusedError: One of them has nowhere to go.
+    """
     if groups:
         _require_quorum(state, now_ns)
-    steps = [
-        _build_move_step(state, group, node, choose_target(state, group, node, now_ns), now_ns, last_resort=last_resort)
-        for group in groups
-    ]
+    steps = []
+    for group in groups:
+        can_leave = targets[group.name] not in ("", node)
+        target = targets[group.name] if can_leave else _choose_alternative(state, group, node, now_ns)
+        step = _build_move_step(state, group, node, target, now_ns, last_resort=True)
+        if step.kind == "move" and not can_leave:
+            if not find_active_node(state, group, now_ns):
+                continue  # it waits for another group, wherever it is held
+            step = _block_by_constraint(state, step, targets)
+        elif step.kind == "move" and group.definition.together:
+            step = replace(step, code="plan-moves-with-other-group")
+        steps.append(step)
+    _require_moves(state, steps, node)
+    return steps
+
+
+def _require_moves(state: EngineState, steps: list[PlanStep], node: str) -> None:
+    """Raise CommandRefusedError if one of the steps that take groups off `node` is blocked."""
     for step in steps:
         if step.kind == "blocked" and state.maintenance_of(step.subject) is not None:
             raise CommandRefusedError("group-in-maintenance", group=step.subject)
         if step.kind == "blocked":
             raise CommandRefusedError("no-other-node", node=node, other=step.to, group=step.subject, reason=step.code)
-    return steps
 
 
 def _plan_shutdown(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Plan stopping hbcored on this node. Unlike standby, this also removes the node's vote."""
     node = state.node_name
-    forecast = _plan_node_loss(state, Command(CommandVerb.IF_OFF, node), now_ns)
+    forecast = forecast_node_loss(state, Command(CommandVerb.IF_OFF, node), now_ns)
     active_groups = {
         name: group
         for name, group in state.groups.items()
@@ -372,11 +441,9 @@ def _plan_shutdown(state: EngineState, command: Command, now_ns: int) -> Command
     )
     if lost_groups and "quorum-lost" in dict(forecast.warnings):
         raise CommandRefusedError("shutdown-loses-quorum", node=node, groups=lost_groups)
-    local_groups = _exclude_followers(
-        [group for group in active_groups.values() if locate_group(state, group, now_ns) == node]
-    )
-    steps = _build_evacuation_steps(state, local_groups, node, now_ns)
-    if lost_groups:  # colocated groups that cannot follow
+    local_groups = [group for group in active_groups.values() if locate_group(state, group, now_ns) == node]
+    steps = _build_evacuation_steps(state, local_groups, node, _forecast_writes(state, command, now_ns), now_ns)
+    if lost_groups:  # groups on other nodes, for which too few voters would remain
         raise CommandRefusedError("shutdown-stops-groups", node=node, groups=lost_groups)
     steps += [
         PlanStep("keep", name, node, code="plan-maintenance-unmanaged")
@@ -400,11 +467,21 @@ def _plan_standby(state: EngineState, command: Command, now_ns: int) -> CommandP
         raise CommandRefusedError("already-standby", node=node)
     if all_groups and not online_nodes:
         raise CommandRefusedError("other-standby", node=node, other=", ".join(other_nodes))
-    groups_to_move = _exclude_followers(
-        [group for group in _select_groups(state, command, node) if locate_group(state, group, now_ns) == node]
-    )
-    steps = _build_evacuation_steps(state, groups_to_move, node, now_ns, last_resort=all_groups)
-    targets = {step.subject: step.to for step in steps}
+    held = [group for group in _select_groups(state, command, node) if locate_group(state, group, now_ns) == node]
+    groups_to_move = [group for group in held if state.is_enabled(group.name) or group.frozen]
+    standby = ("mode", node, "standby", 0)
+    if all_groups:
+        targets = _forecast_writes(state, command, now_ns, standby)
+        steps = _build_evacuation_steps(state, groups_to_move, node, targets, now_ns)
+    else:
+        if groups_to_move:
+            _require_quorum(state, now_ns)
+        destinations = {
+            group.name: _choose_alternative(state, group, node, now_ns) for group in _exclude_followers(groups_to_move)
+        }
+        steps = _build_requested_moves(state, command, destinations, now_ns)
+        _require_moves(state, steps, node)
+    expected = tuple((step.subject, step.to) for step in steps)
     if node != state.node_name and state.peers[node].state(now_ns) is not PeerState.TWO_WAY:
         raise CommandRefusedError("no-two-way-heartbeat", node=node)
     if not all_groups and not groups_to_move:
@@ -424,9 +501,9 @@ def _plan_standby(state: EngineState, command: Command, now_ns: int) -> CommandP
         command,
         tuple(steps),
         tuple(warnings),
-        overrides=(("mode", node, "standby", 0),),
+        overrides=(standby,),
         undo=(Command(CommandVerb.ONLINE, node),),
-        expected=tuple(targets.items()),
+        expected=expected,
     )
 
 
@@ -436,33 +513,18 @@ def _plan_online(state: EngineState, command: Command, now_ns: int) -> CommandPl
     if not state.is_standby(node):
         raise CommandRefusedError("not-standby", node=node)
     steps = [PlanStep("mode", node, node, "", -1, "mode-online", (("node", node),))]
-    expected = []
+    online = ("mode", node, "", 0)
+    targets = _forecast_writes(state, command, now_ns, online)
     for group in state.groups.values():
-        if not state.is_enabled(group.name):
-            continue
-        stranded = locate_group(state, group, now_ns) == node and not state.running_node(group.name, now_ns)
-        if stranded and not eligibility.find_blocker(state, node, group, now_ns, STANDBY_BLOCKERS):
-            steps.append(PlanStep("start", group.name, node))
-            expected.append((group.name, node))
-        source = state.running_node(group.name, now_ns)
-        if source and health.node_health(state, group, source) is CheckHealth.FAILING:
-            move = _build_move_step(state, group, source, node, now_ns, STANDBY_BLOCKERS)
-            if move.kind == "move":
-                steps.append(replace(move, code="plan-moves-to-healthy-node"))
-                expected.append((group.name, node))
-                continue
-        if state.failback_node(group) != node or group.definition.together:
-            continue
-        if step := _build_failback_step(state, group, node, now_ns, STANDBY_BLOCKERS):
-            steps.append(step)
-            expected += [(group.name, node)] if step.kind == "move" else []
+        if state.is_enabled(group.name) and state.failback_node(group) == node:
+            steps += filter(None, [_build_failback_step(state, group, node, targets, now_ns, STANDBY_BLOCKERS)])
     return CommandPlan(
         command,
         tuple(steps),
         level=1,
-        overrides=(("mode", node, "", 0),),
+        overrides=(online,),
         undo=(Command(CommandVerb.STANDBY, node),),
-        expected=tuple(expected),
+        expected=tuple((step.subject, step.to) for step in steps if step.kind == "move"),
     )
 
 
@@ -481,10 +543,34 @@ def _plan_pinned_moves(
     state: EngineState, command: Command, groups: list[Group], target: str, now_ns: int
 ) -> CommandPlan:
     """Plan moving `groups` to `target` and pinning them there. Refuse only if all moves are blocked."""
-    steps = [_build_move_step(state, group, locate_group(state, group, now_ns), target, now_ns) for group in groups]
+    steps = _build_requested_moves(state, command, {group.name: target for group in groups}, now_ns)
     if all(step.kind == "blocked" for step in steps):
         raise CommandRefusedError("cannot-move", group=steps[0].subject, node=target, reason=steps[0].code)
     return _build_pin_plan(state, command, steps, now_ns)
+
+
+def _build_requested_moves(
+    state: EngineState, command: Command, destinations: Mapping[str, str], now_ns: int
+) -> list[PlanStep]:
+    """Return a step for each group in `destinations`. It is blocked unless a pin would take the group to that node."""
+    steps = {}
+    for name, node in destinations.items():
+        group = state.groups[name]
+        steps[name] = _build_move_step(state, group, locate_group(state, group, now_ns), node, now_ns)
+    while moves := [step for step in steps.values() if step.kind == "move"]:
+        targets = _forecast_writes(state, command, now_ns, *(("pin", step.subject, step.to, 0) for step in moves))
+        overruled = [
+            step for step in moves if targets[step.subject] != step.to and _has_constraints(state, step.subject)
+        ]
+        if not overruled:
+            break
+        # Without this pin, the others may succeed. Later groups give way first.
+        steps[overruled[-1].subject] = _block_by_constraint(state, overruled[-1], targets)
+    return list(steps.values())
+
+
+def _has_constraints(state: EngineState, group: str) -> bool:
+    return group in state.constraint_index.influences
 
 
 def _compute_pin_expiry(state: EngineState, command: Command, now_ns: int) -> int:
@@ -548,7 +634,7 @@ def _plan_group_move(state: EngineState, command: Command, now_ns: int) -> Comma
     """Plan moving a group to the named node or, by default, to the best alternative."""
     group = _require_group(state, command)
     location = locate_group(state, group, now_ns)
-    target = command.node or choose_target(state, group, location or state.preferred_node(group), now_ns)
+    target = command.node or _choose_alternative(state, group, location or state.preferred_node(group), now_ns)
     if location == target:
         raise CommandRefusedError("already-on-node", group=group.name, node=target)
     return _plan_pinned_moves(state, command, [group], target, now_ns)
@@ -597,8 +683,9 @@ def _plan_unpin(state: EngineState, command: Command, now_ns: int) -> CommandPla
     if not pinned_node:
         raise CommandRefusedError("not-pinned", group=group.name)
     steps = [PlanStep("override", group.name, pinned_node, "", -1, "plan-pin-removed", (("node", pinned_node),))]
-    if state.is_enabled(group.name) and not group.failback.manual:
-        steps += filter(None, [_build_failback_step(state, group, state.preferred_node(group), now_ns, ())])
+    if state.is_enabled(group.name):
+        targets = _forecast_writes(state, command, now_ns, ("pin", group.name, "", 0))
+        steps += filter(None, [_build_failback_step(state, group, state.preferred_node(group), targets, now_ns, ())])
     return CommandPlan(
         command,
         tuple(steps),
@@ -632,9 +719,11 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
     if state.is_enabled(group.name):
         return _plan_start_retry(state, command, group, location, now_ns)
     can_replicate = state.uses_majority or state.peer.state(now_ns) is PeerState.TWO_WAY
-    step = PlanStep("start", group.name, _choose_start_node(state, group, location, now_ns))
+    step = _build_start_step(state, group, _forecast_writes(state, command, now_ns, ("run", group.name, "", 0)), now_ns)
     expected: tuple[tuple[str, str], ...] = ((group.name, step.node),)
-    if not can_replicate and location != state.node_name:
+    if step.kind == "blocked":
+        expected = ()
+    elif not can_replicate and location != state.node_name:
         expected, report = (), state.peer.group_report(group.wire_id)
         if not location or report is None or report.state in (GroupRunState.STOPPED, GroupRunState.FAILED):
             step = PlanStep(
@@ -650,36 +739,29 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
     )
 
 
-def _choose_start_node(state: EngineState, group: Group, location: str, now_ns: int) -> str:
-    """Return the node on which a stopped group is expected to start. Under forced quorum, that can only be this one.
-
-    `location` is the node that holds the group, or "".
-    """
-    if location or not state.quorum_forced:
-        if replication.find_local_blocker(state, group, now_ns):
-            return replication.find_peer(state, group).name
-        live = (node for node in health.list_live_nodes(state, group, now_ns) if not state.is_standby(node))
-        nodes = (location or state.failback_node(group), *live)
-        promotable = [node for node in nodes if not replication.is_blocked_on(state, group, node, now_ns)]
-        return health.select_healthy(state, group, promotable or nodes)[0]
-    if group.exclusive and state.unfenced_nodes(now_ns):
+def _build_start_step(state: EngineState, group: Group, targets: Mapping[str, str], now_ns: int) -> PlanStep:
+    """Return the step that starts a stopped group on its node in `targets`, or says for which group it waits."""
+    holder = locate_group(state, group, now_ns)
+    if state.quorum_forced and not holder and group.exclusive and state.unfenced_nodes(now_ns):
         raise CommandRefusedError("cannot-move", group=group.name, node=state.node_name, reason=Blocker.UNFENCED)
-    return state.node_name
+    # A group has no target while it may still be active somewhere, which the command may resolve.
+    step = PlanStep("start", group.name, targets[group.name] or holder or state.failback_node(group))
+    if not targets[group.name] and any(constraints.find_blockers(group.configured, step.node, targets.__getitem__)):
+        return _block_by_constraint(state, step, targets)
+    return step
 
 
 def _plan_manual_takeover(state: EngineState, command: Command, group: Group, now_ns: int) -> CommandPlan:
     """Plan performing a delayed or manual takeover now, even if an operator has stopped the group."""
-    blockers = {
-        node: eligibility.find_blocker(state, node, group, now_ns, MANUAL_TAKEOVER_IGNORED_BLOCKERS)
-        for node in state.rank_nodes(group)
-    }
-    eligible_nodes = health.select_healthy(state, group, (node for node, code in blockers.items() if not code))
-    if not eligible_nodes:
-        node = state.node_name if state.node_name in blockers else next(iter(blockers))
-        raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=blockers[node])
-    step = PlanStep("start", group.name, eligible_nodes[0])
-    overrides = (("run", group.name, "", 0), ("reserved", group.name, eligible_nodes[0], 0))
-    return CommandPlan(command, (step,), overrides=overrides, expected=((group.name, eligible_nodes[0]),))
+    start = ("run", group.name, "", 0)
+    target = _forecast_writes(state, command, now_ns, start, ("reserved", group.name, state.node_name, 0))[group.name]
+    node = target or (state.failback_node(group) if state.is_witness else state.node_name)
+    if reason := eligibility.find_blocker(state, node, group, now_ns, MANUAL_TAKEOVER_IGNORED_BLOCKERS):
+        raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=reason)
+    overrides = (start, ("reserved", group.name, node, 0))
+    return CommandPlan(
+        command, (PlanStep("start", group.name, node),), overrides=overrides, expected=((group.name, node),)
+    )
 
 
 def _has_failed_locally(group: Group) -> bool:
@@ -696,9 +778,12 @@ def _plan_start_retry(state: EngineState, command: Command, group: Group, locati
     if not blocked and not _has_failed_locally(group) and not any(report.failed for report in reports.values()):
         raise CommandRefusedError("not-stopped", group=group.name)
     cleanup_plan = _plan_clear(state, replace(command, verb=CommandVerb.CLEANUP), now_ns)
-    start_step = PlanStep("start", group.name, _choose_start_node(state, group, location, now_ns))
+    start_step = _build_start_step(
+        state, group, _forecast_writes(state, command, now_ns, *cleanup_plan.overrides), now_ns
+    )
     steps = cleanup_plan.steps if start_step in cleanup_plan.steps else (*cleanup_plan.steps, start_step)
-    return replace(cleanup_plan, command=command, steps=steps, expected=((group.name, start_step.node),))
+    expected = ((group.name, start_step.node),) if start_step.kind == "start" else ()
+    return replace(cleanup_plan, command=command, steps=steps, expected=expected)
 
 
 def _plan_group_stop(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
@@ -791,9 +876,12 @@ def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPla
             )
         )
     preferred_node = state.failback_node(group) if keep_pin else state.preferred_node(group)
-    failback_step = (
-        None if keep_pin and not steps else _build_failback_step(state, group, preferred_node, now_ns, FAILURE_BLOCKERS)
-    )
+    unpin = () if keep_pin else (("pin", group.name, "", 0),)
+    overrides = (*unpin, ("clear", group.name, "cleared", 0))
+    targets = _forecast_writes(state, command, now_ns, *overrides)
+    failback_step = None
+    if steps or not keep_pin:
+        failback_step = _build_failback_step(state, group, preferred_node, targets, now_ns, FAILURE_BLOCKERS)
     location = locate_group(state, group, now_ns)
     if keep_pin and not steps and location in state.peers:  # heartbeats omit the peer's failure counts
         steps.append(_build_peer_cleanup_step(group.name, location))
@@ -803,16 +891,15 @@ def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPla
     expected = ((group.name, preferred_node),) if expect_failback else ()
     failed_everywhere = group.lifecycle.failed and all(report.refuses_start for report in reports.values())
     if failed_everywhere and failback_step is None and state.is_enabled(group.name):  # clearing triggers a retry
-        steps.append(PlanStep("start", group.name, location or preferred_node))
-        expected = ((group.name, location or preferred_node),)
+        node = targets[group.name] or location or preferred_node
+        steps.append(PlanStep("start", group.name, node))
+        expected = ((group.name, node),)
     if not steps and group.configured.hooks:  # heartbeats omit failed hooks
         steps += [
             _build_peer_cleanup_step(group.name, node) for node in state.peers if node not in state.config.witnesses
         ]
     if not steps:
         raise CommandRefusedError(NOTHING_TO_CLEAR[command.verb], group=group.name)
-    unpin = () if keep_pin else (("pin", group.name, "", 0),)
-    overrides = (*unpin, ("clear", group.name, "cleared", 0))
     return CommandPlan(command, tuple(steps), level=1, overrides=overrides, expected=expected)
 
 
@@ -882,9 +969,11 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
         overrides.append(("off", command.node, incarnation, 0))
         return CommandPlan(command, tuple(steps), tuple(warnings), level=4, overrides=tuple(overrides))
     expected = []
+    targets = place_groups(state, now_ns)
     for group in state.groups.values():
         if not group.is_owner:
-            code = eligibility.find_local_blocker(state, group, now_ns, ignore=(Blocker.REPLICA_PEER_UNFENCED,))
+            lifted = {Blocker.REPLICA_PEER_UNFENCED, *(CONSTRAINT_BLOCKERS if targets[group.name] else ())}
+            code = eligibility.find_local_blocker(state, group, now_ns, ignore=lifted)
             kind = "blocked" if code else "start"
             steps.append(PlanStep(kind, group.name, state.node_name, "", -1, code, (("node", state.node_name),)))
             if not code:
@@ -963,7 +1052,7 @@ def _plan_power_off(state: EngineState, command: Command, now_ns: int) -> Comman
     if state.peers[command.node].fence_attempt.started_ns:
         raise CommandRefusedError("fence-in-progress", node=command.node)
     power_off_step = PlanStep("mode", command.node, command.node, "", -1, "plan-power-off", (("node", command.node),))
-    forecast = _plan_node_loss(state, command, now_ns)
+    forecast = forecast_node_loss(state, command, now_ns)
     expected = tuple((step.subject, step.to) for step in forecast.steps if step.kind == "move")
     return replace(forecast, steps=(power_off_step, *forecast.steps), level=4, expected=expected)
 
@@ -1039,16 +1128,6 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
     )
 
 
-def _plan_node_loss(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
-    return forecast_node_loss(
-        state,
-        command,
-        now_ns,
-        lambda group: locate_group(state, group, now_ns),
-        lambda group, node: eligibility.find_blocker(state, node, group, now_ns, CONSTRAINT_BLOCKERS),
-    )
-
-
 def _plan_group_inherit(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Prepare the overrides for a group name that is about to be added to the configuration.
 
@@ -1090,6 +1169,6 @@ PLANNERS: dict[CommandVerb, Callable[[EngineState, Command, int], CommandPlan]] 
     CommandVerb.DRBD_PROMOTE: _plan_drbd_promote,
     CommandVerb.MAINTENANCE_ON: maintenance_plans.plan_on,
     CommandVerb.MAINTENANCE_OFF: maintenance_plans.plan_off,
-    CommandVerb.IF_OFF: _plan_node_loss,
+    CommandVerb.IF_OFF: forecast_node_loss,
     CommandVerb.SHUTDOWN: _plan_shutdown,
 }

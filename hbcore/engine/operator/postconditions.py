@@ -19,6 +19,7 @@ from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.operator.restart import RESTART_OVERRIDE, RestartStage, parse_value
 from hbcore.engine.policy import eligibility, health, maintenance
+from hbcore.engine.policy.target_placement import find_target
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.model.commands import CommandPlan, CommandVerb, MessageArgs
@@ -158,7 +159,19 @@ def _has_overrides(state: EngineState, peer: PeerView) -> bool:
 
 def _check_planned_locations(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
     """Check that each group that the plan starts or moves has started on the planned node."""
-    for name, node in pending.plan.expected:
+    return _check_locations(state, pending, pending.plan.expected, now_ns)
+
+
+def _check_other_locations(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
+    """Like `_check_planned_locations`, for the groups that start or move because the command's own group does."""
+    others = [(name, node) for name, node in pending.plan.expected if name != pending.plan.command.group]
+    return _check_locations(state, pending, others, now_ns)
+
+
+def _check_locations(
+    state: EngineState, pending: PendingCommand, expected: Iterable[tuple[str, str]], now_ns: int
+) -> Iterator[Unmet]:
+    for name, node in expected:
         group = state.groups[name]
         if not is_started_on(state, group, node, now_ns):
             states = _current_states(state, group, now_ns)
@@ -226,8 +239,21 @@ def _check_group_runs(state: EngineState, pending: PendingCommand, now_ns: int) 
         yield from (_unmet("start-failed-on-node", final=True, group=group.name, node=node) for node in candidates)
     elif health.is_barred_everywhere(state, group, now_ns):
         yield _unmet("start-no-healthy-node", final=True, group=group.name)
+    elif prerequisite := _find_stopped_prerequisite(state, group, now_ns):
+        yield _unmet("start-awaits-group", final=True, group=group.name, subject=prerequisite)
     else:
         yield _unmet("not-started-yet", group=group.name)
+
+
+def _find_stopped_prerequisite(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return a group that an operator has stopped, and without which `group` has no target; "" if there is none."""
+    for name in (*group.configured.after, *group.configured.together):
+        if not state.is_enabled(name):
+            return name
+        other = state.groups[name]
+        if not find_target(state, other, now_ns) and (stopped := _find_stopped_prerequisite(state, other, now_ns)):
+            return stopped
+    return ""
 
 
 def _check_group_stopped(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
@@ -397,8 +423,8 @@ POSTCONDITIONS: dict[CommandVerb, tuple[Check, ...]] = {
     CommandVerb.ONLINE: (_check_planned_locations,),
     CommandVerb.TAKEOVER: (_check_planned_locations,),
     CommandVerb.MOVE: (_check_planned_locations,),
-    CommandVerb.START: (_check_replica_eligible, _check_group_runs),
-    CommandVerb.STOP: (_check_group_stopped,),
+    CommandVerb.START: (_check_replica_eligible, _check_group_runs, _check_other_locations),
+    CommandVerb.STOP: (_check_group_stopped, _check_other_locations),
     CommandVerb.RESTART: (_check_group_restarted, _check_planned_locations),
     CommandVerb.UNPIN: (_check_planned_locations,),
     CommandVerb.CLEAR: (_check_replica_eligible, _check_planned_locations, _check_group_recovered),

@@ -17,6 +17,7 @@ from hbcore.engine.operator import planner
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.operator.postconditions import PendingCommand, Unmet, track_command, update_pending_commands
 from hbcore.engine.policy import eligibility, forced_quorum, replication, two_node
+from hbcore.engine.policy.target_placement import locate_group
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandPlan, CommandVerb, MessageArgs
 from hbcore.model.heartbeat import GroupRunState
@@ -68,7 +69,7 @@ def _list_conditions(state: EngineState, plan: CommandPlan, now_ns: int) -> Iter
     match plan.refused:
         case "already-standby" | "not-standby" | "nothing-to-move":
             is_evacuation = plan.refused == "already-standby"
-            held = {group.name for group in _list_managed(state) if planner.locate_group(state, group, now_ns) == node}
+            held = {group.name for group in _list_managed(state) if locate_group(state, group, now_ns) == node}
             if is_evacuation and held and not _is_live(state, node, now_ns):
                 return  # it may have been lost before it stopped them
             yield in_force(("mode", node))

@@ -5,24 +5,20 @@ A forecast does not change the engine's state.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 
 from hbcore.engine.groups.blockers import FOLLOWER_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import quorum
-from hbcore.engine.policy import constraints, health, replication
+from hbcore.engine.policy import health, replication
+from hbcore.engine.policy.target_placement import Assumptions, find_active_node, find_candidate_blocker, place_groups
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandPlan, MessageArgs, PlanStep
 from hbcore.model.config import MANUAL_TAKEOVER, StaleData
 from hbcore.model.timing import WATCHDOG_RESET_NS, unfenced_takeover_ns
 
-# Maps (group, node) to the code of the blocker that prevents the group from running there; "" if there is none.
-BlockerLookup = Callable[[Group, str], str]
 
-
-def forecast_node_loss(
-    state: EngineState, command: Command, now_ns: int, locate: Callable[[Group], str], find_blocker: BlockerLookup
-) -> CommandPlan:
+def forecast_node_loss(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Forecast the simultaneous failure of one or more nodes.
 
     Peers without two-way communication do not count as survivors.
@@ -31,8 +27,6 @@ def forecast_node_loss(
         state: The engine's state.
         command: Names the failed nodes in `node` (default: this node) and `also`.
         now_ns: The current engine time.
-        locate: Returns the node that holds a group now, or "" if none does.
-        find_blocker: Returns the reason why a group cannot run on a node.
 
     Returns:
         A plan with the steps of the affected groups, a warning about the remaining redundancy, and one for each
@@ -43,27 +37,55 @@ def forecast_node_loss(
     can_decide = len(survivors) >= state.majority if state.uses_majority else bool(survivors)
     if state.quorum_forced and state.node_name in lost_nodes:
         can_decide = False
-    locations = {name: locate(group) for name, group in state.groups.items()}
-    predicted = constraints.predict_locations(
-        state.ranked_definitions,
-        locations,
-        (),
-        lost_nodes,
-        lambda name, node: node in list_targets(state, state.groups[name], survivors, find_blocker),
-    )
-    steps: list[PlanStep] = []
+    before = place_groups(state, now_ns)
+    targets = place_groups(state, now_ns, Assumptions(lost=frozenset(state.config.nodes).difference(survivors)))
+    forecasts: dict[str, PlanStep] = {}
     for name, group in state.groups.items():
-        source, can_elect = locations[name], can_decide and quorum.can_elect(state, group, survivors)
-        own_steps = list(_forecast_group(state, group, source, predicted[name], survivors, can_elect, find_blocker))
-        steps += own_steps or _forecast_replica_loss(state, group, source, lost_nodes, can_elect, now_ns)
+        source = find_active_node(state, group, now_ns)
+        can_elect = can_decide and quorum.can_elect(state, group, survivors)
+        # A move that is due in any case is no effect of the failure.
+        target = source if source in survivors and targets[name] == before[name] else targets[name]
+        step = _forecast_group(state, group, source, target, survivors, can_elect, now_ns)
+        if step := step or _forecast_replica_loss(state, group, source, lost_nodes, can_elect, now_ns):
+            forecasts[name] = step
+    steps = _hold_back_dependents(state, forecasts, survivors)
     warnings = (_build_redundancy_warning(state, survivors, can_decide), *warn_of_unhealthy_targets(state, steps))
     return CommandPlan(command, tuple(steps), warnings, level=0)
 
 
-def list_targets(state: EngineState, group: Group, nodes: Iterable[str], find_blocker: BlockerLookup) -> list[str]:
-    """Return those of `nodes` that the group could move to. A healthy one takes precedence, unless it is colocated."""
-    eligible = [node for node in nodes if node in group.definition.prefer and not find_blocker(group, node)]
-    return eligible if group.definition.together else health.select_healthy(state, group, eligible)
+def _hold_back_dependents(state: EngineState, forecasts: dict[str, PlanStep], survivors: list[str]) -> list[PlanStep]:
+    """Return the forecasts, corrected for the groups that do not start again until an operator acts.
+
+    A group that needs one of them waits as well, or stays on a surviving node. So does a group that would make room.
+    """
+    steps = dict(forecasts)
+
+    def is_down(name: str) -> bool:
+        step = steps.get(name)
+        return step is not None and (step.kind == "stop" or (step.kind == "blocked" and bool(step.to)))
+
+    def is_arriving(name: str, node: str) -> bool:
+        return name in steps and (steps[name].kind, steps[name].to) == ("move", node)
+
+    while True:
+        previous = dict(steps)
+        for name, step in previous.items():
+            group = state.groups[name].configured
+            if step.kind != "move":
+                continue
+            code = Blocker.AFTER if any(map(is_down, group.after)) else ""
+            if any(other in forecasts and not is_arriving(other, step.to) for other in group.together):
+                code = Blocker.TOGETHER
+            if step.node not in survivors:
+                if code:
+                    steps[name] = PlanStep("blocked", name, step.node, step.to, code=code)
+                continue
+            others = state.constraint_index.gives_way_to.get(name, ())
+            displacing = [other for other in others if other in forecasts and forecasts[other].to == step.node]
+            if code or (displacing and not any(is_arriving(other, step.node) for other in displacing)):
+                del steps[name]
+        if steps == previous:
+            return list(steps.values())
 
 
 def warn_of_unhealthy_targets(state: EngineState, steps: Iterable[PlanStep]) -> Iterator[tuple[str, MessageArgs]]:
@@ -92,80 +114,74 @@ def _forecast_group(
     target: str,
     survivors: list[str],
     can_decide: bool,
-    find_blocker: BlockerLookup,
-) -> Iterator[PlanStep]:
-    """Yield the forecast for one group; nothing if it is not running or is unaffected.
+    now_ns: int,
+) -> PlanStep | None:
+    """Return the forecast for one group; None if it is not running or is unaffected.
 
     `source` is its current node and `target` its predicted node; "" means none. `can_decide` is true if the survivors
     can choose an owner for it.
     """
+    if not source:
+        return None
     if state.maintenance_of(group.name) is not None:
-        if source and source not in survivors:
-            yield PlanStep("stop", group.name, source, code="plan-maintenance-no-takeover")
-        return
-    if source in survivors and can_decide and target != source:
-        yield PlanStep("move", group.name, source, target, code="plan-moves-with-other-group")
-    # Without quorum, an exclusive group keeps running on a survivor unless a watchdog is armed there.
-    if not source or (
-        source in survivors and (can_decide or (group.exclusive and not _is_watchdog_armed(state, source, group)))
-    ):
-        return
-    if not can_decide or not target:
-        has_follower = any(find_blocker(group, node) in FOLLOWER_BLOCKERS for node in survivors)
-        reason = "plan-awaits-leader" if has_follower else "no-node-left"
-        yield PlanStep("stop", group.name, source, code=reason if can_decide else "")
-        return
-    if source not in survivors and (blocker := replication.forecast_takeover_blocker(state, group, source)):
+        return (
+            None if source in survivors else PlanStep("stop", group.name, source, code="plan-maintenance-no-takeover")
+        )
+    if source in survivors and can_decide:
+        if target in ("", source):
+            return None
+        return PlanStep("move", group.name, source, target, code="plan-moves-with-other-group")
+    if source in survivors and group.exclusive and not _is_watchdog_armed(state, source, group):
+        return None  # it keeps running without quorum
+    if not can_decide:
+        return PlanStep("stop", group.name, source)
+    if not target:
+        has_follower = any(
+            find_candidate_blocker(state, group, node, now_ns) in FOLLOWER_BLOCKERS for node in survivors
+        )
+        return PlanStep("stop", group.name, source, code="plan-awaits-leader" if has_follower else "no-node-left")
+    return _forecast_takeover(state, group, source, target)
+
+
+def _forecast_takeover(state: EngineState, group: Group, source: str, target: str) -> PlanStep:
+    """Return when, or whether, `target` takes the group over from the lost node `source`."""
+    if blocker := replication.forecast_takeover_blocker(state, group, source):
         nodes = (("replica_node", target), ("partner_node", source))
-        yield PlanStep("blocked", group.name, source, target, code=blocker, args=nodes)
-        return
-    if group.definition.takeover_delay_ns:
-        code = (
-            Blocker.TAKEOVER_DELAYED
-            if group.definition.takeover_delay_ns == MANUAL_TAKEOVER
-            else "takeover-after-delay"
-        )
-        yield PlanStep("blocked", group.name, source, target, code=code, args=(("node", target),))
-        return
-    deadtime_ns, grace_ns = state.lease.deadtime_ns, state.lease.grace_ns
+        return PlanStep("blocked", group.name, source, target, code=blocker, args=nodes)
+    if delay_ns := group.definition.takeover_delay_ns:
+        code = Blocker.TAKEOVER_DELAYED if delay_ns == MANUAL_TAKEOVER else "takeover-after-delay"
+        return PlanStep("blocked", group.name, source, target, code=code, args=(("node", target),))
+    lease = state.lease
     if not state.needs_off_proof(group):
-        yield PlanStep("move", group.name, source, target, deadtime_ns)
-    elif source in state.config.fenceable_nodes:
-        yield PlanStep("move", group.name, source, target, code="after-fencing", args=(("node", source),))
-    elif not state.uses_majority:
-        wait_ns = unfenced_takeover_ns(state.lease, grace_ns, state.config.timing.stop_allowance_ns)
-        yield PlanStep("move", group.name, source, target, wait_ns, "after-probe", (("node", source),))
-    elif _is_watchdog_armed(state, source, group):
-        yield PlanStep(
-            "move",
-            group.name,
-            source,
-            target,
-            deadtime_ns + grace_ns + WATCHDOG_RESET_NS,
-            "after-watchdog",
-            (("node", source),),
-        )
-    else:
-        yield PlanStep(
-            "blocked", group.name, source, target, code="waits-for-fencing", args=(("previous_owner", source),)
-        )
+        return PlanStep("move", group.name, source, target, lease.deadtime_ns)
+    args = (("node", source),)
+    match state.config.fence_method(source):
+        case "device":
+            return PlanStep("move", group.name, source, target, code="after-fencing", args=args)
+        case "timeout":
+            wait_ns = unfenced_takeover_ns(lease, lease.grace_ns, state.config.timing.stop_allowance_ns)
+            return PlanStep("move", group.name, source, target, wait_ns, "after-probe", args)
+        case "watchdog" if _is_watchdog_armed(state, source, group):
+            wait_ns = lease.deadtime_ns + lease.grace_ns + WATCHDOG_RESET_NS
+            return PlanStep("move", group.name, source, target, wait_ns, "after-watchdog", args)
+    return PlanStep("blocked", group.name, source, target, code="waits-for-fencing", args=(("previous_owner", source),))
 
 
 def _forecast_replica_loss(
     state: EngineState, group: Group, source: str, lost_nodes: Container[str], can_decide: bool, now_ns: int
-) -> list[PlanStep]:
-    """Return the forecast for a DRBD group that stays on `source`; nothing unless its writes would be suspended."""
+) -> PlanStep | None:
+    """Return the forecast for a DRBD group that stays on `source`; None unless its writes would be suspended."""
     partner = next((node for node in group.definition.prefer if node != source and node in lost_nodes), "")
     if not (source and partner and replication.would_suspend_io(state, group, source, partner, now_ns)):
-        return []
+        return None
     if state.config.has_power_fencing(partner):
         resumes = can_decide and state.maintenance_of(group.name) is None
     else:
         resumes = group.definition.stale_data is StaleData.ALLOW
     args = (("partner_node", partner),)
     if resumes:
-        return [PlanStep("keep", group.name, source, code="plan-replica-pauses", args=args)]
-    return [PlanStep("blocked", group.name, source, code="replica-loss-suspends", args=args)]
+        return PlanStep("keep", group.name, source, code="plan-replica-pauses", args=args)
+    return PlanStep("blocked", group.name, source, code="replica-loss-suspends", args=args)
 
 
 def _is_watchdog_armed(state: EngineState, node: str, group: Group) -> bool:

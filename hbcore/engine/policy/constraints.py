@@ -1,120 +1,236 @@
-"""Colocation, ordering and anti-colocation constraints between groups.
+"""Colocation, ordering and anti-colocation constraints between groups (docs/decisions/0054).
 
     together: The group runs on the same node as the other group, and waits until that group runs.
     after:    The group starts once the other group runs on any node. It keeps running if that group stops later.
     apart:    The group avoids the other group's node as long as another node can run it.
 
-Of two groups that must stay apart, only the one listed later in haresources moves. A constraint never stops a running
-group; it only moves the group to a node that can run it. All functions are pure: the caller supplies the locations.
+A group that is colocated with another is its "dependent". It counts as a part of its "primary", the group at the end
+of that chain, and so do its anti-colocations. Of two primaries that must stay apart, the one listed later in
+haresources gives way. A constraint never stops a running group.
+
+All functions are pure: the caller supplies the locations, and the nodes that can run each group.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.model.config import GroupDef
 
+# Keeping groups apart is graph coloring, so the search for each wish is bounded. This suffices for six mutual rivals.
+MAX_SEARCH_STEPS = 400
+
+
+class NodeOptions(Struct, frozen=True):
+    """Where one group could run if it had no constraints.
+
+    Attributes:
+        location: The live node on which it is active; "" if there is none. It stays there if it can go nowhere else.
+        candidates: The nodes that may be chosen, best first. They omit `location` if the group must leave it.
+        wanted: The candidates for which it would leave a node that works, best first.
+    """
+
+    location: str = ""
+    candidates: tuple[str, ...] = ()
+    wanted: tuple[str, ...] = ()
+
+    @property
+    def can_run(self) -> bool:
+        return bool(self.location or self.candidates)
+
 
 class ConstraintIndex(Struct, frozen=True):
     """Lookup tables derived from the constraints of all groups.
 
     Attributes:
-        apart: The result of `symmetric_apart`.
         referenced: Names of the groups whose location affects another group.
+        gives_way_to: For each primary that is subject to an anti-colocation, the groups that take precedence over it.
+        influences: For each group with constraints, the groups on which its placement depends directly.
     """
 
-    apart: dict[str, tuple[str, ...]]
     referenced: tuple[str, ...]
+    gives_way_to: dict[str, tuple[str, ...]] = {}
+    influences: dict[str, tuple[str, ...]] = {}
 
     @classmethod
     def from_groups(cls, groups: Sequence[GroupDef]) -> ConstraintIndex:
         apart = symmetric_apart(groups)
-        return cls(apart, tuple({name for group in groups for name in (*group.related_groups, *apart[group.name])}))
+        primaries = _find_primaries(groups)
+        position = {group.name: number for number, group in enumerate(groups)}
+        gives_way_to: dict[str, tuple[str, ...]] = {}
+        influences = {group.name: [*group.together, *group.after, *apart[group.name]] for group in groups}
+        referenced = dict.fromkeys(name for names in influences.values() for name in names)
+        for group in groups:
+            if not apart[group.name]:
+                continue
+            primary = primaries[group.name]
+            earlier = (other for other in apart[group.name] if position[primaries[other]] < position[primary])
+            gives_way_to[primary] = (*gives_way_to.get(primary, ()), *earlier)
+            influences[primary].append(group.name)
+        return cls(tuple(referenced), gives_way_to, {name: tuple(names) for name, names in influences.items() if names})
+
+    def find_scope(self, name: str) -> set[str]:
+        """Return the group's name and those of all groups on which its placement depends, directly or not."""
+        scope: set[str] = set()
+        pending = [name]
+        while pending:
+            current = pending.pop()
+            if current not in scope:
+                scope.add(current)
+                pending += self.influences.get(current, ())
+        return scope
 
 
 def symmetric_apart(groups: Sequence[GroupDef]) -> dict[str, tuple[str, ...]]:
     """Map each group name to the groups that it must stay apart from, whichever side declares the constraint."""
-    return {
-        group.name: (*group.apart, *(other.name for other in groups if group.name in other.apart)) for group in groups
-    }
+    apart = {group.name: group.apart for group in groups}
+    for group in groups:
+        for other in group.apart:
+            apart[other] = (*apart[other], group.name)
+    return apart
 
 
-def find_blockers(
-    group: GroupDef, node: str, location_of: Callable[[str], str], can_run_on: Callable[[str], bool]
-) -> Iterator[Blocker]:
-    """Yield the constraints that keep the group from running on `node`.
+def find_blockers(group: GroupDef, node: str, location_of: Callable[[str], str]) -> Iterator[Blocker]:
+    """Yield the constraints that keep the group from starting on `node` now. An anti-colocation never does.
 
-    Args:
-        group: The group to place.
-        node: The node to check.
-        location_of: Returns the node on which the named group runs, or "" if it is not running.
-        can_run_on: Returns True if the group could run on the given node, ignoring constraints.
+    `location_of` returns the node on which the named group runs, or "" if it is not running.
     """
     if any(not location_of(other) for other in group.after):
         yield Blocker.AFTER
     if any(location_of(other) != node for other in group.together):
         yield Blocker.TOGETHER
-    occupied = {location_of(other) for other in group.apart}
-    if node in occupied:
-        alternatives = [
-            candidate
-            for candidate in group.prefer
-            if candidate not in occupied and all(location_of(other) == candidate for other in group.together)
-        ]
-        if any(can_run_on(candidate) for candidate in alternatives):
-            yield Blocker.APART
 
 
-def predict_locations(
-    groups: Sequence[GroupDef],
-    locations: Mapping[str, str],
-    fixed: Container[str],
-    evacuated: Container[str],
-    can_run: Callable[[str, str], bool],
-) -> dict[str, str]:
-    """Predict where each group runs once all moves caused by constraints have finished.
+def assign_nodes(groups: Sequence[GroupDef], options: Mapping[str, NodeOptions]) -> dict[str, str]:
+    """Return the node on which each group belongs, by name; "" if it will not run.
 
-    Args:
-        groups: All groups, with `prefer` in the order currently in effect.
-        locations: The node on which each group runs or to which it is being moved; "" if it is not running.
-        fixed: Names of the groups that stay at their entry in `locations`.
-        evacuated: Nodes that all groups must leave.
-        can_run: Takes a group name and a node, and returns True if the group can run there.
-
-    Returns:
-        The node for each group name; "" if the group will not run.
+    `groups` are in the order of haresources, and include every group that their constraints name.
     """
-    predicted, apart = dict(locations), symmetric_apart(groups)
-    for _ in groups:
-        previous = dict(predicted)
-        for group in groups:
-            if group.name not in fixed:
-                predicted[group.name] = _next_location(group, predicted, apart[group.name], evacuated, can_run)
-        if predicted == previous:
-            break
-    return predicted
+    stranded: set[str] = set()  # the groups that cannot start anywhere, because of a colocation or an order
+    while True:
+        targets = _assign_primaries(groups, options, stranded)
+        for group in _sort_primaries_first(groups):
+            if group.together and group.name not in stranded:
+                node = targets[group.together[0]]
+                can_follow = node in options[group.name].candidates
+                targets[group.name] = node if can_follow else options[group.name].location
+        newly_stranded = {
+            group.name
+            for group in groups
+            if group.name not in stranded and any(find_blockers(group, targets[group.name], targets.__getitem__))
+        }
+        if not newly_stranded:
+            return targets
+        stranded |= newly_stranded
 
 
-def _next_location(
-    group: GroupDef,
-    locations: Mapping[str, str],
-    apart: Sequence[str],
-    evacuated: Container[str],
-    can_run: Callable[[str, str], bool],
-) -> str:
-    """Return the node that the group moves to or stays on, given the locations of the other groups."""
-    current = locations[group.name] if locations[group.name] not in evacuated else ""
-    if not locations[group.name]:
-        return ""
-    if group.together:
-        target = locations[group.together[0]]
-        return target if target and can_run(group.name, target) else current
-    if current and current not in {locations[other] for other in group.apart}:
-        return current
-    occupied = {locations[other] for other in apart}
-    candidates = [node for node in group.prefer if node not in evacuated and can_run(group.name, node)]
-    unoccupied = [node for node in candidates if node not in occupied]
-    return next(iter([*unoccupied, current, *candidates] if current else [*unoccupied, *candidates]), "")
+def _sort_primaries_first(groups: Sequence[GroupDef]) -> list[GroupDef]:
+    """Return the groups so that each follows the first one with which it is colocated."""
+    by_name = {group.name: group for group in groups}
+    ordered: dict[str, GroupDef] = {}
+    for group in groups:
+        chain = [group]
+        # The length bounds a cycle, which a parsed configuration never has.
+        while chain[-1].together and chain[-1].together[0] not in ordered and len(chain) < len(groups):
+            chain.append(by_name[chain[-1].together[0]])
+        ordered |= {member.name: member for member in reversed(chain)}
+    return list(ordered.values())
+
+
+def _find_primaries(groups: Sequence[GroupDef], stranded: Container[str] = ()) -> dict[str, str]:
+    """Map each group name to that of its primary. A stranded group is its own."""
+    primaries: dict[str, str] = {}
+    for group in _sort_primaries_first(groups):
+        follows = group.together and group.name not in stranded
+        primaries[group.name] = primaries.get(group.together[0], group.name) if follows else group.name
+    return primaries
+
+
+def _assign_primaries(
+    groups: Sequence[GroupDef], options: Mapping[str, NodeOptions], stranded: Container[str]
+) -> dict[str, str]:
+    """Return the targets of the primaries, by granting every wish that is compatible with those granted before.
+
+    In order, each group wishes to avoid its earlier rivals, then to get a node that it wants, then to stay. Last, each
+    wishes for its best candidate. A group that leaves for its target only withdraws a wish that was denied, and one
+    that arrives only adds a wish that is met. So no target changes while the groups move, in whatever order.
+    """
+    primaries = _find_primaries(groups, stranded)
+    position = {group.name: number for number, group in enumerate(groups)}
+    configured_primaries = _find_primaries(groups)
+    names = sorted(dict.fromkeys(primaries.values()), key=lambda name: position[configured_primaries[name]])
+    rivals: dict[str, set[str]] = {name: set() for name in names}
+    for name, others in symmetric_apart(groups).items():
+        if options[name].can_run:
+            rivals[primaries[name]].update(primaries[other] for other in others if options[other].can_run)
+    assignment = _Assignment()
+    for name in names:
+        own = options[name]
+        candidates = own.candidates if own.candidates and name not in stranded else (own.location,)
+        assignment.add(name, candidates, rivals[name])
+        assignment.prefer(name, (*own.wanted, own.location))
+    for name in names:
+        assignment.prefer(name, options[name].candidates)
+    return assignment.nodes
+
+
+class _Assignment:
+    """A node for each group, which is revised whenever a further wish can be granted.
+
+    Attributes:
+        nodes: An assignment that meets every wish granted so far.
+    """
+
+    def __init__(self) -> None:
+        self.nodes: dict[str, str] = {}
+        self._allowed: dict[str, tuple[str, ...]] = {}
+        self._separated: dict[str, list[str]] = {}
+        self._steps_left = 0
+
+    def add(self, name: str, candidates: tuple[str, ...], rivals: set[str]) -> None:
+        """Add a group, and keep it apart from those of `rivals` that were added before, if it can avoid them all."""
+        earlier = sorted(rival for rival in rivals if self.nodes.get(rival))
+        self.nodes[name] = candidates[0]
+        self._allowed[name] = candidates
+        self._separated[name] = earlier
+        for rival in earlier:
+            self._separated[rival].append(name)
+        if not self._revise(name, candidates):
+            self._separated[name] = []
+            for rival in earlier:
+                self._separated[rival].pop()
+
+    def prefer(self, name: str, nodes: Iterable[str]) -> None:
+        """Fix the group on the first of `nodes` that is still possible, if there is one."""
+        if self._revise(name, [node for node in nodes if node in self._allowed[name]]):
+            self._allowed[name] = (self.nodes[name],)
+
+    def _revise(self, name: str, choices: Iterable[str]) -> bool:
+        """Put the group on the first of `choices` for which its rivals can make room. Return whether there is one."""
+        for node in choices:
+            self._steps_left = MAX_SEARCH_STEPS
+            if (changes := self._make_room({name: node})) is not None:
+                self.nodes |= changes
+                return True
+        return False
+
+    def _make_room(self, changes: dict[str, str]) -> dict[str, str] | None:
+        """Extend `changes` by backtracking until no separated groups share a node. Return None if that fails."""
+        displaced = (
+            rival
+            for name, node in changes.items()
+            for rival in self._separated[name]
+            if rival not in changes and self.nodes[rival] == node
+        )
+        if (group := next(displaced, None)) is None:
+            return changes
+        taken = {changes.get(rival) for rival in self._separated[group]}
+        for node in self._allowed[group]:
+            if node not in taken and self._steps_left > 0:
+                self._steps_left -= 1
+                if (result := self._make_room(changes | {group: node})) is not None:
+                    return result
+        return None

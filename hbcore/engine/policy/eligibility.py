@@ -1,9 +1,9 @@
-"""Decide which nodes can run a group, and in which order they are chosen. Nothing here changes any state."""
+"""Decide which nodes can run a group. Nothing here changes any state."""
 
 from __future__ import annotations
 
 from collections.abc import Container, Iterator
-from itertools import chain, takewhile
+from itertools import chain
 
 from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, STANDBY_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
@@ -52,31 +52,6 @@ def is_eligible(state: EngineState, group: Group, now_ns: int) -> bool:
     return not find_local_blocker(state, group, now_ns, ignore=STANDBY_BLOCKERS if all_in_standby else ())
 
 
-def sort_candidates(state: EngineState, nodes: list[str], group: Group, now_ns: int) -> list[str]:
-    """Sort `nodes` stably for a takeover: by health, by earlier failures, and as `_sort_by_anti_affinity` does.
-
-    If failures did not count, two nodes whose starts fail slowly would take turns while a third stayed idle. They
-    do not count against the target of an operator's move.
-    """
-    target = state.pinned_node(group.name) if state.is_move_pending(group) else ""
-
-    def list_drawbacks(node: str) -> tuple[bool, bool]:
-        return not health.is_healthy(state, group, node), node != target and state.has_failed_earlier(node, group)
-
-    return sorted(_sort_by_anti_affinity(state, nodes, group, now_ns), key=list_drawbacks)
-
-
-def nodes_ahead(state: EngineState, group: Group, now_ns: int) -> list[str]:
-    """Return the nodes that take precedence over this one in a failback, best first.
-
-    An unhealthy node never takes precedence over a healthy one.
-    """
-    ranking = _sort_by_anti_affinity(state, state.rank_nodes(group), group, now_ns)
-    ahead = takewhile(lambda node: node != state.node_name, ranking)
-    healthy = health.is_healthy(state, group, state.node_name)
-    return [node for node in ahead if not healthy or health.is_healthy(state, group, node)]
-
-
 def is_only_healthy_node(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if the group has checks, they pass on this node, and no healthy peer can run the group."""
     peers = (node for node in group.definition.prefer if node != state.node_name)
@@ -119,15 +94,6 @@ def is_promotion_pending(state: EngineState, group: Group, now_ns: int) -> bool:
     return awaited and not find_blocker(state, replication.find_peer(state, group).name, group, now_ns)
 
 
-def _sort_by_anti_affinity(state: EngineState, nodes: list[str], group: Group, now_ns: int) -> list[str]:
-    """Sort `nodes` stably so that those running a group that `group` must stay apart from come last.
-
-    The constraint counts whichever of the two groups declares it.
-    """
-    occupied = {state.running_node(other, now_ns) for other in state.constraint_index.apart.get(group.name, ())}
-    return sorted(nodes, key=lambda node: node in occupied)
-
-
 def _node_blockers(state: EngineState, node: str, group: Group, now_ns: int) -> Iterator[str]:
     """Yield the codes of the reasons why the group cannot run on `node`, ignoring constraints between groups."""
     yield from _maintenance_blockers(state, node, group, now_ns)
@@ -160,16 +126,12 @@ def _constraint_blockers(state: EngineState, node: str, group: Group, now_ns: in
 
     A running group does not move because of a group in maintenance, whose recorded owner may be out of date.
     """
-    blockers = constraints.find_blockers(
-        group.definition,
-        node,
-        lambda name: state.running_node(name, now_ns),
-        lambda candidate: (
-            health.is_healthy(state, group, candidate) and not any(_node_blockers(state, candidate, group, now_ns))
-        ),
-    )
-    related = (*group.definition.together, *group.definition.apart)
-    if node == state.node_name and any(map(state.maintenance_of, related)) and group.lifecycle.running:
+    blockers = constraints.find_blockers(group.definition, node, lambda name: state.running_node(name, now_ns))
+    if (
+        node == state.node_name
+        and any(map(state.maintenance_of, group.definition.together))
+        and group.lifecycle.running
+    ):
         return (code for code in blockers if code is Blocker.AFTER)
     return blockers
 

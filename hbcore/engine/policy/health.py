@@ -53,16 +53,15 @@ def changed_at_ns(state: EngineState, group: Group, node: str) -> int:
     return state.peers[node].group_history(group.wire_id).health_since_ns
 
 
-def select_healthy(state: EngineState, group: Group, nodes: Iterable[str]) -> list[str]:
-    """Return the healthy ones among `nodes` or, if there is none, all of them."""
-    nodes = list(nodes)
-    return [node for node in nodes if is_healthy(state, group, node)] or nodes
-
-
 def find_stop_reason(group: Group) -> str:
     """Return the blocker code if a check fails here and the group must not run even as a last resort; otherwise ""."""
     must_stop = group.definition.all_fail is AllFail.STOP and group.checks.health.has_failed
     return _LOCAL_BLOCKERS[group.checks.health] if must_stop else ""
+
+
+def must_stop(state: EngineState, group: Group, node: str) -> bool:
+    """True if a check fails on `node`, and the group must not run there even as a last resort."""
+    return group.definition.all_fail is AllFail.STOP and node_health(state, group, node).has_failed
 
 
 def list_live_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from itertools import takewhile
 
-from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, GroupPhase, OwnershipLoss
 from hbcore.engine.groups.vote import NOBODY
@@ -21,7 +21,8 @@ from hbcore.engine.policy import eligibility
 from hbcore.engine.policy.delayed_takeover import find_lost_owner, is_reservation_unknown
 from hbcore.engine.policy.forced_quorum import elect_self
 from hbcore.engine.policy.interface import Keep, Lose, Verdict, Wait, Yield
-from hbcore.engine.policy.placement import choose_placement
+from hbcore.engine.policy.placement import would_hand_over
+from hbcore.engine.policy.target_placement import find_target
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.model.config import SECOND
@@ -41,7 +42,7 @@ def observe(state: EngineState, group: Group, now_ns: int) -> None:
     _compare_connectivity(state, group, now_ns)
     for peer in state.peers.values():
         peer.group_history(group.wire_id).set_eligible(
-            not eligibility.find_blocker(state, peer.name, group, now_ns), now_ns
+            not eligibility.find_blocker(state, peer.name, group, now_ns, CONSTRAINT_BLOCKERS), now_ns
         )
     election = group.election
     if election.vote not in (NOBODY, state.node_name):
@@ -340,10 +341,11 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
         group.decision = "no-majority"
         return
     blocker = eligibility.find_local_blocker(state, group, now_ns)
-    # A preferred node's head start begins with the check result, the operator's start, or the end of the rollout.
+    # The target's head start begins with the check result, the operator's start, the start of a prerequisite, or the
+    # end of the rollout.
     if (
         not election.unclaimed_since_ns
-        or blocker in (Blocker.CHECK_PENDING, Blocker.STOPPED)
+        or blocker in (Blocker.CHECK_PENDING, Blocker.STOPPED, Blocker.AFTER)
         or (blocker in ROLLOUT_BLOCKERS and _is_new(state, group))
     ):
         election.unclaimed_since_ns = now_ns
@@ -375,21 +377,18 @@ def _may_owner_reappear(state: EngineState, group: Group, now_ns: int) -> bool:
 
 
 def _claim_delay_ns(state: EngineState, group: Group, now_ns: int) -> int:
-    """Return how long this node waits before it votes for itself, so that a more preferred node can claim first.
+    """Return how long this node waits before it votes for itself, so that the group's target can claim first.
 
     A claim of an exclusive group is announced only once it is on disk. A node that would only hand the group over waits
     long enough for that write, or it would win every election against a preferred node with a slower disk.
 
     A new group has no clients yet, and may never fail back, so its head start is the grace period.
     """
-    ranking = eligibility.sort_candidates(state, state.rank_nodes(group), group, now_ns)
-    ahead = takewhile(lambda node: node != state.node_name, ranking)
-    if all(
-        eligibility.find_blocker(state, node, group, now_ns) and not _awaits_start(state, node, group, now_ns)
-        for node in ahead
-    ):
+    ahead = takewhile(lambda node: node != state.node_name, state.rank_nodes(group))
+    is_target = group.definition.together or find_target(state, group, now_ns) in ("", state.node_name)
+    if is_target and not any(_awaits_start(state, node, group, now_ns) for node in ahead):
         return 0
-    if group.exclusive and choose_placement(state, group, now_ns).node != state.node_name:
+    if group.exclusive and would_hand_over(state, group, now_ns):
         return DURABLE_CLAIM_TIMEOUT_NS
     return state.lease.grace_ns if _is_new(state, group) else PREFERENCE_DELAY_HEARTBEATS * state.lease.keepalive_ns
 

@@ -1,7 +1,7 @@
-"""Decide where the owner of a group should run it, and why.
+"""Decide what the owner of a group does to reach the target placement, and why.
 
-Placement takes health checks, failback, pins, standby and operator stops into account. It proposes a move only to a
-peer that can run the group. The caller performs the move.
+`hbcore.engine.policy.target_placement` says where a group belongs. This module decides whether a move may begin now: a
+fault moves the group at once, while a failback or an anti-colocation waits for a stable peer. The caller performs it.
 """
 
 from __future__ import annotations
@@ -10,8 +10,10 @@ from msgspec import Struct
 
 from hbcore.engine.groups.blockers import START_ONLY_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import quorum
-from hbcore.engine.policy import eligibility, health
+from hbcore.engine.policy import eligibility, health, target_placement
+from hbcore.engine.policy.target_placement import Assumptions, find_target, stable_for_ns
 from hbcore.engine.state import EngineState
 from hbcore.model.heartbeat import CheckHealth
 
@@ -46,53 +48,105 @@ def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement
         return Placement(None, local_blocker)
     if local_blocker == Blocker.CHECK_PENDING:
         return Placement(state.node_name, local_blocker)
-    peer_blockers = {
-        node: eligibility.find_blocker(state, node, group, now_ns)
-        for node in state.rank_nodes(group)
-        if node != state.node_name
-    }
-    eligible = eligibility.sort_candidates(
-        state, [node for node, code in peer_blockers.items() if not code], group, now_ns
-    )
-    if local_blocker == Blocker.APART and eligible and (delay := _find_move_delay(state, group, eligible[0], now_ns)):
-        return Placement(state.node_name, delay)
-    if local_blocker and eligible:
-        return Placement(eligible[0], local_blocker)
+    if local_blocker and (successor := _choose_successor(state, group, now_ns)):
+        return Placement(successor, local_blocker)
     if reason := health.find_stop_reason(group):
         return Placement(None, reason)
     if group.checks.health is CheckHealth.FAILING:  # only `health.find_deferral` moves it, not a failback or a pin
         return Placement(state.node_name, local_blocker or Blocker.CHECK_FAILED)
     if group.definition.follows_leader:  # neither a failback nor a pin overrules the service's election
         return Placement(state.node_name, local_blocker)
-    pinned = state.pinned_node(group.name)
-    if pinned == state.node_name:
-        return Placement(pinned, "pinned")
-    if pinned in peer_blockers and state.is_move_pending(group):
-        code = eligibility.find_move_blocker(state, pinned, group, now_ns)
-        return Placement(state.node_name, code) if code else Placement(pinned, "pinned")
-    ahead = eligibility.nodes_ahead(state, group, now_ns)
-    target = next((node for node in eligible if node in ahead), state.failback_node(group))
-    code = evaluate_failback(state, group, target, now_ns)
-    return Placement(target, code) if code == "failback" else Placement(state.node_name, code or local_blocker)
+    if _may_belong_elsewhere(state, group, now_ns):
+        target = find_target(state, group, now_ns)
+        if target not in ("", state.node_name):
+            return _move_toward(state, group, target, now_ns)
+    return Placement(state.node_name, _explain_stay(state, group, now_ns) or local_blocker)
 
 
-def evaluate_failback(state: EngineState, group: Group, target: str, now_ns: int) -> str:
-    """Decide whether the group should fail back to `target` now.
+def would_hand_over(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if this node would pass a stopped group on to its target as soon as it had acquired it."""
+    target = find_target(state, group, now_ns)
+    return target not in ("", state.node_name) and _move_toward(state, group, target, now_ns).node == target
 
-    Returns:
-        "failback" if it should, "" if this is the preferred node, otherwise the code of the reason why it stays.
-    """
-    if state.failback_node(group) == state.node_name:
-        return ""
+
+def _choose_successor(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the peer that gets a group which this node cannot keep; "" if none can start it now."""
+    peers = (node for node in state.rank_nodes(group) if node != state.node_name)
+    eligible = [node for node in peers if not eligibility.find_blocker(state, node, group, now_ns)]
+    if len(eligible) < 2:
+        return next(iter(eligible), "")
+    target = find_target(state, group, now_ns, Assumptions(evicted={group.name: state.node_name}))
+    return target if target in eligible else eligible[0]
+
+
+def _may_belong_elsewhere(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a move could begin now. Otherwise the target is not needed, which keeps a settled cluster cheap."""
+    if group.definition.together:  # it moves once its primary runs elsewhere, which is a local blocker
+        return False
+    if group.phase is GroupPhase.IDLE or _is_occupied(state, group, state.node_name, now_ns):
+        return True
+    wanted = target_placement.list_wanted_nodes(state, group, state.node_name)
+    # The other group may be due to leave that node, but a failback waits until it has.
+    return any(
+        node != state.node_name and (state.is_move_pending(group) or not _is_occupied(state, group, node, now_ns))
+        for node in wanted
+    )
+
+
+def _is_occupied(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
+    """True if `node` runs a group to which this one has to give way."""
+    others = state.constraint_index.gives_way_to.get(group.name, ())
+    return any(other in state.groups and state.running_node(other, now_ns) == node for other in others)
+
+
+def _move_toward(state: EngineState, group: Group, target: str, now_ns: int) -> Placement:
+    """Return the move to the peer `target` if it may begin now, and otherwise the reason why the group stays."""
+    is_wanted = target in target_placement.list_wanted_nodes(state, group, state.node_name)
+    is_idle = group.phase is GroupPhase.IDLE
+    reason: str = Blocker.APART
+    if is_wanted:
+        reason = "pinned" if state.is_move_pending(group) else "failback"
+    elif group.name not in state.constraint_index.gives_way_to:  # a local blocker will say why it has to leave
+        return Placement(state.node_name, "")
+    has_rivals = group.name in state.constraint_index.gives_way_to
+    if is_idle and (has_rivals or target_placement.is_just_started(state, group, now_ns)):
+        return Placement(target, reason)  # a start here would only be followed by a move
+    if not is_wanted and not _is_occupied(state, group, state.node_name, now_ns):
+        return Placement(state.node_name, _explain_stay(state, group, now_ns))  # until the other group has arrived
+    wait = eligibility.find_move_blocker(state, target, group, now_ns)
+    if not wait and reason == "failback":
+        wait = _find_failback_delay(state, group, target, now_ns)
+    elif not wait and reason == Blocker.APART:
+        wait = _find_move_delay(state, group, target, now_ns)
+    return Placement(state.node_name, wait) if wait else Placement(target, reason)
+
+
+def _explain_stay(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the code of the reason why the group stays on this node; "" if this is its preferred node."""
+    first = state.failback_node(group)
+    if first == state.node_name:
+        return "pinned" if state.pinned_node(group.name) else ""
+    if state.is_move_pending(group):
+        return eligibility.find_move_blocker(state, first, group, now_ns) or Blocker.APART
     if not state.config.has_auto_failback(group.definition):
         return "failback-off"
-    if code := eligibility.find_move_blocker(state, target, group, now_ns) or _find_move_delay(
-        state, group, target, now_ns
-    ):
+    ahead = target_placement.list_wanted_nodes(state, group, state.node_name)
+    node = next((node for node in ahead if not eligibility.find_move_blocker(state, node, group, now_ns)), first)
+    if code := eligibility.find_move_blocker(state, node, group, now_ns):
         return code
-    if _stable_for_ns(state, group, target, now_ns) < group.definition.failback_delay_ns:
+    if _is_occupied(state, group, node, now_ns):
+        return Blocker.APART
+    code = _find_failback_delay(state, group, node, now_ns)
+    return code or (Blocker.APART if group.name in state.constraint_index.gives_way_to else "")
+
+
+def _find_failback_delay(state: EngineState, group: Group, node: str, now_ns: int) -> str:
+    """Like `_find_move_delay`, for a failback."""
+    if code := _find_move_delay(state, group, node, now_ns):
+        return code
+    if stable_for_ns(state, group, node, now_ns) < group.definition.failback_delay_ns:
         return FAILBACK_DELAYED
-    return FAILBACK_AFTER_START if group.lifecycle.is_starting else "failback"
+    return FAILBACK_AFTER_START if group.lifecycle.is_starting else ""
 
 
 def _find_move_delay(state: EngineState, group: Group, node: str, now_ns: int) -> str:
@@ -107,11 +161,4 @@ def _find_move_delay(state: EngineState, group: Group, node: str, now_ns: int) -
         stable_ns <<= group.failback.count_recent(state.unix_s(now_ns))
     if not quorum.is_quorate(state, quorum.contact_peers(state, now_ns)):
         return "failback-waits"  # without quorum, nobody could start the group again
-    return "failback-waits" if _stable_for_ns(state, group, node, now_ns) < stable_ns else ""
-
-
-def _stable_for_ns(state: EngineState, group: Group, node: str, now_ns: int) -> int:
-    """Return how long the healthy peer `node` has been healthy, eligible and in two-way contact."""
-    peer = state.peers[node]
-    eligible_ns = peer.group_history(group.wire_id).eligible_since_ns or now_ns
-    return min(now_ns - max(eligible_ns, health.changed_at_ns(state, group, node)), peer.two_way_for_ns(now_ns))
+    return "failback-waits" if stable_for_ns(state, group, node, now_ns) < stable_ns else ""

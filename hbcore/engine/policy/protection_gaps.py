@@ -39,7 +39,8 @@ def find_protection_gaps(state: EngineState, group: Group, key_bits: int, now_ns
 
 
 def _find_failover_gaps(state: EngineState, group: Group, key_bits: int, now_ns: int) -> list[ProtectionGap]:
-    if state.needs_off_proof(group) and set(state.peers) <= set(state.config.fenceable_nodes):
+    methods = set(map(state.config.fence_method, group.definition.prefer))
+    if state.needs_off_proof(group) and methods == {"device"}:
         return list(_key_gaps(key_bits))
     if state.uses_majority:
         return list(_majority_gaps(state, group, key_bits))

@@ -6,6 +6,7 @@ confirmation of stored ownership are handled in `ownership_transfer`.
 
 from __future__ import annotations
 
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import (
     UNSTARTED_PHASES,
@@ -101,9 +102,8 @@ def _update_peer_timers(state: EngineState, group: Group, inputs: DecisionInputs
         group.settled = False
     elif silent_ns >= state.lease.settled_ns and inputs.connectivity_ok:
         group.settled = True
-    state.peer_history(group).set_eligible(
-        not eligibility.find_peer_blocker(state, group, now_ns) and state.peer.two_way_for_ns(now_ns) > 0, now_ns
-    )
+    is_eligible = not eligibility.find_peer_blocker(state, group, now_ns, CONSTRAINT_BLOCKERS)
+    state.peer_history(group).set_eligible(is_eligible and state.peer.two_way_for_ns(now_ns) > 0, now_ns)
     check = state.connectivity.get(group.environment.ping_target)
     report = state.peer.group_report(group.wire_id)
     if check is not None and inputs.peer is not PeerState.TWO_WAY:

@@ -297,6 +297,8 @@ MESSAGES: dict[str, str] = {
     "target-unhealthy": "{group} would move to {node}, where its health checks do not pass",
     "plan-moves-to-healthy-node": "a health check fails on its current node",
     "check-failed-on-node": "{group} was not started on {node}, because a health check fails there",
+    "start-awaits-group": "{group} cannot start while {subject} is stopped. It starts automatically after "
+    "`hbctl group start {subject}`",
     "start-no-healthy-node": "{group} cannot start until a node passes its health checks (all_fail: stop). It then "
     "starts automatically",
     "check-leader": "{group}: {node} has become the leader, according to check {check}",

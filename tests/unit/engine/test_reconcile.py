@@ -79,7 +79,7 @@ class Cluster(MajorityChecker):
         assert self.first.engine is not None
         state = self.first.engine.state
         state.extend_steady_state(self.first.now)
-        return forecast_change(state, ProposedGroups(self.build(layout).groups, False), {}, self.first.now)
+        return forecast_change(state, ProposedGroups(self.build(layout).groups, False), self.first.now)
 
     def run(self, seconds: float) -> str:
         """Advance the simulation, and return the operations."""

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.engine import checkpoint
-from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change, forecast_local_moves
+from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
 from hbcore.model.config import MS, AllFail, CheckDef, CheckKind, ConfigVersion, GroupDef, Resource
 from hbcore.sim.majority_scenario import build_cluster
 from tests.support.engine.majority import MajoritySim
@@ -59,8 +59,7 @@ def forecast(sim: MajoritySim, proposed: ProposedGroups) -> list[Step]:
         engine.state.extend_steady_state(now)
         engine.state.live_peers(now)  # fills a cache
     before = [checkpoint.encode(engine.checkpoint()) for engine, _ in engines]
-    steps = [step for engine, now in engines for step in forecast_local_moves(engine.state, proposed, now)]
-    steps += forecast_change(engines[-1][0].state, proposed, {step.subject: step.to for step in steps}, engines[-1][1])
+    steps = forecast_change(engines[-1][0].state, proposed, engines[-1][1])
     assert [checkpoint.encode(engine.checkpoint()) for engine, _ in engines] == before
     return [(step.kind, step.subject, step.node, step.to) for step in steps]
 

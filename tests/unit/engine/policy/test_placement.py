@@ -12,9 +12,9 @@ from msgspec.structs import replace
 
 from hbcore.engine.groups.blockers import SCRIPT_MISSING, Blocker
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.operator.planner import locate_group
 from hbcore.engine.policy import eligibility, two_node
 from hbcore.engine.policy.placement import choose_placement
+from hbcore.engine.policy.target_placement import locate_group
 from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.model.commands import Command, CommandVerb
