@@ -727,7 +727,9 @@ def _build_start_step(state: EngineState, group: Group, targets: Mapping[str, st
     holder = locate_group(state, group, now_ns)
     if state.quorum_forced and not holder and group.exclusive and state.unfenced_nodes(now_ns):
         raise CommandRefusedError("cannot-move", group=group.name, node=state.node_name, reason=Blocker.UNFENCED)
-    # A group has no target while it may still be active somewhere, which the command may resolve.
+    if holder in state.absent_nodes(now_ns) and find_active_node(state, group, now_ns):
+        return PlanStep("start", group.name, holder)  # it has missed the stop, and may still run the group
+    # A blocker that the command cannot foresee the end of, such as a failed stop, leaves the group without a target.
     step = PlanStep("start", group.name, targets[group.name] or holder or state.failback_node(group))
     if not targets[group.name] and any(constraints.find_blockers(group.configured, step.node, targets.__getitem__)):
         return _block_by_constraint(state, step, targets)

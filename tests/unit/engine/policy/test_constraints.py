@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from itertools import product
+
 import pytest
 from msgspec.structs import replace
 
+from hbcore.engine.policy.constraints import NodeOptions, assign_nodes
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
-from hbcore.model.config import ClusterConfig
+from hbcore.model.config import ClusterConfig, GroupDef
 from hbcore.sim.majority_scenario import build_cluster
 from tests.support.engine.majority import MajoritySim
 
@@ -109,3 +112,31 @@ def test_after_constraint_delays_the_start_but_does_not_propagate_a_stop(nodes: 
     assert sim.node(1).run_command("group-start", "", DB) == ""
     sim.run(5)
     assert (sim.owners(DB), sim.owners(WEB)) == (["node1"], ["node2"])
+
+
+def test_group_does_not_fail_back_to_a_node_that_its_rival_is_about_to_take() -> None:
+    config = constrained_config(3, apart=(DB,), prefer=("node1", "node2", "node3"))
+    sim = settled_sim(config)
+    assert sim.node(1).run_command("standby", "node1") == ""
+    sim.run(2)
+    assert (sim.owners(DB), sim.owners(WEB)) == (["node3"], ["node2"])
+    assert plan(sim, 2, Command(CommandVerb.ONLINE, "node1")).expected == ((DB, "node1"),)
+    sim.checker.counts.clear()
+    assert sim.node(2).run_command("online", "node1") == ""
+    sim.run(4)
+    assert (sim.owners(DB), sim.owners(WEB), sim.checker.counts["group-stopped"]) == (["node1"], ["node2"], 1)
+
+
+def test_targets_stay_valid_in_whatever_order_the_groups_move() -> None:
+    """Three mutual rivals on two nodes: one that arrives early must not push the others elsewhere."""
+    nodes = ("node1", "node2")
+    groups = [GroupDef(name, nodes, (), apart=tuple("abc"[:number])) for number, name in enumerate("abc")]
+
+    def assign(locations: tuple[str, ...]) -> dict[str, str]:
+        return assign_nodes(
+            groups, {name: NodeOptions(node, nodes) for name, node in zip("abc", locations, strict=True)}
+        )
+
+    targets = assign(("", "", ""))
+    assert targets["a"] != targets["b"]
+    assert all(assign(locations) == targets for locations in product(*(("", node) for node in targets.values())))

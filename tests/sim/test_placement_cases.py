@@ -1,0 +1,43 @@
+"""The cluster does what its previews and forecasts say. `python -m tests.tools.placement` runs many more cases."""
+
+from __future__ import annotations
+
+from itertools import compress, product
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.daemon.api.status import build_status
+from hbcore.daemon.api.status_inputs import StatusInputs
+from hbcore.model.config import FenceDevice
+from hbcore.sim.majority_scenario import build_cluster
+from tests.support.sim.placement_cases import PlacementCase, get_engine, run_case
+
+FENCED_SUBSETS = [
+    pytest.param(flags, id="".join(str(int(flag)) for flag in flags))
+    for nodes in (2, 3)
+    for flags in product((False, True), repeat=nodes)
+]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_generated_case_follows_its_previews(seed: int) -> None:
+    case = run_case(seed)
+    assert case.problems == [], case.history
+    assert case.counts["if-off"] == 1 and case.counts.total() > 2
+
+
+@pytest.mark.parametrize("has_device", FENCED_SUBSETS)
+def test_forecast_and_risks_agree_with_the_engine_on_fencing(has_device: tuple[bool, ...]) -> None:
+    config = build_cluster(len(has_device), exclusive_groups=1)
+    fencing = tuple(FenceDevice(node, "fence_lab") for node in compress(config.nodes, has_device))
+    case = PlacementCase(0, replace(config, fencing=fencing))
+    machines = case.world.machines
+    for machine in machines:
+        get_engine(machine).state.extend_steady_state(machine.now)
+    statuses = [build_status(get_engine(machine), StatusInputs(), machine.now) for machine in machines]
+    assert len({(status.protection.level, *(gap.code for gap in status.protection.gaps)) for status in statuses}) == 1
+    (step,) = case.lose_node(machines[0]).steps
+    assert case.problems == []
+    assert (step.code == "after-fencing") is any(entry.code == "fenced" for entry in case.world.log) is has_device[0]
+    assert {status.groups[0].takeover for status in statuses} == {"auto" if case.locate()["mysqld0"] else "manual"}
