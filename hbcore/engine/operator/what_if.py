@@ -5,7 +5,9 @@ A forecast does not change the engine's state.
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator, Mapping
+
+from msgspec.structs import replace
 
 from hbcore.engine.groups.blockers import FOLLOWER_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
@@ -81,11 +83,25 @@ def _hold_back_dependents(state: EngineState, forecasts: dict[str, PlanStep], su
                     steps[name] = PlanStep("blocked", name, step.node, step.to, code=code)
                 continue
             others = state.constraint_index.gives_way_to.get(name, ())
-            displacing = [other for other in others if other in forecasts and forecasts[other].to == step.node]
+            displacing = [other for _, other in others if other in forecasts and forecasts[other].to == step.node]
             if code or (displacing and not any(is_arriving(other, step.node) for other in displacing)):
                 del steps[name]
         if steps == previous:
-            return list(steps.values())
+            return [_add_prerequisite_wait(state, step, steps) for step in steps.values()]
+
+
+def _add_prerequisite_wait(state: EngineState, step: PlanStep, steps: Mapping[str, PlanStep]) -> PlanStep:
+    """Return a takeover step whose downtime includes the wait for the groups that it needs."""
+    group = state.groups[step.subject].configured
+    needed = [steps[name] for name in (*group.after, *group.together) if name in steps and steps[name].kind == "move"]
+    waits_ns = [_add_prerequisite_wait(state, other, steps).outage_ns for other in needed]
+    if not waits_ns or step.outage_ns < 0:
+        return step
+    if min(waits_ns) < 0:
+        return replace(step, outage_ns=-1)
+    if step.code == "after-probe":  # its probes begin only once it could start
+        return replace(step, outage_ns=step.outage_ns + max(waits_ns))
+    return replace(step, outage_ns=max(step.outage_ns, *waits_ns))
 
 
 def warn_of_unhealthy_targets(state: EngineState, steps: Iterable[PlanStep]) -> Iterator[tuple[str, MessageArgs]]:

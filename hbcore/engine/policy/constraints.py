@@ -47,12 +47,13 @@ class ConstraintIndex(Struct, frozen=True):
 
     Attributes:
         referenced: Names of the groups whose location affects another group.
-        gives_way_to: For each primary that is subject to an anti-colocation, the groups that take precedence over it.
+        gives_way_to: For each primary that is subject to an anti-colocation, the groups that take precedence over it,
+            as (itself or one of its dependents, the other group).
         influences: For each group with constraints, the groups on which its placement depends directly.
     """
 
     referenced: tuple[str, ...]
-    gives_way_to: dict[str, tuple[str, ...]] = {}
+    gives_way_to: dict[str, tuple[tuple[str, str], ...]] = {}
     influences: dict[str, tuple[str, ...]] = {}
 
     @classmethod
@@ -60,7 +61,7 @@ class ConstraintIndex(Struct, frozen=True):
         apart = symmetric_apart(groups)
         primaries = _find_primaries(groups)
         position = {group.name: number for number, group in enumerate(groups)}
-        gives_way_to: dict[str, tuple[str, ...]] = {}
+        gives_way_to: dict[str, tuple[tuple[str, str], ...]] = {}
         influences = {group.name: [*group.together, *group.after, *apart[group.name]] for group in groups}
         referenced = dict.fromkeys(name for names in influences.values() for name in names)
         for group in groups:
@@ -68,7 +69,7 @@ class ConstraintIndex(Struct, frozen=True):
                 continue
             primary = primaries[group.name]
             earlier = (other for other in apart[group.name] if position[primaries[other]] < position[primary])
-            gives_way_to[primary] = (*gives_way_to.get(primary, ()), *earlier)
+            gives_way_to[primary] = (*gives_way_to.get(primary, ()), *((group.name, other) for other in earlier))
             influences[primary].append(group.name)
         return cls(tuple(referenced), gives_way_to, {name: tuple(names) for name, names in influences.items() if names})
 

@@ -30,7 +30,7 @@ class Placement(Struct, frozen=True):
     """Where a group should run.
 
     Attributes:
-        node: The node, or None if the operator or `all_fail: stop` has stopped the group.
+        node: The node, or None if the group must not run now.
         code: Message code of the reason; "" if the group simply stays on its preferred node.
     """
 
@@ -52,6 +52,8 @@ def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement
         return Placement(successor, local_blocker)
     if reason := health.find_stop_reason(group):
         return Placement(None, reason)
+    if group.phase is GroupPhase.IDLE and _is_primary_leaving(state, group, now_ns):
+        return Placement(None, Blocker.TOGETHER)
     if group.checks.health is CheckHealth.FAILING:  # only `health.find_deferral` moves it, not a failback or a pin
         return Placement(state.node_name, local_blocker or Blocker.CHECK_FAILED)
     if group.definition.follows_leader:  # neither a failback nor a pin overrules the service's election
@@ -94,9 +96,26 @@ def _may_belong_elsewhere(state: EngineState, group: Group, now_ns: int) -> bool
 
 
 def _is_occupied(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
-    """True if `node` runs a group to which this one has to give way."""
-    others = state.constraint_index.gives_way_to.get(group.name, ())
-    return any(other in state.groups and state.running_node(other, now_ns) == node for other in others)
+    """True if `node` runs a group to which this one has to give way.
+
+    For another node, only the constraints of the dependents that run here count. The others may be stopped for good.
+    """
+    return any(
+        state.running_node(other, now_ns) == node
+        for member, other in state.constraint_index.gives_way_to.get(group.name, ())
+        if node == state.node_name or member == group.name or state.running_node(member, now_ns) == state.node_name
+    )
+
+
+def _is_primary_leaving(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a group with which this one is colocated is about to move away from this node."""
+    for name in group.definition.together:
+        other = state.groups[name]
+        if other.is_owner and choose_placement(state, other, now_ns).node not in (None, state.node_name):
+            return True
+        if _is_primary_leaving(state, other, now_ns):
+            return True
+    return False
 
 
 def _move_toward(state: EngineState, group: Group, target: str, now_ns: int) -> Placement:

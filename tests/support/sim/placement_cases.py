@@ -163,7 +163,7 @@ class PlacementCase:
         machine = self.rng.choice(self.world.machines)
         plan = get_engine(machine).plan(machine.now, Command(CommandVerb.IF_OFF, lost.name))
         before = self.locate()
-        wait_s = max((step.outage_ns / SECOND + 1 for step in plan.steps), default=0)
+        wait_s = max((step.outage_ns / SECOND + 2 for step in plan.steps), default=0)
         if any(group.exclusive and before[group.name] == lost.name for group in self.config.groups):
             wait_s = max(wait_s, FENCING_S)
         lost.power_off()
