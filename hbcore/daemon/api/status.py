@@ -113,7 +113,7 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.Cl
 
 def compute_alarm_flags(state: EngineState, inputs: StatusInputs, now_ns: int) -> AlarmFlag:
     """Return the heartbeat flags that summarize this node's alarms and whether any health check is still pending."""
-    flags = alarm_summary.summarize(collect_alarms(state, inputs, now_ns), state.groups) | inputs.disk_flag
+    flags = alarm_summary.summarize(collect_alarms(state, inputs, now_ns)) | inputs.disk_flag
     return flags | AlarmFlag.UNVERIFIED if any(_unverified_checks(state, inputs, now_ns)) else flags
 
 
@@ -314,10 +314,11 @@ def _build_group(
         failback="auto" if state.config.has_auto_failback(definition) and not group.failback.manual else "manual",
         takeover="manual" if _needs_operator(state, group, holder) else "auto",
         failover_blocker=_find_failover_blocker(state, group, holder, now_ns) if run_state == "started" else None,
+        has_checks=bool(definition.checks) or any(resource.check for resource in definition.resources),
         health=_build_health(state, group, now_ns) if definition.checks else {},
     )
     if stage := get_maintenance_stage(state, group, now_ns):
-        code, _, args = describe_maintenance(state, group, now_ns)
+        code, args = describe_maintenance(state, group, now_ns)
         reasons = [make_message(code, **args), *explain_pending_change(state, group, now_ns)]
         status = replace(status, maintenance=stage, reasons=reasons, failover_blocker=None)
         if group.frozen and stage != "pending":

@@ -11,8 +11,7 @@ MESSAGES: dict[str, str] = {
     "peer-one-way": "{node} sends heartbeats but does not receive them: check the network and its firewall (`hbctl "
     "system firewall` prints the required rules)",
     "peer-lost": "{node} is unreachable (no heartbeat within deadtime)",
-    "peer-not-seen-quorum": "{node} has not been seen since startup",
-    "peer-not-seen": "{node} has not been seen since startup, so its groups will be taken over",
+    "peer-not-seen": "{node} has not been seen since startup",
     "peer-left-cleanly": "hbcored was stopped on {node}, so its groups can be taken over",
     "peer-no-heartbeat": "no heartbeat from {node} since startup",
     "peer-restarted": "{node} restarted",
@@ -44,18 +43,19 @@ MESSAGES: dict[str, str] = {
     "rules-changed": "overrides updated by {node} (such as standby, or a pinned or stopped group)",
     # -- Groups --------------------------------------------------------------------------------------------------------
     "group-started": "{group} started",
+    "group-stopping": "{group}: stopping on {node} ({why})",
     "group-stopped": "{group} stopped ({why})",
     "group-found": "{group}: already running on {node}: {resources}",
     "claiming": "{group}: {node} is preparing to take over",
     "takeover-canceled": "{group}: takeover canceled before any resource was started",
+    "takeover-vetoed": "{group}: no failover, because {peer} still answers for its virtual IP",
     "taken-over": "{group}: failing over to {node} because {peer} is unreachable",
     "moving": "{group}: moving to {to} ({why})",
     "handed-over": "{group}: handed over to {to} ({why})",
     "yielded": "{group}: was running on both nodes. Stopping it on {node}; {peer} keeps it",
     "both-hold": "{group}: split brain: also running on {peer}, which must stop it",
     "contest-over": "{group}: split brain resolved; now running only on {node}, which announces its virtual IPs again",
-    "lapsed": "{group}: lease expired on {node} (network down or too slow); removing its virtual IPs. If this recurs, "
-    "set a slower `profile` (vm or wan) in hbcore.yaml",
+    "lapsed": "{group}: lease expired on {node} (network down or too slow); removing its virtual IPs",
     "lease-expired-stall": "{group}: lease expired on {node} because the heartbeat process stalled. The kernel "
     "blocked the virtual IPs; removing them",
     "found-shut": "{group}: found running on {node} at startup; its virtual IPs stay blocked until the peer joins or "
@@ -91,6 +91,7 @@ MESSAGES: dict[str, str] = {
     "under `timing` in hbcore.yaml",
     "failure-expired": "{group}: the failure on {node} has expired, so failback is allowed again",
     "restarting": "{group}: restarting {resource} and the services after it on {node}",
+    "restarting-for-change": "{group}: restarting on {node} to apply a configuration change",
     "move-canceled": "{group}: move to {to} canceled, because that node is no longer available",
     "hook-failed": "{group}: {event} hook failed on {node}: {detail}",
     "hook-skipped": "{group}: {event} hook skipped or cut short on {node}, because the group's state has changed again",
@@ -233,7 +234,7 @@ MESSAGES: dict[str, str] = {
     "why-failback": "preferred node {preferred_node} is back",
     "why-failback-off": "failback is manual (auto_failback in ha.cf, or failback in hbcore.yaml)",
     "why-failback-after-start": "fails back to {preferred_node} once it has finished starting",
-    "why-failback-waits": "fails back once {preferred_node} has been stable for at least two deadtimes",
+    "why-failback-waits": "waits before failing back, to be sure that {preferred_node} stays up",
     "why-failback-damped": "automatic failback is suspended because the group is flapping: it left {preferred_node} "
     "again after three failbacks in ten minutes. When {preferred_node} is stable, run `hbctl group cleanup {group}`",
     "why-failback-failed-earlier": "fails back once the recent failure on {preferred_node} has expired. To fail back "
@@ -500,7 +501,7 @@ MESSAGES: dict[str, str] = {
     "plan-start-if-vip-free": "only if {other} no longer holds the virtual IP",
     "plan-confirm-removed-node": "you confirm that the removed node {node} no longer runs the group",
     "plan-moves-with-other-group": "because another group moves",
-    "by-failback": "fails back once its preferred node has been stable for two deadtimes",
+    "by-failback": "fails back after a wait, to be sure that its preferred node stays up",
     "why-cannot-start-yet": "no node can start it at present",
     "change-cannot-start": "the change would interrupt {group}, and no node could start it again. See `hbctl status`",
     "change-needs-nodes": "the changed group {group} could not start while {nodes} cannot be reached. Bring that "

@@ -31,7 +31,6 @@ peer-two-way            info     node     node
 peer-one-way            warning  node     node
 peer-lost               error    node     node
 peer-not-seen           error    node     node
-peer-not-seen-quorum    error    node     node
 peer-left-cleanly       info     node     node
 stalled                 warning  node     ms
 guard-lost              error    failure
@@ -44,6 +43,7 @@ vip-conflict            error    failure  group mac ip
 vip-conflict-director   error    failure  group mac ip address
 group-found             info     start    group resources
 group-started           info     start    group
+group-stopping          info     stop     group why
 group-stopped           info     stop     group why
 status-unknown          warning  failure  group resource detail
 status-unconfirmed      warning  other    group resource
@@ -59,6 +59,7 @@ stop-failed             error    failure  group resource detail
 stop-blocked            error    failure  group resource
 claiming                warning  move     group row
 takeover-canceled       warning  other    group row
+takeover-vetoed         warning  move     group peer
 taken-over              warning  move     group peer
 takeover-delayed        error    failure  group peer
 moving                  info     move     group to why
@@ -68,6 +69,7 @@ hook-skipped            warning  other    group event
 hooks-interrupted       warning  failure  group
 move-canceled           warning  move     group to
 restarting              info     stop     group resource
+restarting-for-change   info     stop     group
 handed-over             info     move     group to why
 lease-reacquired        warning  start    group
 found-shut              warning  failure  group
@@ -123,6 +125,8 @@ def assert_valid_event(event: LogEvent, node_name: str, config: ClusterConfig) -
     """Assert that an event of a two-node cluster matches `EVENT_TABLE`, the configuration and the message catalog."""
     severity, kind, names = EVENT_SPECS[event.code]
     args = dict(event.args)
+    if (event.code, event.severity) == ("resource-failed", "warning"):  # with `on_fail: ignore`
+        severity = "warning"
     assert (event.severity, event.kind, list(args)) == (severity, kind, names), event
     groups = {group.name: group for group in config.groups}
     devices = {link.device for link in config.links} | {"eth0", "eth1"}
