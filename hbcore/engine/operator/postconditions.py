@@ -254,12 +254,15 @@ def _check_group_runs(state: EngineState, pending: PendingCommand, now_ns: int) 
 
 def _find_stopped_prerequisite(state: EngineState, group: Group, now_ns: int) -> str:
     """Return a group that an operator has stopped, and without which `group` has no target; "" if there is none."""
-    for name in (*group.configured.after, *group.configured.together):
+    if find_target(state, group, now_ns):
+        return ""
+    needed = [group.name]
+    for name in needed:  # the list grows
         if not state.is_enabled(name):
-            return name
-        other = state.groups[name]
-        if not find_target(state, other, now_ns) and (stopped := _find_stopped_prerequisite(state, other, now_ns)):
-            return stopped
+            return name if name != group.name else ""
+        definition = state.groups[name].configured
+        if not state.running_node(name, now_ns):
+            needed += [other for other in (*definition.after, *definition.together) if other not in needed]
     return ""
 
 

@@ -5,7 +5,8 @@ A forecast does not change the engine's state.
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator
+from functools import cache
 
 from msgspec.structs import replace
 
@@ -50,7 +51,7 @@ def forecast_node_loss(state: EngineState, command: Command, now_ns: int) -> Com
         step = _forecast_group(state, group, source, target, survivors, can_elect, now_ns)
         if step := step or _forecast_replica_loss(state, group, source, lost_nodes, can_elect, now_ns):
             forecasts[name] = step
-    steps = _hold_back_dependents(state, forecasts, survivors)
+    steps = _add_prerequisite_waits(state, _hold_back_dependents(state, forecasts, survivors))
     warnings = (_build_redundancy_warning(state, survivors, can_decide), *warn_of_unhealthy_targets(state, steps))
     return CommandPlan(command, tuple(steps), warnings, level=0)
 
@@ -87,21 +88,24 @@ def _hold_back_dependents(state: EngineState, forecasts: dict[str, PlanStep], su
             if code or (displacing and not any(is_arriving(other, step.node) for other in displacing)):
                 del steps[name]
         if steps == previous:
-            return [_add_prerequisite_wait(state, step, steps) for step in steps.values()]
+            return list(steps.values())
 
 
-def _add_prerequisite_wait(state: EngineState, step: PlanStep, steps: Mapping[str, PlanStep]) -> PlanStep:
-    """Return a takeover step whose downtime includes the wait for the groups that it needs."""
-    group = state.groups[step.subject].configured
-    needed = [steps[name] for name in (*group.after, *group.together) if name in steps and steps[name].kind == "move"]
-    waits_ns = [_add_prerequisite_wait(state, other, steps).outage_ns for other in needed]
-    if not waits_ns or step.outage_ns < 0:
-        return step
-    if min(waits_ns) < 0:
-        return replace(step, outage_ns=-1)
-    if step.code == "after-probe":  # its probes begin only once it could start
-        return replace(step, outage_ns=step.outage_ns + max(waits_ns))
-    return replace(step, outage_ns=max(step.outage_ns, *waits_ns))
+def _add_prerequisite_waits(state: EngineState, steps: list[PlanStep]) -> list[PlanStep]:
+    """Return the steps with downtimes that include the wait for the takeover of the groups that each one needs."""
+    moves = {step.subject: step for step in steps if step.kind == "move"}
+
+    @cache
+    def estimate_ns(name: str) -> int:
+        step, group = moves[name], state.groups[name].configured
+        waits_ns = [estimate_ns(other) for other in (*group.after, *group.together) if other in moves]
+        if min([step.outage_ns, *waits_ns]) < 0:
+            return -1
+        if step.code == "after-probe":  # its probes begin only once it could start
+            return step.outage_ns + max(waits_ns, default=0)
+        return max([step.outage_ns, *waits_ns])
+
+    return [replace(step, outage_ns=estimate_ns(step.subject)) if step.kind == "move" else step for step in steps]
 
 
 def warn_of_unhealthy_targets(state: EngineState, steps: Iterable[PlanStep]) -> Iterator[tuple[str, MessageArgs]]:

@@ -52,7 +52,7 @@ def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement
         return Placement(successor, local_blocker)
     if reason := health.find_stop_reason(group):
         return Placement(None, reason)
-    if group.phase is GroupPhase.IDLE and _is_primary_leaving(state, group, now_ns):
+    if group.phase is GroupPhase.IDLE and not local_blocker and _is_primary_leaving(state, group, now_ns):
         return Placement(None, Blocker.TOGETHER)
     if group.checks.health is CheckHealth.FAILING:  # only `health.find_deferral` moves it, not a failback or a pin
         return Placement(state.node_name, local_blocker or Blocker.CHECK_FAILED)
