@@ -114,7 +114,8 @@ def update_notifications(
     if any(node.contact == "never" for node in status.nodes):  # this node has just started, so its view is incomplete
         return table, []
     current = {incident.key: incident for incident in incidents}
-    triggers = {key: list(_list_triggers(incident, status, planned, taken_over)) for key, incident in current.items()}
+    finder = _TriggerFinder(status, planned, taken_over)
+    triggers = {key: finder.list_triggers(incident) for key, incident in current.items()}
     # A fenced node can rejoin before its groups run again. Its incident stays open until they do, or have their own.
     reported = {key for key, entry in table.items() if entry.notified_by and not entry.resolved}
     has_unreported_outage = any(
@@ -172,58 +173,63 @@ def record_peer_notification(
 # -- What is worth a notification --------------------------------------------------------------------------------------
 
 
-def _list_triggers(
-    incident: Incident, status: ClusterStatus, planned: Collection[str], taken_over: Collection[str]
-) -> Iterator[_Trigger]:
-    """Yield the incident's problems that are worth a notification.
+class _TriggerFinder:
+    """Selects the problems that are worth a notification.
 
     The loss of nodes that an operator has taken out of service is not, and nor is any warning while there is such a
     node. A group that does not run always is.
     """
-    is_planned = incident.is_contact_loss and bool(incident.nodes) and set(incident.nodes) <= set(planned)
-    if not is_planned:
-        yield from _list_alarm_triggers(incident, status, skip_warnings=bool(planned))
-        if any(detail.code == TAKEN_OVER and detail.subject in taken_over for detail in incident.details):
-            yield _Trigger(TAKEN_OVER, CRITICAL, AT_ONCE)
-    # A node without quorum cannot know what the majority runs. It reports the loss of quorum, unless that was planned.
-    if status.quorum.quorate or is_planned:
-        yield from _list_outage_triggers(incident, status)
 
+    def __init__(self, status: ClusterStatus, planned: Collection[str], taken_over: Collection[str]) -> None:
+        self._status = status
+        self._planned = set(planned)
+        self._taken_over = taken_over
+        self._groups = {group.name: group for group in status.groups}
+        self._witnesses = {node.name for node in status.nodes if node.witness}
+        # A stopped group may be waiting for one that it depends on, or for a node that is starting.
+        self._is_busy = any(node.state == "joining" for node in status.nodes) or any(
+            group.state in ("starting", "stopping") or any(item.code in STARTS_SOON_REASONS for item in group.reasons)
+            for group in status.groups
+        )
 
-def _list_alarm_triggers(incident: Incident, status: ClusterStatus, *, skip_warnings: bool) -> Iterator[_Trigger]:
-    witnesses = {node.name for node in status.nodes if node.witness}
-    is_down = not incident.is_contact_loss and any(g.is_down for g in status.groups if g.name in incident.groups)
-    for alarm in incident.alarms:
-        kind = get_alarm_kind(alarm.code)
-        if kind.delay_s is None or (skip_warnings and alarm.severity == "warning"):
-            continue
-        if kind.is_summary and alarm.subject not in witnesses:
-            continue  # that server sends the details itself
-        level = CRITICAL if alarm.severity == "critical" else WARNING
-        if is_down or kind.is_outage:
-            level = DOWN
-        delay_s = kind.delay_s if alarm.severity == kind.severity else DELAY_BY_SEVERITY_S[alarm.severity]
-        yield _Trigger(alarm.code, level, delay_s, find_acknowledgment(alarm, [status]) is not None)
+    def list_triggers(self, incident: Incident) -> list[_Trigger]:
+        triggers: list[_Trigger] = []
+        is_planned = incident.is_contact_loss and bool(incident.nodes) and self._planned.issuperset(incident.nodes)
+        if not is_planned:
+            triggers += self._list_alarm_triggers(incident)
+            if any(item.code == TAKEN_OVER and item.subject in self._taken_over for item in incident.details):
+                triggers.append(_Trigger(TAKEN_OVER, CRITICAL, AT_ONCE))
+        # A node without quorum cannot know what the majority runs. It reports only the loss, unless that was planned.
+        if self._status.quorum.quorate or is_planned:
+            triggers += self._list_outage_triggers(incident)
+        return triggers
 
+    def _list_alarm_triggers(self, incident: Incident) -> Iterator[_Trigger]:
+        is_down = not incident.is_contact_loss and any(self._groups[name].is_down for name in incident.groups)
+        for alarm in incident.alarms:
+            kind = get_alarm_kind(alarm.code)
+            if kind.delay_s is None or (self._planned and alarm.severity == "warning"):
+                continue
+            if kind.is_summary and alarm.subject not in self._witnesses:
+                continue  # that server sends the details itself
+            level = CRITICAL if alarm.severity == "critical" else WARNING
+            if is_down or kind.is_outage:
+                level = DOWN
+            delay_s = kind.delay_s if alarm.severity == kind.severity else DELAY_BY_SEVERITY_S[alarm.severity]
+            yield _Trigger(alarm.code, level, delay_s, find_acknowledgment(alarm, [self._status]) is not None)
 
-def _list_outage_triggers(incident: Incident, status: ClusterStatus) -> Iterator[_Trigger]:
-    """Yield a trigger for each group that should be running but is not confirmed to be."""
-    codes = {detail.subject: detail.code for detail in incident.details if detail.code in UNAVAILABLE_CODES}
-    if not codes:
-        return
-    # A stopped group may be waiting for one that it depends on, or for a node that is starting.
-    is_busy = any(node.state == "joining" for node in status.nodes) or any(
-        group.state in ("starting", "stopping") or any(reason.code in STARTS_SOON_REASONS for reason in group.reasons)
-        for group in status.groups
-    )
-    answering = {alarm.subject for alarm in incident.alarms if get_alarm_kind(alarm.code).is_peer_alive}
-    for group in status.groups:
-        if group.name not in codes or group.name in answering or group.target_state != "started":
-            continue
-        if group.state != "maintenance" and all(reason.code != "pcmk-group-unmanaged" for reason in group.reasons):
-            code = GROUP_PENDING if is_busy and group.state == "stopped" else codes[group.name]
-            kind = ALARMS[code]
-            yield _Trigger(code, DOWN if kind.is_outage else WARNING, kind.delay_s or 0.0)
+    def _list_outage_triggers(self, incident: Incident) -> Iterator[_Trigger]:
+        """Yield a trigger for each group that should be running but is not confirmed to be."""
+        answering = {alarm.subject for alarm in incident.alarms if get_alarm_kind(alarm.code).is_peer_alive}
+        for problem in incident.details:
+            if problem.code not in UNAVAILABLE_CODES or problem.subject in answering:
+                continue
+            group = self._groups[problem.subject]
+            is_managed = group.state != "maintenance" and all(r.code != "pcmk-group-unmanaged" for r in group.reasons)
+            if is_managed and group.target_state == "started":
+                code = GROUP_PENDING if self._is_busy and group.state == "stopped" else problem.code
+                kind = ALARMS[code]
+                yield _Trigger(code, DOWN if kind.is_outage else WARNING, kind.delay_s or 0.0)
 
 
 # -- Timing ------------------------------------------------------------------------------------------------------------

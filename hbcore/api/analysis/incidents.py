@@ -11,8 +11,10 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from hbcore.api.action_commands import format_action
 from hbcore.api.analysis.alarms import (
@@ -113,8 +115,7 @@ def list_incidents(status: ClusterStatus, events: Sequence[ClusterEvent] = ()) -
     """
     cluster = _Cluster(status, events)
     drafts = _Grouping(cluster).list_drafts()
-    outages = find_outages(events, status) if drafts else []
-    ranked = [(_Narrator(cluster, draft, outages).build_incident(), draft.rank) for draft in drafts]
+    ranked = [(_Narrator(cluster, draft).build_incident(), draft.rank) for draft in drafts]
     ranked.sort(key=lambda item: (WORST_FIRST.index(item[0].state), item[1], item[0].key))
     return [incident for incident, _ in ranked]
 
@@ -157,6 +158,7 @@ class _Cluster:
 
     def __init__(self, status: ClusterStatus, events: Sequence[ClusterEvent]) -> None:
         self.status = status
+        self._events = events
         self.nodes = {node.name: node for node in status.nodes}
         self.groups = {group.name: group for group in status.groups}
         self.short_names = build_short_names(list(self.nodes))
@@ -168,6 +170,18 @@ class _Cluster:
             self.failures[self.find_group(event.subject)] = event
         services = [group for group in status.groups if not _is_device(group)]
         self.is_serving = bool(services) and all(group.state == "started" for group in services)
+
+    @cached_property
+    def outages(self) -> dict[str, list[Outage]]:
+        """The outages of each current group that has had any, oldest first."""
+        by_group: dict[str, list[Outage]] = {}
+        for outage in find_outages(self._events, self.status):
+            if outage.group in self.groups:
+                by_group.setdefault(outage.group, []).append(outage)
+        return by_group
+
+    def get_ongoing_outage(self, group: str) -> Outage | None:
+        return next((outage for outage in self.outages.get(group, ()) if outage.until is None), None)
 
     def find_group(self, subject: str) -> str:
         """Return the ID of the group that is or contains `subject`, or ""."""
@@ -183,7 +197,10 @@ class _Cluster:
         status = self.status
         alarms = [*status.alarms, *(alarm for node in status.nodes for alarm in node.alarms)]
         for alarm in sorted(alarms, key=lambda alarm: (alarm.node, alarm.subject, alarm.text)):
-            yield self._make_finding(describe_alarm(alarm), alarm)
+            if not alarm.code.startswith("health-"):
+                yield self._make_finding(describe_alarm(alarm), alarm)
+            else:  # a peer must not pass for the status, whose subjects are known to exist
+                yield self._make_finding(describe_alarm(replace(alarm, code=f"alarm-{alarm.code}")), alarm)
         for problem in find_status_problems(status):
             yield self._make_finding(problem)
 
@@ -312,7 +329,7 @@ class _Grouping:
                 cohorts.append([])
             cohorts[-1].append(node)
         for cohort in cohorts:
-            nodes = cluster.sort_nodes(cohort)
+            nodes = cluster.sort_nodes(cohort) or cohort  # alerts leave out Pacemaker's guest nodes
             losses = (cluster.losses[node] for node in nodes if node in cluster.losses)
             loss = next((loss for loss in losses if loss.last_at > lost_at[cohort[0]] - SAME_FAULT_S), None)
             own = [finding for finding in findings if self._get_lost_node(finding) in cohort]
@@ -321,7 +338,7 @@ class _Grouping:
     def _add_contact_loss(self, key: str, nodes: Sequence[str], findings: Sequence[_Finding]) -> _Draft:
         draft = self._get_draft(key)
         draft.is_contact_loss = True
-        draft.lost = self._cluster.sort_nodes([*draft.lost, *nodes])
+        draft.lost = self._cluster.sort_nodes([*draft.lost, *nodes]) or list(nodes)
         draft.findings += findings
         self._contact_losses.append(draft)
         return draft
@@ -388,7 +405,9 @@ class _Grouping:
             case "node":
                 return self._find_loss([finding.problem.subject]) or self._first_by_cause.get("unmanaged-node")
             case "outage":
-                explanation = own_fault or self._find_loss_of_owner(finding.group) or latest_loss
+                explanation = (
+                    own_fault or self._find_loss_of_owner(finding.group) or self._find_lost_host(finding.group)
+                )
                 return explanation or self._find_cause("migration", "cluster-blocked") or self._find_dependency(finding)
             case "redundancy":
                 return own_fault or latest_loss or self._find_cause(*_LOST_STANDBY_CAUSES, "ping")
@@ -402,6 +421,18 @@ class _Grouping:
 
     def _find_loss_of_owner(self, group: str) -> _Draft | None:
         return self._find_loss(self._cluster.groups[group].nodes) if group else None
+
+    def _find_lost_host(self, group: str) -> _Draft | None:
+        """Return the loss of quorum, or of a node that could run the group, unless an operator is moving the group."""
+        if not self._contact_losses or not group:
+            return None
+        if not self._status.quorum.quorate:
+            return self._contact_losses[-1]
+        outage = self._cluster.get_ongoing_outage(group)
+        if outage is not None and outage.is_planned:
+            return None
+        previous = self._find_loss([outage.source]) if outage is not None else None
+        return previous or self._find_loss(self._cluster.groups[group].prefer or self._cluster.nodes)
 
     def _find_cause(self, *causes: str) -> _Draft | None:
         return next((self._first_by_cause[cause] for cause in causes if cause in self._first_by_cause), None)
@@ -483,20 +514,22 @@ class _Story(Struct, frozen=True):
 class _Narrator:
     """Describes one incident."""
 
-    def __init__(self, cluster: _Cluster, draft: _Draft, outages: Sequence[Outage]) -> None:
+    def __init__(self, cluster: _Cluster, draft: _Draft) -> None:
         self._cluster = cluster
         self._status = cluster.status
         self._draft = draft
         self._findings = draft.findings
         self._codes = {finding.code for finding in draft.findings}
         self._alarms = [finding.alarm for finding in draft.findings if finding.alarm is not None]
-        self._all_outages = outages
 
     def build_incident(self) -> Incident:
         story = self._tell_contact_loss() if self._draft.is_contact_loss else self._tell_fault()
         outages = self._select_outages(story)
         effect = self._describe_effect(outages)
-        cause, title = self._fit_title(story.cause, effect)
+        if effect is not None and story.kind in ("group-down", "group-pending"):
+            cause, title = self._fit_title(effect, None)  # no more is known about the cause
+        else:
+            cause, title = self._fit_title(story.cause, effect)
         states = {finding.problem.state for finding in self._findings}
         times = [*(alarm.since for alarm in self._alarms), *(item.since for item in outages)]
         times += (event.at for event in story.events)
@@ -560,14 +593,16 @@ class _Narrator:
         groups = {finding.group for finding in self._findings if finding.code in UNAVAILABLE_CODES}
         failed = {self._cluster.find_group(event.subject) for event in story.events if event.code in _FAILURE_EVENTS}
         selected: dict[str, Outage] = {}
-        for outage in self._all_outages:
+        outages = self._cluster.outages
+        candidates = outages if draft.is_contact_loss else sorted(groups | failed)
+        for outage in (outage for group in candidates for outage in outages.get(group, ())):
             if outage.until is None:
                 is_caused = outage.group in groups
             elif draft.is_contact_loss:
                 is_caused = outage.source in draft.lost and outage.until > began_at and not outage.is_planned
             else:
                 is_caused = outage.group in failed and any(outage.since <= e.at <= outage.until for e in story.events)
-            if is_caused and outage.group in self._cluster.groups:
+            if is_caused:
                 selected[outage.group] = outage
         return list(selected.values())
 
@@ -618,7 +653,8 @@ class _Narrator:
     # -- Loss of contact -----------------------------------------------------------------------------------------------
 
     def _tell_contact_loss(self) -> _Story:
-        draft, quorum = self._draft, self._status.quorum
+        draft = self._draft
+        quorum = self._status.quorum
         loss = draft.loss
         kind = self._classify_contact_loss()
         names: dict[str, Sequence[str]] = {"node": draft.lost}
@@ -644,7 +680,8 @@ class _Narrator:
         return _Story(kind, cause, impact, self._advise_on_contact_loss(kind, diagnosed), draft.lost, events)
 
     def _classify_contact_loss(self) -> str:
-        draft, nodes = self._draft, self._cluster.nodes
+        draft = self._draft
+        contacts = {node.contact for node in self._status.nodes if node.name in draft.lost}
         loss = draft.loss
         state = loss.fence_state if loss is not None else ""
         texts = {_get_nested_code(alarm.coded) for alarm in self._alarms}
@@ -669,11 +706,11 @@ class _Narrator:
         diagnosed = self._find_diagnosis()
         if diagnosed is not None and _get_nested_code(_get_diagnosis(diagnosed)) in _FIREWALL_DIAGNOSES:
             return "firewall"
-        if any(nodes[name].contact == "one-way" for name in draft.lost):
+        if "one-way" in contacts:
             return "one-way"
         if diagnosed is not None and diagnosed.node not in draft.lost:
             return "no-heartbeat"
-        if draft.lost and all(nodes[name].contact in ("self", "two-way") for name in draft.lost):
+        if contacts and contacts <= {"self", "two-way"}:
             return "partial-partition"
         if self._is_alive():
             return "partition"
@@ -724,7 +761,7 @@ class _Narrator:
         if kind == "node-unclean":
             return NextAction(text=_to_message(self._alarms[0].coded))
         is_unproven = not self._codes.isdisjoint(("alarm-not-confirmed-off", "maintenance-owner-lost"))
-        if kind == "fence-failed" or is_unproven or not reasons.isdisjoint(_CONFIRMATION_REASONS):
+        if draft.lost and (kind == "fence-failed" or is_unproven or not reasons.isdisjoint(_CONFIRMATION_REASONS)):
             first = draft.lost[0]
             return self._advise("confirm-off", action=Action(verb="fence", node=first, confirm_off=True), node=first)
         if is_deferred and groups:
@@ -774,10 +811,8 @@ class _Narrator:
         """True if the group has not run since that failure."""
         if failure is None:
             return False
-        group = self._cluster.find_group(failure.subject)
-        return any(
-            item.group == group and item.until is None and item.since <= failure.at for item in self._all_outages
-        )
+        outage = self._cluster.get_ongoing_outage(self._cluster.find_group(failure.subject))
+        return outage is not None and outage.since <= failure.at
 
     def _advise_by_table(
         self, cause: Cause, lead: _Finding, group: GroupStatus | None, node: str, resource: str
@@ -789,7 +824,8 @@ class _Narrator:
             "subject": lead.problem.subject,
             "problem": lead.problem.coded,
         }
-        action, command = None, ""
+        action = None
+        command = ""
         if cause.verb:
             action = Action(verb=cause.verb, group=group.name) if group else Action(verb=cause.verb, node=node)
             command = format_action(action, {group.name: group.display_name} if group else {})

@@ -5,11 +5,14 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Callable
+from itertools import product
 
 import pytest
 from msgspec.structs import replace
 
-from hbcore.api.analysis.alarms import make_alarm
+from hbcore.alerts.compose import compose_alert
+from hbcore.alerts.notifications import update_notifications
+from hbcore.api.analysis.alarms import ALARMS, make_alarm
 from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
 from hbcore.api.analysis.incidents import MAX_TITLE_CELLS, NAME_LIMITS, REPAIRED_RETENTION_S, Incident, list_incidents
 from hbcore.api.schema import Action, Alarm, ClusterEvent, ClusterStatus, NodeStatus
@@ -160,6 +163,19 @@ def test_nodes_are_one_incident_only_if_they_were_lost_together() -> None:
         ("contact e", ["e", "g"]),
         ("contact f", ["f"]),
     ]
+
+
+def test_any_alarm_of_a_peer_gives_an_incident_and_a_valid_alert() -> None:
+    """A peer may run another release, or be a compromised witness."""
+    status = status_with_lost_nodes(["node1", "node2", "node3"], {})
+    for code, subject in product((*ALARMS, "alarm-of-a-later-release"), ("", "other", "node3", status.groups[0].name)):
+        alarm = Alarm(code=code, text=code, since=1.0, subject=subject, severity="critical", node="node2")
+        observed = replace(status, nodes=[status.nodes[0], replace(status.nodes[1], alarms=[alarm]), status.nodes[2]])
+        (incident,) = list_incidents(observed)
+        assert incident.alarms == [alarm] and "{" not in incident.title.text + incident.action.text.text
+        table, __ = update_notifications({}, observed, [incident], 1.0)
+        for notification in update_notifications(table, observed, [incident], 1000.0)[1]:
+            assert compose_alert(notification, observed).title == incident.title.text
 
 
 @pytest.mark.parametrize("language", ["C", "zh_CN.UTF-8"])
