@@ -313,9 +313,10 @@ def _to_move(group: str, setting: Setting) -> Action:
 
 def check_returns(changes: Iterable[StateChange], now: Observation) -> Message | None:
     """Return the refusal that a move or promotion to one of the earlier nodes would get, or None."""
+    current = undo.read_settings(now)
     for change in changes:
-        is_placement = change.kind in (SettingKind.LOCATION, SettingKind.PIN) and change.before != change.after
-        if is_placement and change.before.value:
+        is_placement = change.kind in (SettingKind.LOCATION, SettingKind.PIN) and change.before.value
+        if is_placement and change.before != current.get(change.key):
             enclosing = roles.map_clones(now.snapshot.cib).get(change.subject)
             group = change.subject if enclosing is None else enclosing.get("id", "")
             if refusal := _check_preconditions(_to_move(group, change.before), now):

@@ -55,6 +55,8 @@ def define_goal(action: Action, before: Observation, effects: Iterable[PlannedEf
         for group in before.status.groups
         if not action.group and group.state == "started" and group.kind != "fencing"
     }
+    if action.verb == UNDO_VERB:  # it may stop a group, and with it those that depend on it
+        running.clear()
     running |= list_planned_groups(before, effects)
     running |= {action.group} if action.group else set()
     target = before.find_group(action.group)
