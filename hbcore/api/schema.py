@@ -503,6 +503,7 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
         promoted_max: How many of them may be promoted; 0 if it is not promotable.
         takeover: "manual" if, by configuration, the group waits for an operator when its node is lost.
         failover_blocker: Why the group could not fail over now. Null if it could, or if it is not started.
+        has_checks: Whether the group or one of its resources has a health check, even if there is no result.
         health: The combined result of the group's health checks on each node, from the heartbeats. Empty if it has no
             checks.
         maintenance: With hbcored, "pending" until a requested maintenance has taken effect, then "on", and "ending"
@@ -529,6 +530,7 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
     promoted_max: int = 0
     takeover: Literal["auto", "manual"] = "auto"
     failover_blocker: Message | None = None
+    has_checks: bool = False
     health: dict[str, CheckState] = {}
     maintenance: Literal["off", "pending", "on", "ending"] = "off"
 
@@ -1284,6 +1286,7 @@ class AgentParameter(ApiStruct, frozen=True, kw_only=True):
         default: The default value; null if there is none.
         summary: A one-line description.
         description: The long description.
+        choices: The permitted values if the type is "select"; otherwise empty.
     """
 
     name: str
@@ -1292,6 +1295,7 @@ class AgentParameter(ApiStruct, frozen=True, kw_only=True):
     default: str | None
     summary: str
     description: str
+    choices: list[str] = []
 
 
 class AgentDetails(ApiStruct, frozen=True, kw_only=True):
@@ -1455,17 +1459,11 @@ class ValidateConfigParams(ApiStruct, frozen=True, kw_only=True):
 class ForecastParams(ApiStruct, frozen=True, kw_only=True):
     """Parameters of "forecast-config", which returns the stops, moves and starts that new groups would cause.
 
-    Only the node that runs a group knows whether it would move. The caller therefore asks each node without `moves`,
-    and then one node with the moves that it has collected.
-
     Attributes:
         groups: The new definitions, in an internal format that only nodes of the same release share.
-        moves: Null to get the moves of the groups that run on this node. Otherwise the destination of each group that
-            moves, to get all remaining effects.
     """
 
     groups: bytes
-    moves: dict[str, str] | None = None
 
 
 class RecoveryEventParams(ApiStruct, frozen=True, kw_only=True):
@@ -1802,6 +1800,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
         files: The lines of a unified diff, by file name.
         findings: The problems that validation found, by node.
         stops: The groups that are stopped before the change is made.
+        deletes: With hbcored, the groups that the new configuration no longer has.
         down: The nodes that are down and will receive the change when they return.
         base: A digest of what the preview is based on, for `ApplyParams.base`.
         refusal: Why the change cannot be made; otherwise null.
@@ -1816,6 +1815,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
     files: dict[str, list[str]] = {}
     findings: dict[str, list[ConfigFinding]] = {}
     stops: list[str] = []
+    deletes: list[str] = []
     down: list[str] = []
     base: str = ""
     refusal: Message | None = None

@@ -30,7 +30,6 @@ class Glyphs(Struct, frozen=True):
     off: str = "⏻"
     unknown: str = "?"
     fence: str = "⚑"
-    moved: str = "⇄"
     arrow: str = "→"
     ping: str = "~"
     expanded: str = "▾"
@@ -64,7 +63,6 @@ ASCII = Glyphs(
     off="-",
     unknown="?",
     fence="F",
-    moved=">",
     arrow=">",
     ping="~",
     expanded="-",
@@ -136,6 +134,7 @@ CHECK_STYLES = {
     "passing": StateStyle("ok", "ok", "passing"),
     "failing": StateStyle("bad", "bad", "failing"),
     "follower": StateStyle("off", "muted", "follower"),
+    "idle": StateStyle("off", "muted", "idle"),
     "unknown": StateStyle("unknown", "warn", "unknown"),
 }
 REPLICA_STYLES = {

@@ -40,9 +40,9 @@ from hbcore.engine.groups.resource_state import MonitorFinding, ResourcePhase, R
 from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
-from hbcore.engine.operator.planner import locate_group
 from hbcore.engine.policy import eligibility, health, replication
 from hbcore.engine.policy.protection_gaps import find_protection_gaps, protection_level
+from hbcore.engine.policy.target_placement import locate_group
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState, definition_differs
 from hbcore.messages.coded_text import coded
@@ -113,7 +113,7 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.Cl
 
 def compute_alarm_flags(state: EngineState, inputs: StatusInputs, now_ns: int) -> AlarmFlag:
     """Return the heartbeat flags that summarize this node's alarms and whether any health check is still pending."""
-    flags = alarm_summary.summarize(collect_alarms(state, inputs, now_ns), state.groups) | inputs.disk_flag
+    flags = alarm_summary.summarize(collect_alarms(state, inputs, now_ns)) | inputs.disk_flag
     return flags | AlarmFlag.UNVERIFIED if any(_unverified_checks(state, inputs, now_ns)) else flags
 
 
@@ -314,10 +314,11 @@ def _build_group(
         failback="auto" if state.config.has_auto_failback(definition) and not group.failback.manual else "manual",
         takeover="manual" if _needs_operator(state, group, holder) else "auto",
         failover_blocker=_find_failover_blocker(state, group, holder, now_ns) if run_state == "started" else None,
+        has_checks=bool(definition.checks) or any(resource.check for resource in definition.resources),
         health=_build_health(state, group, now_ns) if definition.checks else {},
     )
     if stage := get_maintenance_stage(state, group, now_ns):
-        code, _, args = describe_maintenance(state, group, now_ns)
+        code, args = describe_maintenance(state, group, now_ns)
         reasons = [make_message(code, **args), *explain_pending_change(state, group, now_ns)]
         status = replace(status, maintenance=stage, reasons=reasons, failover_blocker=None)
         if group.frozen and stage != "pending":
@@ -344,10 +345,9 @@ def _find_possible_holder(state: EngineState, group: Group, now_ns: int) -> str:
 def _needs_operator(state: EngineState, group: Group, owner: str) -> bool:
     """True if, by configuration, the group does not fail over automatically when its owner is lost."""
     config, owner = state.config, owner or state.preferred_node(group)
-    provable = bool(config.watchdog) or owner in config.fenceable_nodes
     return (
         group.definition.takeover_delay_ns == MANUAL_TAKEOVER
-        or (state.uses_majority and group.exclusive and not provable)
+        or (group.exclusive and config.fence_method(owner) == "manual")
         or bool(replication.forecast_takeover_blocker(state, group, owner))
     )
 

@@ -6,6 +6,7 @@ confirmation of stored ownership are handled in `ownership_transfer`.
 
 from __future__ import annotations
 
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import (
     UNSTARTED_PHASES,
@@ -43,6 +44,8 @@ def observe(state: EngineState, group: Group, now_ns: int) -> None:
 def decide(state: EngineState, group: Group, now_ns: int) -> Verdict:
     inputs = decision_inputs(state, group, now_ns)
     row = select_row(group.is_owner, inputs)
+    if row.action is TableAction.VETO and group.decision != row.name:
+        group.log.add("takeover-vetoed", "warning", "move", peer=state.peer.name)
     group.decision = row.name
     return (_decide_as_owner if group.is_owner else _decide_as_non_owner)(state, group, inputs, row, now_ns)
 
@@ -101,9 +104,8 @@ def _update_peer_timers(state: EngineState, group: Group, inputs: DecisionInputs
         group.settled = False
     elif silent_ns >= state.lease.settled_ns and inputs.connectivity_ok:
         group.settled = True
-    state.peer_history(group).set_eligible(
-        not eligibility.find_peer_blocker(state, group, now_ns) and state.peer.two_way_for_ns(now_ns) > 0, now_ns
-    )
+    is_eligible = not eligibility.find_peer_blocker(state, group, now_ns, CONSTRAINT_BLOCKERS)
+    state.peer_history(group).set_eligible(is_eligible and state.peer.two_way_for_ns(now_ns) > 0, now_ns)
     check = state.connectivity.get(group.environment.ping_target)
     report = state.peer.group_report(group.wire_id)
     if check is not None and inputs.peer is not PeerState.TWO_WAY:

@@ -15,6 +15,7 @@ from hbcore.model.heartbeat import AlarmFlag
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.health_checks import passes_checks
+from tests.support.daemon.incidents import check_incidents
 
 INTERVAL_NS = 500 * MS
 
@@ -73,6 +74,7 @@ class HealthObserver:
             self.counts["faulty"] += len(faulty)
             state = evaluate_health(status).state
             self.counts[state] += 1
+            check_incidents(status)
             if state == "ok":
                 false_ok += [
                     (machine.name, g.name) for g in status.groups if g.target_state == "started" and g.name in faulty
