@@ -26,7 +26,12 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership import quorum
 from hbcore.engine.operator import maintenance_plans, pins, restart, undo
-from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, MAX_STORED_OVERRIDES, OverrideSet
+from hbcore.engine.operator.overrides import (
+    FROZEN_OVERRIDE,
+    MAX_STORED_OVERRIDES,
+    NODE_MAINTENANCE_OVERRIDE,
+    OverrideSet,
+)
 from hbcore.engine.operator.postconditions import VERBS_THAT_END_A_REMOVAL, PendingCommand, is_started_on, track_command
 from hbcore.engine.operator.what_if import forecast_node_loss, warn_of_unhealthy_targets
 from hbcore.engine.policy import constraints, eligibility, forced_quorum, health, replication
@@ -53,7 +58,7 @@ from hbcore.model.commands import (
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import CommandReceived
 from hbcore.model.heartbeat import MAX_NAME, CheckHealth, GroupRunState, is_valid_name
-from hbcore.model.undo import SettingKind, Settings, StateChange, find_conflict, is_restored, list_changes
+from hbcore.model.undo import Setting, SettingKind, Settings, StateChange, find_conflict, is_restored, list_changes
 
 STOP_CONFIRMED = "confirmed"  # value of a "clear" override: the operator has stopped the blocked resources by hand
 MAX_PENDING_COMMANDS = 64
@@ -1164,6 +1169,8 @@ def record_changes(
     if not undo.is_undoable(plan):
         return ()
     locations = {name: state.running_node(name, now_ns) for name in state.groups} | dict(plan.expected)
+    if plan.command.verb is CommandVerb.MAINTENANCE_OFF:  # it does not wait for the failbacks to a node
+        locations = _forecast_plan(state, plan, now_ns)
     after = undo.read_settings(_assume_executed(state, plan, now_ns), locations)
     frozen = {subject for kind, subject, _, _ in plan.overrides if kind == FROZEN_OVERRIDE}
     before = {
@@ -1207,7 +1214,8 @@ def _plan_undo(state: EngineState, command: Command, now_ns: int) -> CommandPlan
     require_unchanged(state, changes, now_ns)
     plan = _plan_maintenance_undo(state, command, now_ns)
     overrides = tuple(undo.list_overrides(changes, now_s))
-    plan = replace(plan, overrides=(*plan.overrides, *overrides), returns=undo.list_returns(changes))
+    plan = replace(plan, overrides=(*plan.overrides, *overrides))
+    plan = replace(plan, returns=_select_returns(state, plan, now_ns))
     groups = [subject for kind, subject, _, _ in overrides if kind != "mode"]
     for name in (*groups, *(change.subject for change in plan.returns)):
         if state.maintenance_of(name) is not None:
@@ -1238,6 +1246,11 @@ def _plan_maintenance_undo(state: EngineState, command: Command, now_ns: int) ->
     plan = (maintenance_plans.plan_on if change.before.value else maintenance_plans.plan_off)(state, command, now_ns)
     if plan.refused:
         raise CommandRefusedError(plan.refused, **dict(plan.refused_args))
+    recorded = {change.subject for change in command.restore}
+    nodes = {subject for kind, subject, value, _ in plan.overrides if kind == NODE_MAINTENANCE_OVERRIDE and value}
+    for name in state.groups:  # a group that has arrived since would stay managed on a node in maintenance
+        if name not in recorded and state.maintenance_of(name) is None and state.running_node(name, now_ns) in nodes:
+            raise CommandRefusedError("undo-changed", subject=name)
     return plan
 
 
@@ -1251,21 +1264,65 @@ def _build_pin_step(group: str, node: str, current_node: str, duration_s: int) -
     return PlanStep("override", group, node, code="plan-pinned", args=(("node", node),))
 
 
-def _build_undo_moves(state: EngineState, plan: CommandPlan, now_ns: int) -> list[PlanStep]:
-    """Return the moves and starts of an undo. Raise CommandRefusedError if a group cannot go back."""
+def _select_returns(state: EngineState, plan: CommandPlan, now_ns: int) -> tuple[StateChange, ...]:
+    """Return the locations that an undo restores. `plan` has its overrides.
+
+    If a better node has become available since the command, a group fails back directly instead of moving twice.
+    """
     future = _assume_executed(state, plan, now_ns)
+    targets = _forecast_plan(state, plan, now_ns)
+    locations = undo.list_returns(plan.command.restore)
+
+    def fails_back(group: Group, earlier: Setting) -> bool:
+        definition = group.definition
+        if earlier.held or definition.failback_delay_ns or not state.config.has_auto_failback(definition):
+            return False
+        if definition.together or group.name in state.constraint_index.gives_way_to:
+            return False
+        ranking = future.rank_nodes(group)
+        node = targets[group.name]
+        if node not in ranking[: ranking.index(earlier.value)] or state.has_failed_earlier(node, group):
+            return False
+        return not eligibility.find_move_blocker(future, node, group, now_ns, CONSTRAINT_BLOCKERS)
+
+    failing_back = {change.subject for change in locations if fails_back(state.groups[change.subject], change.before)}
+    failing_back |= {
+        change.subject for change in locations if failing_back & state.constraint_index.find_scope(change.subject)
+    }
+    return tuple(change for change in locations if change.subject not in failing_back)
+
+
+def _build_undo_moves(state: EngineState, plan: CommandPlan, now_ns: int) -> list[PlanStep]:
+    """Return the steps that take groups back. Raise CommandRefusedError if a group cannot go where it has to."""
+    future = _assume_executed(state, plan, now_ns)
+    targets = _forecast_plan(state, plan, now_ns)
     steps = []
     for change in plan.returns:
-        group, target = state.groups[change.subject], change.before.value
-        source = state.running_node(group.name, now_ns)
-        if source == target:
-            continue
-        ignore = {*CONSTRAINT_BLOCKERS, *(() if state.is_enabled(group.name) else (Blocker.PEER_NOT_READY,))}
-        ignore |= set() if future.is_standby(target) else STANDBY_BLOCKERS
-        step = _build_move_step(future, group, source, target, now_ns, ignore)
-        if step.kind == "blocked":
-            raise CommandRefusedError("cannot-move", group=group.name, node=target, reason=step.code)
-        steps.append(step if source else PlanStep("start", group.name, target))
+        group = state.groups[change.subject]
+        source = find_active_node(state, group, now_ns)
+        node = change.before.value
+        ignore = set() if future.is_standby(node) else set(STANDBY_BLOCKERS)
+        if not state.is_enabled(group.name):  # no peer is ready for a stopped group
+            ignore.add(Blocker.PEER_NOT_READY)
+        step = _build_move_step(future, group, source, node, now_ns, ignore, last_resort=True)
+        if step.kind == "move" and targets[group.name] != node:
+            step = _block_by_constraint(state, step, targets)
+            step = replace(step, code=health.find_target_blocker(state, group, node) or step.code)
+        if step.kind == "blocked" and not source == node == targets[group.name]:
+            raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=step.code)
+        if source != node:
+            steps.append(step if source else PlanStep("start", group.name, node))
+    for node in (subject for kind, subject, value, _ in plan.overrides if kind == "mode" and value):
+        others = [other for other in state.config.resource_nodes if other != node]
+        if all(map(future.is_standby, others)):
+            raise CommandRefusedError("other-standby", node=node, other=", ".join(others))
+        returning = {change.subject for change in plan.returns}
+        remaining = [
+            group
+            for name, group in state.groups.items()
+            if name not in returning and future.is_enabled(name) and find_active_node(state, group, now_ns) == node
+        ]
+        steps += _build_evacuation_steps(state, remaining, node, targets, now_ns)
     return steps
 
 

@@ -1,7 +1,7 @@
 """Generated cases in which the simulated cluster must do exactly what its previews say.
 
 A case is a cluster with constraints, mixed failback policies and fence devices for some nodes. Random commands are
-previewed on a random node, and then executed. At the end, the loss of a node is forecast, and then caused. There is no
+previewed on a random node, and then executed. Some are undone, through any node. At the end, the loss of a node is forecast, and then caused. There is no
 other fault. Locations and starts are read from the simulated kernels, not from an engine.
 
 `python -m tests.tools.placement` runs many cases, or prints one.
@@ -14,6 +14,8 @@ from collections import Counter
 from msgspec.structs import replace
 
 from hbcore.engine.engine import Engine
+from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.operator import planner
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig, FenceDevice, GroupDef, Resource
 from hbcore.model.events import Actor, CommandReceived
@@ -25,6 +27,7 @@ from hbcore.sim.majority_scenario import build_cluster, with_watchdog
 from hbcore.sim.rng import RandomStream
 
 COMMANDS_PER_CASE = 4
+UNDO_CHANCE = 0.4  # after each command, and again for the one before it
 POLL_S = 0.02  # shorter than any start, so that no stay on a node is missed
 QUIET_S = 2.0  # longer than the wait before an automatic move
 FENCING_S = 8.0  # longer than the grace period and the fencing that follows it
@@ -84,6 +87,7 @@ class PlacementCase:
         self.history: list[str] = []
         self.counts: Counter[str] = Counter()
         self._command_id = 0
+        self._undo_stack: list[tuple[Command, object]] = []  # each undo, with the state that it must restore
         for group in self.config.groups:
             behavior = AgentBehavior(self.rng.choice([30, 30, 200, 700]) * MS, self.rng.choice([30, 30, 200, 700]) * MS)
             for machine in self.world.machines:
@@ -150,6 +154,10 @@ class PlacementCase:
             return plan
         self._command_id += 1
         before = self.locate()
+        if changes := planner.record_changes(engine.state, plan, machine.now):
+            self._undo_stack.append((Command(CommandVerb.UNDO, restore=changes), self._read_state()))
+        elif command.verb is not CommandVerb.UNDO:
+            self._undo_stack.clear()
         machine.send_event(CommandReceived(self._command_id, plan, Actor(0, name="root")))
         self._compare(plan, machine, before, self.settle())
         pending = engine.pending_commands[self._command_id]
@@ -157,6 +165,34 @@ class PlacementCase:
         if not (pending.failed_ns if waits else pending.done_ns):
             self.problems.append(f"{command.verb} has not ended as planned: {pending.unmet}")
         return plan
+
+    def undo(self) -> None:
+        """Undo the latest command that has not been undone, if any, and compare the result with the earlier state."""
+        if not self._undo_stack:
+            return
+        command, earlier = self._undo_stack.pop()
+        plan = self.execute(command, self.rng.choice(self.world.machines))
+        refusal = dict(plan.refused_args)
+        if refusal.get("reason") in (Blocker.AFTER, Blocker.TOGETHER) and not self._has_prerequisites(refusal["group"]):
+            self.counts["undo-refused"] += 1  # it ran on without them, but cannot start
+            self._undo_stack.clear()
+        elif (state := self._read_state()) != earlier:
+            self.problems.append(f"undo has left {state}, not {earlier} {plan.refused} {refusal}")
+
+    def _has_prerequisites(self, name: str) -> bool:
+        """True unless the group depends on one that is not running."""
+        group = next(group for group in self.config.groups if group.name == name)
+        return all(self.locate()[other] and self._has_prerequisites(other) for other in (*group.after, *group.together))
+
+    def _read_state(self) -> object:
+        """Return the locations, and the operator's overrides as each node has them."""
+        overrides = {
+            (item.kind, item.subject, item.value, item.expires_s, machine.name)
+            for machine in self.world.machines
+            for item in get_engine(machine).state.overrides.all()
+            if item.value and item.kind in ("pin", "run", "mode")
+        }
+        return self.locate(), sorted(overrides)
 
     def lose_node(self, lost: SimMachine) -> CommandPlan:
         """Forecast the loss of a node on any node, cut its power, and compare the outcome."""
@@ -207,11 +243,16 @@ def predict_locations(plan: CommandPlan, before: dict[str, str]) -> dict[str, st
 def run_case(seed: int) -> PlacementCase:
     """Run the case of a seed, up to its first problem."""
     case = PlacementCase(seed)
+    undo_rng = RandomStream(seed, "undo")
     executed = 0
     for _ in range(4 * COMMANDS_PER_CASE):
         if case.problems or executed == COMMANDS_PER_CASE:
             break
-        executed += not case.execute(case.draw_command(), case.rng.choice(case.world.machines)).refused
+        if case.execute(case.draw_command(), case.rng.choice(case.world.machines)).refused:
+            continue
+        executed += 1
+        while not case.problems and undo_rng.chance(UNDO_CHANCE):
+            case.undo()
     if not case.problems:
         case.lose_node(case.rng.choice(case.world.machines))
     return case

@@ -52,7 +52,10 @@ def test_commands_are_undone_in_reverse_order_through_the_other_node() -> None:
         *map(parse_command, ["takeover node2", "clear web", "standby node1", "online node1", "stop web", "start web"]),
         Command(CommandVerb.MAINTENANCE_ON, group="job"),
         Command(CommandVerb.MAINTENANCE_OFF),
+        parse_command("move web node2"),
         Command(CommandVerb.MAINTENANCE_ON, A),
+        parse_command("unpin web"),
+        Command(CommandVerb.MAINTENANCE_OFF, A),
     ]
     history = [(read_state(sim), execute(sim, command)) for command in commands]
     for state, undo in reversed(history):
@@ -72,6 +75,17 @@ def test_group_whose_failback_is_held_returns_without_a_pin_and_stays() -> None:
     execute(sim, execute(sim, parse_command("move web node1"), 1))
     sim.run(10)
     assert read_state(sim) == before
+
+
+def test_group_does_not_return_to_a_node_from_which_it_would_fail_back() -> None:
+    sim = two_groups()
+    execute(sim, parse_command("standby node1"))
+    undo = execute(sim, parse_command("stop web"))
+    execute(sim, parse_command("online node1"))
+    execute(sim, undo)
+    assert running_groups(sim) == ({"web"}, {"job"})
+    *_, pending = get_engine(sim, 0).pending_commands.values()
+    assert pending.plan.expected == (("web", A),)
 
 
 def test_only_a_later_change_of_the_same_things_refuses_it() -> None:
