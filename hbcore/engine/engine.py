@@ -7,6 +7,7 @@ configuration, stored state and events always produce the same effects, in any p
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Iterable, Mapping, Sequence
 from copy import deepcopy
 
@@ -405,10 +406,10 @@ class Engine:
         """True if an observed ARP or NDP packet could affect a group. If not, the caller may drop the event."""
         return event_handlers.is_relevant(self.state, event)
 
-    def plan(self, now_ns: int, command: Command) -> CommandPlan:
-        """Return what the command would do now, without executing it."""
+    def plan(self, now_ns: int, command: Command, damped: Iterable[str] = ()) -> CommandPlan:
+        """Return what the command would do now, without executing it. See `EngineState.damped_on_peers`."""
         self.state.extend_steady_state(now_ns)
-        return planner.plan_command(self.state, command, now_ns)
+        return planner.plan_command(dataclasses.replace(self.state, damped_on_peers=tuple(damped)), command, now_ns)
 
     def _apply_event(self, now_ns: int, event: Event, out: list[Effect]) -> None:
         match event:

@@ -185,6 +185,8 @@ class EngineState:
         exclusive_keys: The `list_resource_keys` of the exclusive groups.
         former_exclusive_keys: Those of older versions, until every node has applied this one.
         unverified_replicas: The DRBD resources with `Replica.unverified`, even if no group has them at present.
+        damped_on_peers: The groups whose owner, a peer, has suspended their failback. Heartbeats do not tell that, so
+            it is set only in the copy of the state from which a preview is made.
     """
 
     node_name: str
@@ -211,6 +213,7 @@ class EngineState:
     exclusive_keys: tuple[int, ...] = ()
     former_exclusive_keys: tuple[int, ...] = ()
     unverified_replicas: tuple[str, ...] = ()
+    damped_on_peers: tuple[str, ...] = ()
 
     @property
     def peer(self) -> PeerView:
@@ -620,6 +623,12 @@ class EngineState:
         Afterward the pin is only a preference, and the group returns to that node according to its failback policy.
         """
         return pins.is_move_pending(self.overrides, group.name)
+
+    def is_failback_damped(self, group: Group, holder: str) -> bool:
+        """True if `holder` is known to have suspended the group's automatic failback."""
+        if holder == self.node_name:
+            return group.failback.manual
+        return bool(holder) and group.name in self.damped_on_peers
 
     def failback_node(self, group: Group) -> str:
         """Return the node to which the group fails back: the one that it is pinned to, or else its preferred node."""

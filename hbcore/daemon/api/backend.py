@@ -8,8 +8,9 @@ user saw.
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import time
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -52,6 +53,7 @@ MAX_LINE_CHARS = 1000  # longer output lines are split, to stay below hbcore.api
 ACKNOWLEDGE = "acknowledge"  # an Action verb that bypasses the engine, because it changes nothing in the cluster
 # These may take a group from its node, so their undo must know whether its failback was suspended there.
 DISPLACING_VERBS = (CommandVerb.STANDBY, CommandVerb.TAKEOVER, CommandVerb.MOVE, CommandVerb.STOP, CommandVerb.CLEAR)
+FAILBACK_VERBS = (CommandVerb.ONLINE, CommandVerb.UNPIN)  # these give groups a node to fail back to
 
 
 ABILITIES = schema.BackendCapabilities(
@@ -168,18 +170,23 @@ class DaemonBackend:
             await self._migration.refresh(action.verb)
             if action.verb != ACKNOWLEDGE and not self._migration.allows(action.verb):
                 return None, replace(self._make_empty_plan(action), refusal=make_message("migration-in-progress"))
-        held = await self._fetch_held_groups() if action.verb in DISPLACING_VERBS else set()
+        held: set[str] = set()
+        if action.verb in (*DISPLACING_VERBS, *FAILBACK_VERBS):
+            held = await self._fetch_held_groups(is_failback_new=action.verb in FAILBACK_VERBS)
         return self._make_plan(action, await self._fetch_peer_failures(action), held)
 
-    async def _fetch_held_groups(self) -> set[str]:
-        """Return the groups whose automatic failback a peer has suspended. Only a possible holder is asked."""
+    async def _fetch_held_groups(self, *, is_failback_new: bool) -> set[str]:
+        """Return the groups whose automatic failback a peer has suspended. Only a possible holder is asked.
+
+        With `is_failback_new`, a group counts even if it has no node to fail back to at present.
+        """
         state, now_ns = self._engine.state, clock.now_ns()
         live = state.live_peers(now_ns)
         holders = set()
         for name, group in state.groups.items():
             target = state.failback_node(group)
             can_fail_back = target in (state.node_name, *live) and not state.is_standby(target)
-            if can_fail_back and state.config.has_auto_failback(group.definition):
+            if (can_fail_back or is_failback_new) and state.config.has_auto_failback(group.definition):
                 holders |= {state.running_node(name, now_ns)} - {target}
         statuses = await self._peers.fetch_statuses(holders & live) if holders & live else []
         return {
@@ -202,7 +209,7 @@ class DaemonBackend:
         }
 
     def _make_plan(
-        self, action: Action, peer_failures: Mapping[str, bool], held: Container[str] = ()
+        self, action: Action, peer_failures: Mapping[str, bool], held: Collection[str] = ()
     ) -> tuple[CommandPlan | Repetition | None, schema.ActionPlan]:
         """Return the engine's plan and its API form. The former is None if there is nothing to run or wait for."""
         if action.verb == ACKNOWLEDGE:
@@ -211,7 +218,7 @@ class DaemonBackend:
         if isinstance(command, Message):
             return None, replace(self._make_empty_plan(action), refusal=command)
         state, now_ns = self._engine.state, clock.now_ns()
-        plan = planner.pin_in_place(state, self._engine.plan(now_ns, command), now_ns)
+        plan = planner.pin_in_place(state, self._engine.plan(now_ns, command, held), now_ns)
         plan = planner.revise_cleanup(plan, peer_failures)
         if (repetition := find_repetition(state, plan, now_ns)) is not None:
             explanation = self._make_message(repetition.code, repetition.args)
@@ -293,7 +300,7 @@ class DaemonBackend:
     async def handle_config_request(self, method: str, params: schema.ApiStruct) -> Any:
         if isinstance(params, schema.ForecastParams):
             self._config_worker.expect_change()
-            return self._forecast_config(params)
+            return self._forecast_config(params, await self._fetch_held_groups(is_failback_new=False))
         if isinstance(params, schema.RecoveryEventParams):
             self._log_recovery(params)
             return schema.EmptyPayload()
@@ -305,8 +312,9 @@ class DaemonBackend:
         severity = "error" if params.stage == "failed" else "warning"
         self._event_log.write(LogEvent(f"split-brain-{params.stage}", args, severity, about=params.group, actor=actor))
 
-    def _forecast_config(self, params: schema.ForecastParams) -> list[schema.PlannedEffect]:
-        state, now_ns = self._engine.state, clock.now_ns()
+    def _forecast_config(self, params: schema.ForecastParams, held: Iterable[str]) -> list[schema.PlannedEffect]:
+        state = dataclasses.replace(self._engine.state, damped_on_peers=tuple(held))
+        now_ns = clock.now_ns()
         try:
             proposed = msgspec.msgpack.decode(params.groups, type=config_forecast.ProposedGroups)
         except msgspec.DecodeError:

@@ -30,7 +30,7 @@ from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, MAX_STORED_OVERRID
 from hbcore.engine.operator.postconditions import VERBS_THAT_END_A_REMOVAL, PendingCommand, is_started_on, track_command
 from hbcore.engine.operator.what_if import forecast_node_loss, warn_of_unhealthy_targets
 from hbcore.engine.policy import constraints, eligibility, forced_quorum, health, replication
-from hbcore.engine.policy.placement import FAILBACK_DELAYED, FAILBACK_FAILED_EARLIER
+from hbcore.engine.policy.placement import FAILBACK_DAMPED, FAILBACK_DELAYED, FAILBACK_FAILED_EARLIER
 from hbcore.engine.policy.target_placement import (
     Assumptions,
     find_active_node,
@@ -316,7 +316,9 @@ def _build_failback_step(
         )
     if group.definition.failback_delay_ns:  # a command does not wait that long
         return replace(step, kind="blocked", outage_ns=-1, code=FAILBACK_DELAYED)
-    return None if group.failback.manual else _block_by_constraint(state, step, targets)
+    if state.is_failback_damped(group, location):
+        return replace(step, kind="blocked", outage_ns=-1, code=FAILBACK_DAMPED)
+    return _block_by_constraint(state, step, targets)
 
 
 def _add_consequences(state: EngineState, plan: CommandPlan, now_ns: int) -> CommandPlan:

@@ -14,7 +14,7 @@ The other modules serve both modes:
 
 * `eligibility` decides which nodes can run a group.
 * `clearance` decides when the new resources of a changed group may start.
-* `placement` chooses the node on which an owned group should run.
+* `target_placement` says where each group belongs, and `placement` decides when its owner moves it there.
 * `health` turns the results of health checks into eligibility and ranking.
 * `constraints` evaluates `together`, `after` and `apart`.
 * `delayed_takeover` reserves a group for its lost owner.

@@ -19,6 +19,7 @@ from hbcore.model.heartbeat import CheckHealth
 
 # The group has a failure on the target that has not expired. A retry there would interrupt a working service.
 FAILBACK_FAILED_EARLIER = "failback-failed-earlier"
+FAILBACK_DAMPED = "failback-damped"  # see `hbcore.engine.groups.failback`
 FAILBACK_DELAYED = "failback-delayed"  # the target has not been eligible for `GroupDef.failback_delay_ns` yet
 FAILBACK_AFTER_START = "failback-after-start"  # a move now would add a second start to the same outage
 FAILBACK_WAITS = ("failback-waits", FAILBACK_DELAYED)  # these end with time alone
@@ -171,7 +172,7 @@ def _find_failback_delay(state: EngineState, group: Group, node: str, now_ns: in
 def _find_move_delay(state: EngineState, group: Group, node: str, now_ns: int) -> str:
     """Return the code of the reason why an automatic move to `node` must wait, or "" if it may begin."""
     if group.failback.manual:
-        return "failback-damped"
+        return FAILBACK_DAMPED
     if state.has_failed_earlier(node, group):
         return FAILBACK_FAILED_EARLIER
     stable_ns = state.lease.failback_delay_ns

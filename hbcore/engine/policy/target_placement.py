@@ -121,7 +121,7 @@ def list_wanted_nodes(
     ahead = ranking[: ranking.index(holder)] if holder in ranking else ranking
     if state.is_move_pending(group):
         return ranking[:1]
-    is_damped = group.failback.manual and holder == state.node_name and group.name not in assumed.cleared
+    is_damped = state.is_failback_damped(group, holder) and group.name not in assumed.cleared
     if is_damped or not state.config.has_auto_failback(group.definition):
         return []
     return ranking[:1] if group.name in state.constraint_index.gives_way_to else ahead

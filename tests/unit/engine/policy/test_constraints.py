@@ -127,6 +127,17 @@ def test_group_does_not_fail_back_to_a_node_that_its_rival_is_about_to_take() ->
     assert (sim.owners(DB), sim.owners(WEB), sim.checker.counts["group-stopped"]) == (["node1"], ["node2"], 1)
 
 
+def test_preview_omits_a_failback_that_the_owner_has_suspended() -> None:
+    sim = settled_sim(build_cluster(3))
+    assert sim.node(1).run_command("standby", "node1") == ""
+    sim.run(2)
+    engine, online = sim.node(3).engine, Command(CommandVerb.ONLINE, "node1")
+    assert engine is not None
+    assert engine.plan(sim.world.now, online).expected == ((DB, "node1"),)
+    damped_plan = engine.plan(sim.world.now, online, [DB])
+    assert (damped_plan.expected, damped_plan.steps[-1].code) == ((), "failback-damped")
+
+
 def test_targets_stay_valid_in_whatever_order_the_groups_move() -> None:
     """Three mutual rivals on two nodes: one that arrives early must not push the others elsewhere."""
     nodes = ("node1", "node2")
