@@ -91,7 +91,7 @@ class GroupWizard(ModalScreen[None]):
 
     DEFAULT_CSS = """
     GroupWizard {
-        #wizard { max-width: 116; max-height: 32; padding: 0 1; }
+        #wizard { max-width: 120; max-height: 32; padding: 0 1; }
         #wizard-steps { border-bottom: solid $border-blurred; }
         #wizard-sidebar { width: 24; margin-right: 1; border-right: solid $border-blurred; }
         &.-ascii #wizard-steps { border-bottom: ascii $border-blurred; }

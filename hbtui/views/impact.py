@@ -60,7 +60,7 @@ def render_effect(
     label, tone = _EFFECT_STYLES[effect.kind]
     if effect.kind in ("override", "mode") and effect.message is not None:  # the message says it all
         text = model.shorten_names(effect.message.text)
-        return wrap_runs((mark, (text if text.startswith(name) else f"{name}: {text}", "text")), width)
+        return wrap_runs((mark, (text if name in text else f"{name}: {text}", "text")), width)
     label = effect.in_place_operation or label
     location = "" if effect.node in (None, effect.subject) else model.short_name(effect.node or "")
     if effect.to and effect.to != effect.node and not effect.in_place_operation:

@@ -168,17 +168,16 @@ def select_expanded(
     return expanded
 
 
-def list_problems_first(rows: list[Row], groups: Sequence[GroupStatus]) -> list[Row]:
-    """Move the rows of the groups that are not running properly to the top, for a table that has to scroll."""
-    names = {group.name for group in groups if _has_problem(group)}
-    if not names:
-        return rows
+def list_problems_first(rows: list[Row], status: ClusterStatus) -> list[Row]:
+    """Move the rows of failing nodes or groups, with their resources, to the top of a table that has to scroll."""
+    keys = {f"group:{group.name}" for group in status.groups if _has_problem(group)}
+    keys |= {f"node:{node.name}" for node in status.nodes if get_node_style(node).tone == "bad"}
     first: list[Row] = []
     rest: list[Row] = []
     section = rest
     for row in rows:
-        if row.key.startswith("group:"):
-            section = first if row.key.removeprefix("group:") in names else rest
+        if not row.key.startswith("resource:"):
+            section = first if row.key in keys else rest
         section.append(row)
     return first + rest
 

@@ -15,6 +15,7 @@ from hbtui.views.glyphs import SERVER_STYLES, get_state_style
 from hbtui.views.rows import EMPTY_CELL, Cell, Column, Row, ViewContext, cell, note_rows
 from hbtui.views.sparkline import render_sparkline
 
+MAX_SERVER_WIDTH = 44  # on a wide terminal, the values stay near their server
 SPARKLINE_WIDTH = 12  # cells
 SCALE_MAX_CONNECTIONS = 1e6  # open connections at the top of the sparkline's scale
 NO_WARN_THRESHOLD = float("inf")
@@ -22,12 +23,12 @@ NO_WARN_THRESHOLD = float("inf")
 
 def build_columns(width: int) -> tuple[Column, ...]:
     columns = (
-        Column("SERVER", 0),
+        Column("SERVER", MAX_SERVER_WIDTH if width >= 100 else 0),
         Column("STATE", 8),
         Column("WEIGHT", 6, align_right=True),
         Column("CONNS", 7, align_right=True),
     )
-    sparkline_column = (Column("LAST 60 s", SPARKLINE_WIDTH),) if width >= 60 else ()
+    sparkline_column = (Column("LAST 60 s", SPARKLINE_WIDTH, align_right=True),) if width >= 60 else ()
     return (*columns, *sparkline_column, Column("SINCE", 6, align_right=True))
 
 

@@ -28,12 +28,15 @@ from textual.widgets import Button, Input, OptionList, Select, Static
 from hbcore.api.client.public import find_secrets, split_parameters
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
+from hbcore.messages.text_width import wrap_text
 from hbtui.views.glyphs import UNICODE, Glyphs
 from hbtui.widgets.line_view import PlainScrollBar
 
 MAX_INPUT_LENGTH = 1000
 MAX_LABEL_WIDTH = 28  # a longer label wraps
 MAX_SUGGESTIONS_SHOWN = 8
+MIN_HELP_LINES = 2  # enough for most fields, so that the form rarely changes its height
+MAX_HELP_LINES = 5  # an agent's description of a parameter can fill a page
 ON = "true"  # the value of a toggle that is on; it is "" while off
 
 Validator = Callable[[str], str | None]  # returns the error message for a value that is not empty, or None
@@ -335,8 +338,15 @@ class HelpLine(Static):
             Content.assemble((value, Style.from_meta({"@click": f"pick({index})"})))
             for index, value in enumerate(field.suggestions[:MAX_SUGGESTIONS_SHOWN])
         ]
-        lines = [Content("  ").join(links), Content(text)]
-        self.update(Content("\n").join(line for line in lines if line), layout=False)
+        # Textual breaks lines only at spaces, which Chinese text lacks.
+        lines = [Content("  ").join(links), *map(Content, wrap_text(text, self.size.width or len(text) * 2))]
+        lines = [line for line in lines if line]
+        self.update(Content("\n").join(lines), layout=False)
+        self.styles.height = 1 + min(max(len(lines), MIN_HELP_LINES), MAX_HELP_LINES)
+
+    def on_resize(self) -> None:
+        if self.field is not None:
+            self.show(self.field)
 
     def action_pick(self, index: int) -> None:
         if self.field is not None:

@@ -27,7 +27,8 @@ def build_link_dialog(short_names: Mapping[str, str]) -> FormDialog:
         FormField("serial", "Serial port", example="/dev/ttyS0", required=True, validate=validate_word,
                   visible_if=_is_media("serial")),
         *(FormField(f"address:{node}", format_message("tui-link-address-of", node=name), required=True,
-                    validate=validate_ip_address, visible_if=_is_media("ucast"),
+                    example=f"10.0.1.{list(short_names).index(node) + 1}", validate=validate_ip_address,
+                    visible_if=_is_media("ucast"),
                     help=format_message("tui-link-address-help"), translate=False)
           for node, name in short_names.items()),
         FormField("group", "Multicast group", "225.0.0.1", validate=_validate_group, visible_if=_is_media("mcast")),

@@ -19,9 +19,10 @@ from hbcore.messages.i18n import _
 from hbcore.messages.text_width import display_width, pad
 from hbtui.terminal.typeahead import discard_typeahead
 from hbtui.views.rows import Cell
+from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.bar import Bar
 from screens.base import BaseApp
-from screens.dialogs.confirm import SingleClickButton
+from screens.dialogs.confirm import FRAME_WIDTH, MAX_WIDTH, SingleClickButton
 
 COLUMN_GAP = 2
 
@@ -71,7 +72,8 @@ class SplitBrainDialog(ModalScreen[None]):
 
         lines = [render_row(header, "strong"), *(render_row(row, "text") for row in rows)]
         if summary is not None:
-            lines += [(), ((model.shorten_names(summary.text), "warn"),)]
+            width = min(MAX_WIDTH, self.app.size.width - 2) - FRAME_WIDTH
+            lines += [(), *wrap_runs(((model.shorten_names(summary.text), "warn"),), width)]
         bar = self.query_one("#comparison", Bar)
         bar.styles.text_wrap = "wrap"  # the app's rule for bars takes precedence over DEFAULT_CSS
         bar.show(lines)

@@ -65,7 +65,7 @@ class OverviewTab(View):
         self.nodes = self.active_table = LiveTable("", model.glyphs, id="nodes")
         self.groups = LiveTable("", model.glyphs, id="groups").add_class("-ruled")
         self.groups.toggle_width = 2
-        self.groups.follow_cursor = True
+        self.nodes.follow_cursor = self.groups.follow_cursor = True
         self.events = LiveTable("", model.glyphs, follow_top=True, id="events").add_class("-ruled")
         self.events.header_height = 0
         self.detail = DetailPane(model, "", DETAIL_EVENTS)
@@ -205,7 +205,9 @@ class OverviewTab(View):
         )
         group_columns, group_rows = self._group_table.build(status, view, matches, self._expanded)
         if 2 + len(group_rows) > max_groups_height:
-            group_rows = overview.list_problems_first(group_rows, status.groups)
+            group_rows = overview.list_problems_first(group_rows, status)
+        if 1 + len(node_rows) > nodes_height:
+            node_rows = overview.list_problems_first(node_rows, status)
         groups_height = min(max_groups_height, 2 + max(1, len(group_rows)))
         self.nodes.styles.height, self.groups.styles.height = nodes_height, groups_height
         self.groups.display = True

@@ -8,6 +8,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.config import UndoChange
 from hbcore.api.requests.group import EditGroup
 from hbcore.api.schema import ApiStruct, ApplyResult, DraftResult, JobStatus, Message, PlannedEffect
+from hbcore.messages import format_message
 from hbtui.views import validation
 from screens.dialogs.confirm import ConfirmDialog
 from tests.support.tui.memory_cluster import NODE1, NODE2
@@ -31,12 +32,29 @@ async def test_move_is_shown_above_the_diff_and_is_not_confirmed_in_advance(monk
     async with running_tui() as tui:
         monkeypatch.setattr(tui.cluster, "handle_config_request", answer)
         dialog = confirm_in_advance(tui)
-        await tui.shows("moving-group", "haresources +1 -0")
+        await tui.shows("moving-group", "haresources +1 -0", format_message("tui-plan-too-early"))
         assert "+new-line" not in tui.text
         await tui.press("d")
         await tui.shows("+new-line")
         assert tui.text.index("moving-group") < tui.text.index("+new-line")
         assert dialog.sent_at is None
+
+
+async def test_deletion_requires_a_name_and_a_long_failure_is_shown_in_full(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def answer(method: str, params: ApiStruct) -> ApiStruct:
+        return DraftResult(command="hbctl", files={"haresources": ["-old-line"]}, deletes=["shop"])
+
+    async def apply(*arguments: object) -> ApplyResult:
+        return ApplyResult(changed=True, refusal=Message(code="group-not-started", text=f"{'cause ' * 130}last-word"))
+
+    async with running_tui(NARROW) as tui:
+        monkeypatch.setattr(tui.cluster, "handle_config_request", answer)
+        monkeypatch.setattr("hbtui.state.model.apply_and_follow", apply)
+        confirm_in_advance(tui)
+        dialog = await tui.wait_for_preview()
+        assert dialog.sent_at is None and dialog.accepted_names == ["shop"]
+        await tui.press(*"shop", "enter", "y")
+        await tui.shows("last-word", "Esc Close")
 
 
 def test_stop_is_not_confirmed_in_advance() -> None:

@@ -163,14 +163,15 @@ def plan_add(request: AddFenceDevice, context: AdminContext) -> ChangePlan:
 
 
 def _plan_with_protection(editor: GroupFileEditor) -> ChangePlan:
-    """Return the plan with the resulting protection, which replaces the validation's briefer warning about it."""
+    """Return the plan with the remaining gaps in fencing, which replace the validation's briefer warning."""
     plan = editor.plan()
     findings = {
         node: [finding for finding in found if finding.code != "node-not-fenced"]
         for node, found in plan.preview.findings.items()
     }
     plan = ChangePlan(replace(plan.preview, findings=findings), plan.apply)
-    return plan.add_findings(list(_describe_protection(editor.config)))
+    # Whether a device protects its node is known only after the test that follows the change.
+    return plan.add_findings([f for f in _describe_protection(editor.config) if f.code != "fence-method-device"])
 
 
 def _require_agent_name(agent: str) -> None:

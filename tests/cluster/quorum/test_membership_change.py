@@ -50,6 +50,19 @@ def test_running_pair_adds_a_witness_and_then_a_third_server(c: Cluster) -> None
         c.wait_served(by="node2")
 
 
+@pytest.mark.slow
+def test_removal_of_a_witness_asks_for_no_fence_device(c: Cluster) -> None:
+    write_config(c, NODES[:3])
+    devices = "".join(f"  {node}: {{agent: fence_lab, port: {node}}}\n" for node in NODES[:2])
+    for node in NODES[:3]:
+        (c.directory(node, "config") / "hbcore.yaml").write_text(f"schema: 1\nwitness: node3\nfencing:\n{devices}")
+    c.start(*NODES[:3])
+    wait_members(c, *NODES[:3])
+    assert c.hbctl("node3", "stop").code == 0
+    preview = c.hbctl("node1", "node", "remove", "node3", "--dry-run", "--json")
+    assert preview.code == 0 and "node-not-fenced" not in preview.out, preview
+
+
 def test_node_is_removed_and_a_dead_node_is_replaced(c: Cluster) -> None:
     """Three nodes become two, then one of those loses power and is replaced. Heartbeats use unicast."""
     write_config(c, NODES[:3], ha_cf=UCAST)

@@ -104,10 +104,12 @@ def test_witness_may_run_its_own_services_and_needs_no_mount_points(
 def test_other_cluster_managers_are_detected(root: Path) -> None:
     (root / "etc/rc3.d/S01keepalived").touch()
     add_process(root, 10, "corosync")
+    add_process(root, 11, "pacemakerd")
     running = {name for _, name in procfs.list_processes(root)}
     assert set(collect.find_other_managers(root, running)) == {
         ClusterManagerFact("keepalived", False),
         ClusterManagerFact("corosync", True),
+        ClusterManagerFact("pacemaker", True),  # the suggested fix names the unit
     }
 
 

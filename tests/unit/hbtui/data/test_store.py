@@ -178,3 +178,9 @@ def test_node_target_is_derived_from_the_current_target_and_validated() -> None:
     for name in ("../../etc/x", "-oProxyCommand=x", "a b"):
         with pytest.raises(ControlError):
             resolve_node_target(name, "root@node1")
+
+
+def test_link_to_a_socket_leads_to_the_tunnels_beside_that_socket(tmp_path: Path) -> None:
+    (link := tmp_path / "s").symlink_to("/proc/1/root/run/node1/hbcore.sock")
+    target = resolve_node_target("node2", ConnectionTarget(socket=link))
+    assert target.socket == Path("/proc/1/root/run/node1/nodes/node2")

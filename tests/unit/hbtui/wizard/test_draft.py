@@ -198,6 +198,11 @@ def test_health_check_of_an_address_is_that_of_the_service_or_the_group(count: i
     assert draft.build_request().settings == GroupSettings()
 
 
+@pytest.mark.parametrize(("service", "field"), [("systemd:nginx", "check.http"), ("redis-server", "check.kind")])
+def test_http_check_is_proposed_only_for_a_web_server(service: str, field: str) -> None:
+    assert GroupDraft(resources=[parse_spec(service)]).prepare_check(None)[1] == field
+
+
 def build_catalog(**defaults: str | None) -> ResourceCatalog:
     """Return a catalog with one agent, whose parameters are required unless they have a default."""
     parameters = [
