@@ -15,7 +15,15 @@ from textual import events
 from textual.command import CommandPalette
 
 from hbcore.api.client.public import ControlError
-from hbcore.api.schema import Action, ActionPlan, BackendCapabilities, ClusterStatus, Message, SettleResult
+from hbcore.api.schema import (
+    Action,
+    ActionPlan,
+    BackendCapabilities,
+    ClusterStatus,
+    JournalEntry,
+    Message,
+    SettleResult,
+)
 from hbcore.pacemaker.backend import ABILITIES as PACEMAKER_ABILITIES
 from hbtui.app import TABS, HbApp
 from hbtui.state.command_log import describe_result
@@ -489,6 +497,17 @@ async def test_copy_yields_a_quoted_dry_run_command() -> None:
         assert tui.app.clipboard.endswith(f"group move 'a; touch x' {NODE2} --dry-run")
 
 
+async def test_log_page_keeps_the_end_of_the_journal_in_view() -> None:
+    async with running_tui(WIDE) as tui:
+        tui.cluster.journal = [JournalEntry(at=1e9 + n, source="httpd", text=f"entry-{n}.") for n in range(90)]
+        await tui.select(GROUP_ROW)
+        await tui.press("l")
+        await tui.shows("entry-89.")
+        tui.cluster.journal.append(JournalEntry(at=2e9, source="httpd", text="entry-90."))
+        await tui.shows("entry-90.")
+        assert tui.text.count("entry-89.") == 1
+
+
 async def test_only_the_actions_of_the_backend_are_offered() -> None:
     async with running_tui(WIDE) as tui:
         await tui.select(GROUP_ROW)
@@ -496,7 +515,7 @@ async def test_only_the_actions_of_the_backend_are_offered() -> None:
         assert "ui.output" in offered_ids(tui) and not pacemaker_only & offered_ids(tui)
         assert [name for name, *_ in iter_commands(tui.app, "move") if name.startswith(f"move {GROUP} {NODE2}")]
         get_connection(tui.app.model).capabilities = PACEMAKER_ABILITIES
-        assert "ui.output" not in offered_ids(tui) and pacemaker_only <= offered_ids(tui)
+        assert {"ui.output", *pacemaker_only} <= offered_ids(tui)
         await tui.press("B")
         assert (await tui.wait_for_preview()).operation.command == Action(verb="group-ban", group=GROUP, node=NODE1)
         await tui.press("escape")

@@ -5,6 +5,7 @@
 
 from hbcore.api.action_commands import format_action
 from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
+from hbcore.api.analysis.event_filter import SEVERITIES, select_related
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.incidents import Incident, NextAction, list_incidents
 from hbcore.api.analysis.outages import Outage, OutageStep, StepKind, find_outages, format_downtime
@@ -43,6 +44,7 @@ from hbcore.api.client.connection import (
     connect,
     query_node,
 )
+from hbcore.api.client.journal import JournalFollower
 from hbcore.api.client.peer_sessions import (
     POLL_INTERVAL_S,
     PeerSession,
@@ -63,6 +65,7 @@ __all__ = [
     "MASK",
     "POLL_INTERVAL_S",
     "RELOAD_TIMEOUT_S",
+    "SEVERITIES",
     "SUDO_PREFIX",
     "ApiClient",
     "ClientSession",
@@ -75,6 +78,7 @@ __all__ = [
     "EventUpdate",
     "HostKeyPrompt",
     "Incident",
+    "JournalFollower",
     "NextAction",
     "NodeView",
     "Notification",
@@ -136,5 +140,6 @@ __all__ = [
     "recommend_survivor",
     "replay_records",
     "resolve_node_target",
+    "select_related",
     "split_parameters",
 ]
