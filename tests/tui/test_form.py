@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from hbcore.api.requests.load_balancer import AddServer
 from hbcore.api.schema import AgentDetails, AgentParameter, ConfigFinding, DraftResult
 from hbtui.widgets.form import FormField
@@ -69,12 +71,14 @@ def test_parameter_fields_put_required_first_and_mask_passwords() -> None:
         build_parameter("port", "integer", "623"),
         build_parameter("ssl", "boolean", "no"),
         build_parameter("ip"),
+        replace(build_parameter("method", "select", "onoff"), choices=["onoff", "cycle"]),
     ]
     agent = AgentDetails(name="a", kind="ocf", path="", summary="", description=[], parameters=parameters)
-    ip, password, port, ssl = build_parameter_fields(agent)
+    ip, password, port, ssl, method = build_parameter_fields(agent)
     assert (ip.key, ip.required, password.kind) == ("ip", True, "secret")
     assert (port.hint, port.initial_value) == ("623", "") and port.find_error("x") and not port.find_error("1")
     assert list(ssl.options) == ["", "yes", "no"]
+    assert list(method.options) == ["", "onoff", "cycle"]
 
 
 def test_findings_go_to_the_field_whose_value_they_mention() -> None:

@@ -55,7 +55,7 @@ def test_removal_of_a_witness_asks_for_no_fence_device(c: Cluster) -> None:
     write_config(c, NODES[:3])
     devices = "".join(f"  {node}: {{agent: fence_lab, port: {node}}}\n" for node in NODES[:2])
     for node in NODES[:3]:
-        (c.directory(node, "config") / "hbcore.yaml").write_text(f"schema: 1\nwitness: node3\nfencing:\n{devices}")
+        (c.directory(node, "config") / "hbcore.yaml").write_text(f"schema: 1\nwitness: [node3]\nfencing:\n{devices}")
     c.start(*NODES[:3])
     wait_members(c, *NODES[:3])
     assert c.hbctl("node3", "stop").code == 0
