@@ -1,8 +1,9 @@
 """Generated cases in which the simulated cluster must do exactly what its previews say.
 
 A case is a cluster with constraints, mixed failback policies and fence devices for some nodes. Random commands are
-previewed on a random node, and then executed. Some are undone, through any node. At the end, the loss of a node is forecast, and then caused. There is no
-other fault. Locations and starts are read from the simulated kernels, not from an engine.
+previewed on a random node, and then executed. Some are undone, through any node. At the end, the loss of a node
+is forecast, and then caused. There is no other fault. Locations and starts are read from the simulated kernels, not
+from an engine.
 
 `python -m tests.tools.placement` runs many cases, or prints one.
 """
