@@ -16,7 +16,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.api.analysis.alarms import ALARMS, AT_ONCE, GROUP_PENDING, LATER, SOON, UNAVAILABLE_CODES, get_alarm_kind
-from hbcore.api.analysis.incidents import Incident
+from hbcore.api.analysis.incidents import SAME_FAULT_S, Incident
 from hbcore.api.analysis.node_losses import TAKEN_OVER
 from hbcore.api.analysis.split_brain_advice import find_acknowledgment
 from hbcore.api.schema import ClusterStatus, Message
@@ -268,7 +268,10 @@ def _clear_entry(entry: Notification | None, repaired: Incident | None, at: floa
         entry = replace(entry, cleared_at=now, until=at, reached_at=())
     if entry.resolved:
         return None if now - entry.cleared_at > RESOLVED_RETENTION_S else entry
-    return replace(entry, incident=repaired) if repaired is not None and repaired.state == "ok" else entry
+    # An earlier fault may have the same key.
+    if repaired is not None and repaired.state == "ok" and (repaired.since or 0.0) > entry.since - SAME_FAULT_S:
+        return replace(entry, incident=repaired)
+    return entry
 
 
 def _list_senders(status: ClusterStatus) -> list[str]:

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from string import Template
 
-from hbcore.alerts import dispatcher, incidents
+from hbcore.alerts import dispatcher, notifications
 from hbcore.config import cluster
 from hbcore.config.exclusivity import NON_EXCLUSIVE_SCRIPTS
 from hbcore.config.parsers import (
@@ -78,7 +78,7 @@ def render_page() -> str:
         fence_recheck_interval=_format_seconds(RECHECK_INTERVAL_S),
         max_fence_devices=fence_devices.MAX_DEVICES,
         together=fence_devices.TOGETHER,
-        alert_stagger=_format_seconds(incidents.NODE_STAGGER_S),
+        alert_stagger=_format_seconds(notifications.NODE_STAGGER_S),
         max_deliveries=dispatcher.MAX_DELIVERIES_PER_PERIOD,
         rate_limit_period=_format_seconds(dispatcher.RATE_LIMIT_PERIOD_S),
     )

@@ -47,6 +47,7 @@ _DEPENDENCY_REASONS = ("why-waits-for-group", "why-follows-group")
 _CONFIRMATION_REASONS = ("why-waits-for-fencing", "why-unfenced")
 # The causes that keep a node from taking over, which explains why a group has no redundancy.
 _LOST_STANDBY_CAUSES = ("node-stopped", "node-joining", "standby", "maintenance", "disk", "disk-lock", "no-carrier")
+_UNEXPLAINED_OUTAGE_KINDS = ("group-down", "node-lost", "node-fenced")  # they do not say why no node takes over
 _EFFECTS = ("down", "blocked", "unknown", "answers", "stopping", "starting")  # on a group, the worst first
 _CAUSE_RANKS = {kind: rank for rank, kind in enumerate(CAUSES)}
 _CODE_RANKS = {code: rank for rank, code in enumerate(ALARMS)}
@@ -185,7 +186,9 @@ class _Cluster:
 
     def find_group(self, subject: str) -> str:
         """Return the ID of the group that is or contains `subject`, or ""."""
-        return subject if subject in self.groups else self._parents.get(subject, "")
+        if subject in self.groups:
+            return subject
+        return self._parents.get(subject) or self._parents.get(subject.partition(":")[0], "")  # NAME:INSTANCE
 
     def sort_nodes(self, names: Iterable[str]) -> list[str]:
         """Return the known nodes among `names`, in the order of the configuration."""
@@ -638,7 +641,7 @@ class _Narrator:
             group = self._cluster.groups[affected.pop()]
             if group.state == "started" and group.node:
                 parts.append(coded("impact-runs-on", node=group.node))
-            elif group.reasons and story.kind in ("group-down", "node-lost", "node-fenced"):
+            elif group.reasons and group.state != "starting" and story.kind in _UNEXPLAINED_OUTAGE_KINDS:
                 parts.append(group.reasons[0].coded)
         elif not parts and self._cluster.is_serving and story.impact not in ("clients", "data", "unknown"):
             parts.append(coded("impact-serving"))
@@ -791,7 +794,11 @@ class _Narrator:
         alike = [item for item in self._findings if item.kind.cause == cause.kind and not item.kind.is_summary]
         alike = [item for item in alike if not item.kind.is_restatement] or alike
         nodes = self._cluster.sort_nodes(name for item in alike for name in _list_named_nodes(item))
+        resource = get_argument(lead.problem.coded, "resource") or ""
+        if cause.view == "logs" and not resource:
+            resource = lead.problem.subject
         names = {
+            "resource": [resource],
             "node": nodes or [lead.node or lead.problem.subject or self._status.node],
             "group": [group.display_name if group is not None else lead.problem.subject],
             "subject": list(dict.fromkeys(item.problem.subject for item in alike)),
@@ -803,7 +810,6 @@ class _Narrator:
             kind = "fence-resource"  # Pacemaker names the device, not the node
         if kind == "ping" and 0 < len(nodes) < sum(not node.witness for node in self._status.nodes):
             kind = "ping-local"
-        resource = get_argument(lead.problem.coded, "resource") or ""
         action = self._advise_by_table(cause, lead, group, names["node"][0], resource)
         return _Story(kind, _Phrase(f"incident-{kind}", names), cause.impact, action, nodes)
 

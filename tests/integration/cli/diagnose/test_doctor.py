@@ -372,7 +372,8 @@ def test_findings_are_sorted_by_severity_and_notes_are_not_problems() -> None:
 
 def test_every_finding_has_a_fully_formatted_message_and_fix() -> None:
     paths = [*ROOT.glob("hbcore/admin/doctor/*.py"), *ROOT.glob("hbcore/admin/provision/*.py")]
-    source = "".join(path.read_text() for path in (*paths, ROOT / "hbcore/cli/diagnose/doctor.py"))
+    paths += [ROOT / "hbcore/cli/diagnose/doctor.py", ROOT / "hbcore/api/analysis/alarms.py"]
+    source = "".join(path.read_text() for path in paths)
     known = [code for code in CATALOG if code.startswith(("dr-", "fix-"))]
     assert len(known) > 40
     for code in known:
