@@ -54,6 +54,7 @@ from hbcore.api.schema import (
     NodeInventory,
     OperationOutput,
     OutputParams,
+    PingReply,
     PlannedEffect,
     QueryParams,
     RecoveryEventParams,
@@ -87,7 +88,7 @@ class MethodSpec(msgspec.Struct, frozen=True):
 
 METHODS: dict[str, MethodSpec] = {
     "hello": MethodSpec(HelloParams, ServerHello, "viewer"),
-    "ping": MethodSpec(EmptyPayload, EmptyPayload, "viewer"),
+    "ping": MethodSpec(EmptyPayload, PingReply, "viewer"),
     "status": MethodSpec(EmptyPayload, ClusterStatus, "viewer"),
     "full-status": MethodSpec(FullStatusParams, ClusterStatus, "viewer"),
     "subscribe": MethodSpec(EmptyPayload, ClusterStatus, "viewer"),

@@ -942,7 +942,8 @@ class PlannedEffect(ApiStruct, frozen=True, kw_only=True):
         group: If `subject` is one resource of a group that is being stopped or changed, that group; otherwise "".
         node: The node on which it happens; for a move, the source.
         to: The destination of a move. With Pacemaker, also the node of an "override" and the operation of a "mode".
-        outage_ms: The estimated downtime; null if there is no estimate.
+        outage_ms: The expected downtime of a move; null if it is unknown.
+        is_measured: `outage_ms` is the downtime of the group's last such move. Otherwise it follows from the timers.
         message: An explanation, such as why the group is blocked.
     """
 
@@ -952,6 +953,7 @@ class PlannedEffect(ApiStruct, frozen=True, kw_only=True):
     node: str | None = None
     to: str | None = None
     outage_ms: float | None = None
+    is_measured: bool = False
     message: Message | None = None
 
     @property
@@ -1165,6 +1167,12 @@ class HelloParams(ApiStruct, frozen=True, kw_only=True):
     ssh: str = ""
     node: str = ""
     witness: bool = False
+
+
+class PingReply(ApiStruct, frozen=True, kw_only=True):
+    """The result of "ping". `now` is the server's Unix time; null if it does not tell."""
+
+    now: float | None = None
 
 
 class EventsParams(ApiStruct, frozen=True, kw_only=True):

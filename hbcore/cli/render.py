@@ -12,11 +12,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import ip_address
 from typing import TextIO
 
+from hbcore.api.analysis.outages import format_expected_downtime
 from hbcore.api.schema import ActionPlan, ActorInfo, ClusterEvent, Message, PlannedEffect
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import display_width, pad, wrap_text
-from hbcore.messages.time_format import format_datetime, format_estimate
+from hbcore.messages.time_format import format_datetime
 from hbcore.messages.time_format import format_duration as format_duration  # re-exported
 
 MIN_COLLAPSED_ADDRESSES = 6  # this many consecutive addresses are collapsed into one line
@@ -205,8 +206,8 @@ def _build_effect_row(effect: PlannedEffect, display_names: Mapping[str, str]) -
         return ()
     nodes = (effect.node,) if effect.in_place_operation else (effect.node, effect.to)
     location = " -> ".join(name for name in nodes if name and name != effect.subject)
-    outage_ms = effect.outage_ms
-    outage = "" if outage_ms is None else format_message("show-outage", time=format_estimate(outage_ms / 1000))
+    downtime = format_expected_downtime(effect)
+    outage = format_message("show-outage", time=downtime) if downtime else ""
     return (
         StateLabel(effect.in_place_operation or effect.kind),
         effect.display_subject(display_names),

@@ -238,6 +238,7 @@ class DaemonLoop:
             Path(hello.config_dir),
             self._runtime,
             on_event=self._event_log.add_peer_event,
+            on_clock=self._event_log.record_clock_offset,
             log=self._log,
         )
         self._config_worker = ConfigWorkerClient(

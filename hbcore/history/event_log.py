@@ -19,6 +19,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
+from hbcore.api.analysis.clocks import CLOCK_CHANGED, CLOCK_CODES, CLOCK_DIFFERS, get_clock_offset_s
 from hbcore.api.rate_limit import RATE_LIMIT_PERIOD_S, EventRateLimiter
 from hbcore.api.schema import ActorInfo, ClusterEvent
 from hbcore.host.process import async_writer
@@ -33,6 +34,8 @@ MAX_EVENTS = 2000
 FAILURE_CODES = ("start-failed", "resource-failed", "stop-failed")
 ALARM_ACK_CODE = "alarm-acknowledged"  # an operator acknowledged an alarm
 MAX_ACKS = 100
+CLOCK_TOLERANCE_S = 0.25  # a smaller change in the difference between two clocks is not logged
+CLOCK_REPEAT_S = 3600.0  # a difference is logged again after this time, because clients fetch only recent events
 
 
 class EventLog:
@@ -71,6 +74,7 @@ class EventLog:
         self._inode = 0
         self._on_event = on_event
         self._next_id = 1
+        self._compared_clocks: set[str] = set()  # the peers
         self._limiter = EventRateLimiter()
 
     def set_groups(self, display_names: Mapping[str, str]) -> None:
@@ -143,7 +147,7 @@ class EventLog:
         """Save all events for the next daemon. Errors are ignored, because the events have already been logged."""
         with contextlib.suppress(OSError):
             path.touch(0o600)
-            path.write_bytes(msgspec.json.encode(self._all_events()))
+            path.write_bytes(msgspec.json.encode(self.list_all()))
 
     def restore(self, path: Path) -> None:
         """Load the events that the previous daemon saved, if any, and delete the file."""
@@ -157,7 +161,7 @@ class EventLog:
 
     def merge(self, earlier: Iterable[ClusterEvent]) -> None:
         """Merge events from before this daemon started into the log, in time order and without duplicates."""
-        unique = {(event.node, event.id, event.at): event for event in (*earlier, *self._all_events())}
+        unique = {(event.node, event.id, event.at): event for event in (*earlier, *self.list_all())}
         self.events.clear()
         self._peer_events.clear()
         for event in sorted(unique.values(), key=lambda event: event.at):
@@ -167,7 +171,8 @@ class EventLog:
             )
         self._next_id = max((event.id for event in self.events), default=0) + 1
 
-    def _all_events(self) -> list[ClusterEvent]:
+    def list_all(self) -> list[ClusterEvent]:
+        """Return the events of all nodes, in no particular order."""
         return [event for events in (self.events, *self._peer_events.values()) for event in events]
 
     def add_peer_event(self, event: ClusterEvent) -> None:
@@ -181,6 +186,19 @@ class EventLog:
         if not any(item.id == event.id and item.at == event.at for item in known):
             self._store(event, events)
             self._on_event(event)
+
+    def record_clock_offset(self, peer: str, offset_s: float, error_s: float) -> None:
+        """Log that a peer's clock is ahead by `offset_s`, plus or minus `error_s`, unless the log already says so."""
+        last = next((e for e in reversed(self.events) if e.code in CLOCK_CODES and e.subject == peer), None)
+        is_first = last is None and peer not in self._compared_clocks
+        self._compared_clocks.add(peer)
+        known_s = get_clock_offset_s(last) if last is not None else 0.0
+        is_changed = abs(offset_s - known_s) > CLOCK_TOLERANCE_S + error_s
+        is_old = last is not None and abs(known_s) > CLOCK_TOLERANCE_S and time.time() - last.at > CLOCK_REPEAT_S
+        if is_changed or is_old:
+            code = CLOCK_CHANGED if is_changed and not is_first else CLOCK_DIFFERS
+            args = (("peer", peer), ("seconds", f"{offset_s if is_changed else known_s:+.2f}"))
+            self.write(LogEvent(code, args, "warning", "node", peer))
 
     def query(self, since: float | None, limit: int, *, local_only: bool = False) -> list[ClusterEvent]:
         """Return the newest `limit` events after the Unix time `since`, oldest first.

@@ -75,7 +75,7 @@ class PlanStep(Struct, frozen=True):
     subject: str  # name of a group, resource or node
     node: str = ""
     to: str = ""  # destination node of a move
-    outage_ns: int = -1  # estimated downtime; -1 if unknown
+    outage_ns: int = -1  # after the loss of a node, how long the timers delay the takeover; otherwise -1
     code: str = ""  # message code of an explanation, if any
     args: MessageArgs = ()
     group: str = ""  # set if `subject` is a resource

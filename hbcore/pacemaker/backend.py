@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from hbcore import low_priority_argv
 from hbcore.api import schema
+from hbcore.api.analysis.outages import add_measured_downtime
 from hbcore.api.errors import ControlError, check_helper_reply, make_message
 from hbcore.api.job_log import JobLogs
 from hbcore.api.methods import REQUEST_METHODS
@@ -197,7 +198,14 @@ class PacemakerBackend:
         return await _call_worker(method, params)
 
     async def plan_action(self, action: Action) -> schema.ActionPlan:
-        return (await planner.plan_action(action, await self._observe())).plan
+        return self._add_downtime(action, (await planner.plan_action(action, await self._observe())).plan)
+
+    def _add_downtime(self, action: Action, plan: schema.ActionPlan) -> schema.ActionPlan:
+        is_node_loss = action.verb in (planner.WHAT_IF_VERB, "fence")
+        events = self._event_log.list_all()
+        return replace(
+            plan, effects=add_measured_downtime(plan.effects, events, self._status, is_node_loss=is_node_loss)
+        )
 
     async def _observe(self) -> Observation:
         await self.refresh()

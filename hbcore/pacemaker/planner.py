@@ -42,7 +42,6 @@ from hbcore.pacemaker.cib import constraints, meta, roles, rules
 from hbcore.pacemaker.cib.attributes import MIGRATION_PASSIVE, MIGRATION_PROPERTY
 from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, is_promoted_role
 from hbcore.pacemaker.group_status import STONITH_PREFIX, get_resource_id
-from hbcore.pacemaker.history import OperationRecord
 from hbcore.pacemaker.postconditions import has_failures, select_resources
 from hbcore.pacemaker.quorum import forecast_quorum, is_isolated
 from hbcore.pacemaker.redundancy import can_fence
@@ -56,7 +55,6 @@ from hbcore.pacemaker.stop_reasons import (
 
 MAX_PATCH_ATTEMPTS = 8  # each takes about 0.3 s, in which another program may change the configuration
 POLL_INTERVAL_S = 0.4  # while an operation is in progress
-OPERATION_OVERHEAD_MS = 50.0  # Pacemaker's own delay between two operations
 DEFAULT_STOP_REASON = "node availability"  # what the scheduler also says of a stop that an operator has asked for
 SAME_EXPIRY_S = 60.0  # a move with a duration that is repeated within this time changes nothing
 VERBS = (
@@ -270,7 +268,7 @@ async def _build_plan(action: Action, now: Observation) -> CrmCommandPlan:
         return CrmCommandPlan(replace(plan, refusal=error.message), command)
     if not patch and not command.live_argv:
         return CrmCommandPlan(_mark_unchanged(plan, make_message("pcmk-already-configured")), command)
-    effects = list(actions_to_effects(actions, map_resources_to_groups(status), now.operations))
+    effects = list(actions_to_effects(actions, map_resources_to_groups(status)))
     undo_id = "" if command.live_argv else _build_undo_id(now, cib, effects)
     return CrmCommandPlan(replace(plan, effects=[*plan.effects, *effects], undo_id=undo_id), command, patch)
 
@@ -300,7 +298,7 @@ async def _plan_undo(action: Action, plan: ActionPlan, command: CrmCommand, now:
         if error.code in TOOL_FAILURES:
             raise
         return CrmCommandPlan(replace(plan, refusal=error.message), command)
-    effects = actions_to_effects(actions, map_resources_to_groups(now.status), now.operations)
+    effects = actions_to_effects(actions, map_resources_to_groups(now.status))
     summary = PlannedEffect(kind="mode", subject=now.status.cluster, message=make_message("pcmk-undo"))
     plan = replace(plan, effects=[summary, *effects])
     stops = any(change.kind is SettingKind.STOPPED and change.before.value.lower() == "stopped" for change in changes)
@@ -678,7 +676,7 @@ async def _plan_node_loss(lost: Sequence[str], now: Observation) -> ActionPlan:
     for node in lost if status.protection.level != "none" and quorum.is_kept else ():
         if not await _list_usable_devices(node, now):
             return replace(plan, warnings=[quorum.message, make_message("pcmk-no-device", node=node)])
-    effects = actions_to_effects(actions, map_resources_to_groups(status), now.operations)
+    effects = actions_to_effects(actions, map_resources_to_groups(status))
     return replace(plan, effects=list(effects), warnings=[quorum.message])
 
 
@@ -723,10 +721,9 @@ async def _plan_fence(action: Action, plan: ActionPlan, now: Observation) -> Act
         return replace(plan, refusal=make_message("pcmk-no-device", node=node.name))
     quorum = forecast_quorum(now.snapshot, [node.name])
     _, actions = await _simulate_node_failure(node.name, has_quorum=quorum.is_kept)
-    effects = actions_to_effects(actions or (), map_resources_to_groups(status), now.operations)
+    effects = actions_to_effects(actions or (), map_resources_to_groups(status))
     warning = make_message("pcmk-power-off-warning", node=node.name, devices=", ".join(devices))
-    # Failure detection and fencing take longer than the stops and starts from which an outage is estimated.
-    moves = [replace(item, outage_ms=None) for item in effects if item.subject != node.name]
+    moves = [item for item in effects if item.subject != node.name]
     return replace(
         plan, effects=[*plan.effects, *moves], warnings=[warning, *([] if quorum.is_kept else [quorum.message])]
     )
@@ -745,7 +742,7 @@ async def _plan_confirm_off(action: Action, plan: ActionPlan, now: Observation) 
     if node.state == "offline":
         return _mark_unchanged(plan, make_message("already-confirmed-off", node=node.name))
     _, actions = await run_scheduler("--live-check")
-    effects = actions_to_effects(actions or (), map_resources_to_groups(status), now.operations)
+    effects = actions_to_effects(actions or (), map_resources_to_groups(status))
     return replace(
         plan, effects=[*plan.effects, *effects], warnings=[make_message("confirm-off-warning", node=node.name)]
     )
@@ -756,9 +753,7 @@ def map_resources_to_groups(status: ClusterStatus) -> dict[str, str]:
     return {get_resource_id(resource): group.name for group in status.groups for resource in group.resources}
 
 
-def actions_to_effects(
-    actions: Iterable[Element], group_by_resource: Mapping[str, str], operations: Sequence[OperationRecord]
-) -> Iterator[PlannedEffect]:
+def actions_to_effects(actions: Iterable[Element], group_by_resource: Mapping[str, str]) -> Iterator[PlannedEffect]:
     """Convert the scheduler's actions to planned effects.
 
     Actions of one group with the same verb, source and destination become one effect. It is named after the group if it
@@ -788,15 +783,11 @@ def actions_to_effects(
         if any(item.get("blocked") == "true" for item in items):
             yield PlannedEffect(kind="blocked", subject=subject, node=source or destination, message=explanation)
         elif verb in ("move", "migrate", "restart", "recover", "re-promote"):
-            outage_ms = _estimate_outage_ms(
-                {strip_clone_suffix(item.get("resource", "")) for item in items}, operations
-            )
             yield PlannedEffect(
                 kind="move",
                 subject=subject,
                 node=source,
                 to=destination or source,
-                outage_ms=outage_ms,
                 message=explanation,
             )
         elif verb in ("start", "stop"):
@@ -833,18 +824,3 @@ def _build_role_effects(actions: Iterable[Element], group_by_resource: Mapping[s
                 yield PlannedEffect(
                     kind="start", subject=group, node=target, message=make_message("pcmk-effect-promote")
                 )
-
-
-def _estimate_outage_ms(names: Iterable[str], operations: Sequence[OperationRecord]) -> float | None:
-    """Estimate the time from the first stop to the last start, from the latest durations of these operations.
-
-    Return None if one of the resources has no recorded start.
-    """
-    durations_ms = {
-        (strip_clone_suffix(op.resource), op.task): op.duration_ms + OPERATION_OVERHEAD_MS
-        for op in operations
-        if op.outcome == "good"
-    }
-    if not all((name, "start") in durations_ms for name in names):
-        return None
-    return sum(durations_ms[name, "start"] + durations_ms.get((name, "stop"), OPERATION_OVERHEAD_MS) for name in names)

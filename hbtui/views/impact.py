@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Protocol
 
+from hbcore.api.client.public import format_expected_downtime
 from hbcore.api.schema import ClusterStatus, PlannedEffect
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
-from hbcore.messages.time_format import format_estimate
 from hbtui.views.glyphs import Glyphs
 from hbtui.views.rows import Cell
 from hbtui.views.wrap import wrap_runs
@@ -66,9 +66,8 @@ def render_effect(
     if effect.to and effect.to != effect.node and not effect.in_place_operation:
         destination = _(effect.to) if effect.kind == "mode" else model.short_name(effect.to)
         location = f"{location} {model.glyphs.arrow} {destination}" if location else destination
-    outage = (
-        "" if effect.outage_ms is None else format_message("show-outage", time=format_estimate(effect.outage_ms / 1000))
-    )
+    downtime = format_expected_downtime(effect)
+    outage = format_message("show-outage", time=downtime) if downtime else ""
     if effect.kind == "move" and effect.outage_ms is None:
         outage = format_message("show-outage-unknown")
     subject = (f"{pad(name, 12)} ", "strong")

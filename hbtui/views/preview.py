@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 
+from hbcore.api.client.public import format_expected_downtime
 from hbcore.api.schema import Action, ActionPlan, ClusterStatus, DraftResult, GroupStatus, PlannedEffect
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
-from hbcore.messages.time_format import format_estimate
 from hbtui.views import impact, validation
 from hbtui.views.overview import get_resource_label
 from hbtui.views.rows import Cell
@@ -65,14 +65,15 @@ def render_downtime(preview: ActionPlan | DraftResult, model: impact.NameSource,
     kinds = {
         effect.kind for effect in _omit_instance_stops(preview.effects, model.status.groups if model.status else ())
     }
-    outages = [effect.outage_ms for effect in preview.effects if effect.kind == "move"]
+    moves = [effect for effect in preview.effects if effect.kind == "move"]
     if "stop" in kinds or (isinstance(preview, DraftResult) and preview.stops):
         is_final = isinstance(preview, ActionPlan) and "start" not in kinds
         text = format_message("tui-downtime-stopped" if is_final else "tui-downtime-unknown")
-    elif None in outages:
+    elif any(move.outage_ms is None for move in moves):
         text = format_message("tui-downtime-unknown")
-    elif outages:
-        text = format_message("tui-downtime", time=format_estimate(max(ms or 0.0 for ms in outages) / 1000))
+    elif moves:
+        longest = max(moves, key=lambda move: move.outage_ms or 0.0)
+        text = format_message("tui-downtime", time=format_expected_downtime(longest))
     elif isinstance(preview, ActionPlan) and "blocked" not in kinds:
         return _render_row(_("Downtime"), format_message("tui-downtime-none"), "text", width)
     else:

@@ -33,6 +33,7 @@ from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
 from hbcore.agents import metadata
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_stock_agent
+from hbcore.api.analysis.outages import add_measured_downtime
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema import ApplyResult, ConfigFinding, DraftResult, PlannedEffect
 from hbcore.api.undo_id import CONFIG_PREFIX, UndoRecord, encode_record
@@ -46,6 +47,7 @@ from hbcore.pacemaker import fence_agents, planner, snapshot, tools, undo
 from hbcore.pacemaker.backend import PacemakerBackend
 from hbcore.pacemaker.cib import attributes, groups, primitives, roles
 from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
+from hbcore.pacemaker.events import extract_events
 from hbcore.pacemaker.group_status import get_resource_id
 from hbcore.pacemaker.planner import MAX_PATCH_ATTEMPTS, POLL_INTERVAL_S
 from hbcore.pacemaker.quorum import is_isolated
@@ -243,10 +245,9 @@ async def _build_change(edit: CibEdit) -> CibChange:
     if blocker is not None and is_relevant and not any(item.severity == "error" for item in findings):
         findings.append(ConfigFinding(severity="warning", code=blocker.code, text=blocker.coded, location=group))
     group_by_resource = {**planner.map_resources_to_groups(status), **groups.map_resources_to_groups(after)}
-    effects = [*planner.actions_to_effects(actions, group_by_resource, operations)]
-    effects += [
-        item for item in planner.actions_to_effects(interrupted, group_by_resource, operations) if item not in effects
-    ]
+    effects = [*planner.actions_to_effects(actions, group_by_resource)]
+    effects += [item for item in planner.actions_to_effects(interrupted, group_by_resource) if item not in effects]
+    effects = add_measured_downtime(effects, extract_events(state, operations), status, is_node_loss=False)
     digest = hashlib.sha256(msgspec.json.encode(diffs)).hexdigest()
     redacted = mask_cib_secrets(diffs, before, after)
     old_addresses = _collect_addresses(before)

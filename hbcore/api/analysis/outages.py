@@ -9,7 +9,7 @@ An outage begins with the first of these, and ends when the whole group has star
 - The last heartbeat of a lost node, by the clock of the node that took over. The lost node's events are not needed.
 - The detection of a failure. The service failed at some time before, so the downtime is only a lower bound.
 
-Nothing here does I/O or reads a clock. Times are Unix seconds.
+Nothing here does I/O or reads a clock. Times are Unix seconds, by the clock of the node whose status is given.
 """
 
 from __future__ import annotations
@@ -20,9 +20,10 @@ from typing import Literal
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from hbcore.api.schema import ClusterEvent, ClusterStatus, GroupStatus
+from hbcore.api.analysis.clocks import align_clocks
+from hbcore.api.schema import ClusterEvent, ClusterStatus, GroupStatus, PlannedEffect
 from hbcore.messages.coded_text import DataArgument, coded, get_argument, ref_of
-from hbcore.messages.time_format import format_duration
+from hbcore.messages.time_format import format_duration, format_estimate
 
 OutageCause = Literal["node-lost", "failure", "move", "restart", "stop"]
 StepKind = Literal[
@@ -179,25 +180,62 @@ def find_outages(events: Iterable[ClusterEvent], status: ClusterStatus) -> list[
     """
     replay = _Replay(status)
     # Pacemaker's times are whole seconds, within which a stop precedes a start.
-    for step in sorted(replay.convert_events(events), key=lambda step: (step.at, step.kind in START_KINDS)):
+    steps = replay.convert_events(align_clocks(events, status.node))
+    for step in sorted(steps, key=lambda step: (step.at, step.kind in START_KINDS)):
         replay.add(step)
     return replay.list_outages()
+
+
+def add_measured_downtime(
+    effects: Iterable[PlannedEffect], events: Iterable[ClusterEvent], status: ClusterStatus, *, is_node_loss: bool
+) -> list[PlannedEffect]:
+    """Return a preview's effects, in which each move has the downtime of the group's last comparable outage, if any.
+
+    That is its last restart, its last planned move or, if the preview `is_node_loss`, its last failover.
+    """
+    last: dict[tuple[str, OutageCause], float] = {}
+    for outage in find_outages(events, status):
+        was_delayed = any(step.kind in ("fence-failed", *FAILURE_KINDS) for step in outage.steps)
+        if outage.downtime_s is not None and outage.destination and not (outage.is_lower_bound or was_delayed):
+            last[outage.group, outage.cause] = max(outage.downtime_s, 1.0 if outage.is_approximate else 0.0)
+    completed = []
+    for effect in effects:
+        cause: OutageCause = "restart" if effect.to == effect.node else "move"
+        downtime_s = last.get((effect.subject, "node-lost" if is_node_loss else cause))
+        if effect.kind == "move" and downtime_s is not None:
+            completed.append(replace(effect, outage_ms=downtime_s * 1000, is_measured=True))
+        else:
+            completed.append(effect)
+    return completed
 
 
 def format_downtime(outage: Outage, now: float = 0.0) -> str:
     """Return the duration of an outage as "6.1 s", "at least 6.1 s" or "about 6 s". An ongoing one counts to `now`."""
     seconds = max(0.0, (now if outage.until is None else outage.until) - outage.since)
-    if seconds >= 60:
-        duration = format_duration(seconds)
-    elif outage.is_approximate:
+    if outage.is_approximate and seconds < 60:
         duration = coded("downtime-seconds", seconds=max(1, round(seconds)))
-    elif seconds >= 0.1:
-        duration = coded("downtime-seconds", seconds=f"{seconds:.1f}")
     else:
-        duration = coded("downtime-milliseconds", ms=max(1, round(seconds * 1000)))
+        duration = _format_seconds(seconds)
     if outage.is_lower_bound:
         return coded("downtime-at-least", duration=duration)
     return coded("downtime-about", duration=duration) if outage.is_approximate else duration
+
+
+def format_expected_downtime(effect: PlannedEffect) -> str:
+    """Return "6.1 s last time" for a measured downtime, "about 10 s" for an estimated one, or "" if it is unknown."""
+    if effect.outage_ms is None:
+        return ""
+    if effect.is_measured:
+        return coded("downtime-last-time", duration=_format_seconds(effect.outage_ms / 1000))
+    return coded("downtime-about", duration=format_estimate(effect.outage_ms / 1000))
+
+
+def _format_seconds(seconds: float) -> str:
+    if seconds >= 60:
+        return format_duration(seconds)
+    if seconds >= 0.1:
+        return coded("downtime-seconds", seconds=f"{seconds:.1f}")
+    return coded("downtime-milliseconds", ms=max(1, round(seconds * 1000)))
 
 
 def is_movable(group: GroupStatus) -> bool:

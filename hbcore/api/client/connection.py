@@ -77,6 +77,7 @@ from hbcore.api.schema import (
     Operation,
     OperationOutput,
     OutputParams,
+    PingReply,
     PlannedEffect,
     QueryParams,
     RecoveryEventParams,
@@ -298,6 +299,10 @@ class ApiClient:
     async def load_config(self) -> None:
         """Make the daemon begin to load its committed version and its ha.cf. It re-executes if that is necessary."""
         await self._call("load-config", EmptyPayload(), EmptyPayload)
+
+    async def get_time(self) -> float | None:
+        """Return the server's Unix time, or None if it does not tell."""
+        return (await self._call("ping", EmptyPayload(), PingReply)).now
 
     async def ping(self, timeout_s: float = 3.0) -> float:
         """Return the round-trip time of an empty request, in seconds."""

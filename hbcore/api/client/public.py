@@ -8,7 +8,14 @@ from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
 from hbcore.api.analysis.event_filter import SEVERITIES, select_related
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.incidents import Incident, NextAction, list_incidents
-from hbcore.api.analysis.outages import Outage, OutageStep, StepKind, find_outages, format_downtime
+from hbcore.api.analysis.outages import (
+    Outage,
+    OutageStep,
+    StepKind,
+    find_outages,
+    format_downtime,
+    format_expected_downtime,
+)
 from hbcore.api.analysis.replicas import find_worst_replica, format_progress, list_replica_notes, list_resource_replicas
 from hbcore.api.analysis.risks import Risk, describe_acceptance, describe_risk, list_open_risks, list_risks
 from hbcore.api.analysis.split_brain import Contradiction, NodeView, build_node_view, find_contradictions
@@ -114,6 +121,7 @@ __all__ = [
     "format_action",
     "format_applying",
     "format_downtime",
+    "format_expected_downtime",
     "format_instances",
     "format_progress",
     "format_quorum",

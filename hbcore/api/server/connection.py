@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import time
 from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
@@ -44,7 +45,6 @@ from hbcore.api.schema import (
     ClusterEvent,
     ClusterStatus,
     DirectorsParams,
-    EmptyPayload,
     EventsParams,
     ExclusionParams,
     FullStatusParams,
@@ -52,6 +52,7 @@ from hbcore.api.schema import (
     HistoryParams,
     JournalParams,
     OutputParams,
+    PingReply,
     RequestParams,
     Role,
     RpcError,
@@ -345,7 +346,7 @@ class ClientConnection:
             case EventsParams():
                 return self._list_events(params)
             case _ if method == "ping":
-                return EmptyPayload()
+                return PingReply(now=time.time())
             case _:
                 self.subscribed |= method == "subscribe"
                 return self._status_cache.get(self._last_request_at)

@@ -20,6 +20,7 @@ from hbcore.agents.output import OutputStore
 from hbcore.api import schema
 from hbcore.api.action_commands import format_action
 from hbcore.api.analysis.cluster_view import merge_statuses
+from hbcore.api.analysis.outages import add_measured_downtime
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema import Action, ActionResponse, ActorInfo, ClusterEvent, ClusterStatus, Message, SettleResult
 from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
@@ -50,6 +51,7 @@ POLL_INTERVAL_S = 0.05
 LOST_PEER_TIMEOUT_S = 0.25  # for the status of a lost peer, which is usually off and would delay every answer
 FULL_RATE_WAITERS = 20  # up to this many waiting clients poll every POLL_INTERVAL_S; more poll less often
 MAX_LINE_CHARS = 1000  # longer output lines are split, to stay below hbcore.api.sanitize.MAX_TEXT_BYTES
+NODE_LOSS_VERBS = (CommandVerb.IF_OFF, CommandVerb.FENCE)
 ACKNOWLEDGE = "acknowledge"  # an Action verb that bypasses the engine, because it changes nothing in the cluster
 # These may take a group from its node, so their undo must know whether its failback was suspended there.
 DISPLACING_VERBS = (CommandVerb.STANDBY, CommandVerb.TAKEOVER, CommandVerb.MOVE, CommandVerb.STOP, CommandVerb.CLEAR)
@@ -397,7 +399,9 @@ class DaemonBackend:
             return {"group": name, "peer": peer}
         return group_message_args(state, group, {}, clock.now_ns(), peer)
 
-    def _to_api_effects(self, steps: Iterable[PlanStep], names: Mapping[str, str]) -> list[schema.PlannedEffect]:
+    def _to_api_effects(
+        self, steps: Iterable[PlanStep], names: Mapping[str, str], *, is_node_loss: bool = False
+    ) -> list[schema.PlannedEffect]:
         effects = []
         for step in steps:
             args = _format_args(step.code, (("group", step.subject), *step.args), names)
@@ -415,7 +419,11 @@ class DaemonBackend:
                 "message": message,
             }
             effects.append(msgspec.convert(fields, schema.PlannedEffect))
-        return effects
+        if all(effect.kind != "move" for effect in effects):
+            return effects
+        return add_measured_downtime(
+            effects, self._event_log.list_all(), self._build_status(), is_node_loss=is_node_loss
+        )
 
     def _to_api_plan(self, action: Action, plan: CommandPlan, held: Container[str]) -> schema.ActionPlan:
         names = self._engine.state.config.display_names
@@ -430,7 +438,7 @@ class DaemonBackend:
         return replace(
             self._make_empty_plan(action, level=plan.level),
             undo_id=encode_record(UndoRecord(changes)) if changes else "",
-            effects=self._to_api_effects(plan.steps, names),
+            effects=self._to_api_effects(plan.steps, names, is_node_loss=plan.command.verb in NODE_LOSS_VERBS),
             warnings=[self._make_message(code, args) for code, args in plan.warnings],
         )
 

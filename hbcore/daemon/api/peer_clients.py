@@ -18,6 +18,7 @@ from typing import TypeVar
 import msgspec
 
 from hbcore import python_argv
+from hbcore.api.analysis.clocks import CLOCK_CODES
 from hbcore.api.analysis.cluster_view import PeerStatus
 from hbcore.api.client.public import (
     ApiClient,
@@ -56,6 +57,7 @@ RESTART_DELAY_S = 5.0  # before the tunnel process is restarted
 STABLE_UPTIME_S = 60.0  # after this much uptime, the tunnel's next exit is logged even if the reason is the same
 UNREACHABLE_AFTER_S = 10.0  # long enough for a peer's daemon to restart
 QUERY_TIMEOUT_S = 3.0
+CLOCK_INTERVAL_S = 1.0  # the shortest time between two comparisons of the clocks
 JOURNAL_TIMEOUT_S = 6.0  # longer than the peer waits for journalctl
 STATUS_TIMEOUT_S = 1.0  # short, because `hbctl status` waits for this query
 # Delays between connection attempts. They start short because a configuration reload waits for the peer, and grow
@@ -78,6 +80,7 @@ class PeerClients:
         runtime: Path,
         *,
         on_event: Callable[[ClusterEvent], None],
+        on_clock: Callable[[str, float, float], None],
         log: LogCallback,
     ) -> None:
         """Set up the clients. Nothing connects until `run`.
@@ -89,6 +92,7 @@ class PeerClients:
             config_dir: The configuration directory, from which the tunnel reads this node's credential.
             runtime: The runtime directory, in which the tunnel creates a socket for each peer.
             on_event: Called with each event of a peer.
+            on_clock: Called with a peer, how far its clock is ahead, and the possible error, both in seconds.
             log: Writes to the event log.
         """
         self._node = node
@@ -98,6 +102,7 @@ class PeerClients:
         self._is_reloading = False
         self._runtime = runtime
         self._on_event = on_event
+        self._on_clock = on_clock
         self._log = log
         self._peers = [name for name in config.nodes if name != node]
         self._addresses: dict[str, list[tuple[str, int]]] = {}
@@ -223,7 +228,9 @@ class PeerClients:
                 async with asyncio.TaskGroup() as tasks:
                     tasks.create_task(self._supervise_tunnel())
                     for node in self._peers:
-                        tasks.create_task(self._follow_peer(node))
+                        has_news = asyncio.Event()
+                        tasks.create_task(self._follow_peer(node, has_news))
+                        tasks.create_task(self._compare_clock(node, has_news))
             except Exception:  # a bug in this optional feature must not end the daemon
                 traceback.print_exc()
                 await asyncio.sleep(STABLE_UPTIME_S)
@@ -311,7 +318,20 @@ class PeerClients:
             self._writer.transport.abort()
             self._writer = None
 
-    async def _follow_peer(self, node: str) -> None:
+    async def _compare_clock(self, node: str, has_news: asyncio.Event) -> None:
+        """Compare the peer's clock with this node's after each of its events, as NTP does (RFC 5905, section 8)."""
+        while True:
+            await has_news.wait()
+            has_news.clear()
+            with contextlib.suppress(ControlError):
+                sent_at = time.monotonic()
+                peer_now = await self._query_node(node, ApiClient.get_time, QUERY_TIMEOUT_S)
+                delay_s = (time.monotonic() - sent_at) / 2
+                if peer_now is not None:
+                    self._on_clock(node, peer_now + delay_s - time.time(), delay_s)
+            await asyncio.sleep(CLOCK_INTERVAL_S)
+
+    async def _follow_peer(self, node: str, has_news: asyncio.Event) -> None:
         session = self._sessions[node] = ClientSession(
             ConnectionTarget(socket=node_socket_path(self._runtime, node)), tool="hbcored", backoff_s=BACKOFF_S
         )
@@ -328,3 +348,5 @@ class PeerClients:
                     self._disconnected[node] = since, reason
                 case EventUpdate(event) if event.node == node:
                     self._on_event(event)
+                    if event.code not in CLOCK_CODES:
+                        has_news.set()

@@ -957,7 +957,6 @@ class GroupLifecycle:
         self.failed = self.failed or entry.recovery_exhausted
 
     def _start_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
-        entry.start_took_ns = event.duration_ns
         if entry.needs_restore or (entry.is_being_restored and event.outcome is OperationOutcome.LATE):
             entry.repeat_restore(now_ns)
             return
@@ -1002,7 +1001,6 @@ class GroupLifecycle:
             self.begin_stop(now_ns, AfterStop.RELEASE, "start-failed", resource=name, detail=entry.detail)
 
     def _stop_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
-        entry.stop_took_ns = event.duration_ns
         if event.outcome is OperationOutcome.OK:
             self._record_stopped(now_ns, entry)
             return

@@ -91,8 +91,6 @@ class ResourceState(Struct):
     retry_ns: int = 0  # earliest time to retry a stop or an inconclusive probe
     detail: str = ""  # the last non-empty detail text of an operation
     since_ns: int = 0  # when `state` last changed
-    start_took_ns: int = 0  # duration of the last start
-    stop_took_ns: int = 0  # duration of the last stop
     check_passing: bool | None = None  # the result of its health check since it started; None if there is none
     check_output: str = ""
     needs_restore: bool = False  # it is a route, and an address before it has been removed since its start began

@@ -224,22 +224,6 @@ def _forecast_plan(state: EngineState, plan: CommandPlan, now_ns: int) -> dict[s
     return forecast_placement(state, _assume_executed(state, plan, now_ns).overrides, now_ns)
 
 
-def estimate_outage_ns(group: Group, services: Container[str] | None = None) -> int:
-    """Estimate the downtime of a move from the latest stop and start durations measured on this node.
-
-    Returns 20 ms for a group that consists only of addresses, and -1 if any other resource has never been measured.
-    With `services`, only the resources with these names count.
-    """
-    scripts = [tracker for tracker in group.lifecycle.resources if tracker.resource.agent != "address"]
-    scripts = [tracker for tracker in scripts if services is None or tracker.resource.name in services]
-    if not scripts:
-        return 20_000_000
-    durations = [(tracker.stop_took_ns, tracker.start_took_ns) for tracker in scripts]
-    if any(stop_ns == 0 and start_ns == 0 for stop_ns, start_ns in durations):
-        return -1
-    return sum(stop_ns + start_ns for stop_ns, start_ns in durations)
-
-
 def _build_move_step(
     state: EngineState,
     group: Group,
@@ -275,7 +259,7 @@ def _build_move_step(
         code = "target-standby"
     if code:
         return PlanStep("blocked", group.name, source, target, -1, code, (("node", target),))
-    step = PlanStep("move", group.name, source, target, estimate_outage_ns(group))
+    step = PlanStep("move", group.name, source, target)
     if Blocker.PEER_FAILED not in ignore and state.has_failed_earlier(target, group):
         return replace(step, code=MOVE_MAY_FAIL, args=(("node", target),))
     return step
@@ -285,7 +269,7 @@ def _block_by_constraint(state: EngineState, step: PlanStep, targets: Mapping[st
     """Return a "blocked" step for a move or start that only a constraint keeps out of the placement `targets`."""
     node = step.to or step.node
     blockers = constraints.find_blockers(state.groups[step.subject].configured, node, targets.__getitem__)
-    return replace(step, kind="blocked", outage_ns=-1, code=next(blockers, Blocker.APART), args=(("node", node),))
+    return replace(step, kind="blocked", code=next(blockers, Blocker.APART), args=(("node", node),))
 
 
 def _build_failback_step(
@@ -311,11 +295,9 @@ def _build_failback_step(
     if targets[group.name] == preferred_node:
         return replace(step, code="by-failback")
     if step.code == MOVE_MAY_FAIL:
-        return replace(
-            step, kind="blocked", outage_ns=-1, code=FAILBACK_FAILED_EARLIER, args=(("preferred_node", preferred_node),)
-        )
+        return replace(step, kind="blocked", code=FAILBACK_FAILED_EARLIER, args=(("preferred_node", preferred_node),))
     if group.definition.failback_delay_ns:  # a command does not wait that long
-        return replace(step, kind="blocked", outage_ns=-1, code=FAILBACK_DELAYED)
+        return replace(step, kind="blocked", code=FAILBACK_DELAYED)
     return None if group.failback.manual else _block_by_constraint(state, step, targets)
 
 
@@ -334,7 +316,7 @@ def _add_consequences(state: EngineState, plan: CommandPlan, now_ns: int) -> Com
             continue
         if source:
             code = _explain_move(state, group, source, target)
-            added.append(PlanStep("move", name, source, target, estimate_outage_ns(group), code))
+            added.append(PlanStep("move", name, source, target, code=code))
         else:
             added.append(PlanStep("start", name, target))
     return replace(
@@ -820,7 +802,7 @@ def _plan_group_restart(state: EngineState, command: Command, now_ns: int) -> Co
     args: MessageArgs = (("resources", abbreviate_names(services)),)
     if command.resource not in ("", services[0]):
         code, args = "plan-restart-after-address", (*args, ("address", command.resource))
-    step = PlanStep("move", group.name, owner, owner, estimate_outage_ns(group, services), code, args)
+    step = PlanStep("move", group.name, owner, owner, code=code, args=args)
     value = restart.build_request(state, group, owner, services[0])
     request = (restart.RESTART_OVERRIDE, group.name, value, state.unix_s(now_ns) + restart.REQUEST_LIFETIME_S)
     return CommandPlan(command, (step,), overrides=(request,), expected=((group.name, owner),))

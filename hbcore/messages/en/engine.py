@@ -14,6 +14,8 @@ MESSAGES: dict[str, str] = {
     "peer-not-seen": "{node} has not been seen since startup",
     "peer-left-cleanly": "hbcored was stopped on {node}, so its groups can be taken over",
     "peer-no-heartbeat": "no heartbeat from {node} since startup",
+    "clock-differs": "the clock of {peer} differs by {seconds} s from that of {node}",
+    "clock-changed": "the clock of {peer} now differs by {seconds} s from that of {node}",
     "peer-restarted": "{node} restarted",
     "stalled": "hbcored stalled for {ms} ms (host paused or overloaded) and could not receive heartbeats. The stall "
     "does not count toward deadtime. If it happens often, set a slower `profile` (vm or wan) in hbcore.yaml",

@@ -22,7 +22,7 @@ def test_tui_shows_who_pinned_a_group_clears_the_pin_and_undoes_a_takeover() -> 
         tmux.shows("HEALTHY", "httpd")
 
         tmux.press("D")
-        tmux.shows("What if a node fails", "✖ node1", "node1 → node2", "takes about")
+        tmux.shows("What if a node fails", "✖ node1", "node1 → node2", "down about")
         tmux.press("Down")
         tmux.shows("✖ node2", "No group would move")
         tmux.press("Escape")

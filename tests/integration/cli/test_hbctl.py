@@ -269,7 +269,7 @@ def test_invalid_command_line_is_rejected_with_a_message(
 def test_dry_run_shows_the_plan_and_changes_nothing(served: ServerThread) -> None:
     result = served.hbctl("standby", "node1", "--dry-run")
     assert result.returncode == 0 and served.cluster.actions == []
-    assert f"move  vip  {NODE1} -> {NODE2}  takes about 1 s" in result.stdout
+    assert f"move  vip  {NODE1} -> {NODE2}  down about 1 s" in result.stdout
     assert "undo" not in result.stdout and "! node2 is then alone" in result.stdout
     plan = json.loads(served.hbctl("standby", "--dry-run", "--json").stdout)
     assert plan["level"] == 2 and served.cluster.actions == []
@@ -480,7 +480,7 @@ def test_terminal_shows_the_plan_and_asks_for_confirmation(
     served: ServerThread, words: list[str], answer: str, until: str, happens: bool
 ) -> None:
     code, output = _run_in_terminal(served, words, answer, until)
-    assert "takes about" in output and output.index("takes about") < output.index(until)
+    assert "down about" in output and output.index("down about") < output.index(until)
     assert (code, len(served.cluster.actions)) == ((0, 1) if happens else (1, 0)), output
     if happens:
         assert served.cluster.actions[0].generation == 7, "the command must be tied to the displayed plan"

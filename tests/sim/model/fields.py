@@ -309,8 +309,6 @@ FIELDS: dict[type, FieldSpec] = {
             "retry_ns": int,
             "detail": str,
             "since_ns": int,
-            "start_took_ns": int,
-            "stop_took_ns": int,
             "check_passing": lambda: None,
             "check_output": str,
         },

@@ -228,7 +228,7 @@ def test_plan_shows_message_below_its_effect() -> None:
     )
     assert render.format_plan(plan, PLAIN) == [
         "hbctl standby n1",
-        "  move  web  n1 -> n2  takes about 1 s",
+        "  move  web  n1 -> n2  down about 1 s",
         "  mode  n1",
         "    takes nothing",
     ]

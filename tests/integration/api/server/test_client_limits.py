@@ -251,6 +251,7 @@ async def test_many_waiters_on_one_command_do_not_multiply_polling(tmp_path: Pat
             tmp_path,
             tmp_path,
             on_event=event_log.add_peer_event,
+            on_clock=event_log.record_clock_offset,
             log=lambda *_: None,
         ),
         ConfigWorkerClient(tmp_path, tmp_path, NAMES[0], "", lambda _: SecretsResult()),

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import time
 from typing import Any
 
 import pytest
 from msgspec.structs import replace
 
-from hbcore.api.analysis.outages import find_outages, get_deadtime_s
-from hbcore.api.schema import ClusterEvent, ClusterStatus, Message
+from hbcore.api.analysis.outages import add_measured_downtime, find_outages, get_deadtime_s
+from hbcore.api.schema import ClusterEvent, ClusterStatus, Message, PlannedEffect
+from hbcore.history.event_log import EventLog
 from hbcore.messages.coded_text import coded
 from tests.support.tui.shop import shop_status
 
@@ -82,6 +84,23 @@ def test_move_includes_a_slow_stop_but_not_an_earlier_loss(why: str, cause: str)
     assert summarize(events, RUNNING) == [(cause, 30.0, 39.0, cause == "failure")]
 
 
+@pytest.mark.parametrize("offset_s", [-3600.0, 5.0])
+@pytest.mark.parametrize("was_always_wrong", [True, False])
+def test_move_is_measured_on_one_clock(offset_s: float, was_always_wrong: bool) -> None:
+    log = EventLog("node2", None, lambda _: None)
+    now = time.time()
+    log.record_clock_offset("node1", offset_s if was_always_wrong else 0.1, 0.01)
+    log.record_clock_offset("node1", offset_s, 0.01)
+    events = [
+        event(now - 100, "node2", "moving", to="node1", why="pinned"),
+        event(now - 97 + (offset_s if was_always_wrong else 0), "node1", "group-started"),
+        event(now + 10 + offset_s, "node1", "moving", to="node2", why="pinned"),
+        event(now + 12, "node2", "group-started"),
+    ]
+    assert len(log.events) == 1
+    assert [round(item.downtime_s or 0) for item in find_outages([*events, *log.events], RUNNING)] == [3, 2]
+
+
 def test_recovery_restart_and_stop_are_outages_and_an_ignored_failure_is_none() -> None:
     failure = event(20.0, "node1", "resource-failed", resource="apache2", count="1", detail="not running")
     events = [
@@ -127,6 +146,22 @@ def test_group_that_was_removed_or_got_another_address_is_not_down() -> None:
     events[1] = event(20.0, "node1", "start-failed", old, resource="apache2", detail="exit 1")
     (outage,) = find_outages(events, RUNNING)
     assert (outage.group, outage.title, outage.until) == (old, "web", 20.0)
+
+
+def test_preview_has_the_downtime_of_the_last_comparable_outage() -> None:
+    events = [
+        STARTED,
+        event(30.0, "node1", "moving", to="node2", why="pinned"),
+        event(38.0, "node2", "group-started"),
+        event(40.0, "node2", "moving", to="node1", why="failback"),
+        event(42.0, "node1", "group-started"),
+        *NODE_LOSS,
+    ]
+    move = PlannedEffect(kind="move", subject=WEB, node="node2", to="node1")
+    moved, restarted = add_measured_downtime([move, replace(move, to="node2")], events, RUNNING, is_node_loss=False)
+    (failed_over,) = add_measured_downtime([move], events, RUNNING, is_node_loss=True)
+    assert (moved.outage_ms, moved.is_measured, restarted.outage_ms) == (2000, True, None)
+    assert failed_over.outage_ms == pytest.approx((1.3 + DEADTIME_S) * 1000)
 
 
 def operation(at: float, node: str, task: str, resource: str, seconds: int = 0) -> ClusterEvent:
