@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.api.schema import ClusterEvent
@@ -20,6 +21,14 @@ CLOCK_CHANGED = "clock-changed"
 CLOCK_CODES = (CLOCK_DIFFERS, CLOCK_CHANGED)
 MEASUREMENT_DELAY_S = 5.0  # the event that caused a comparison precedes its result by at most this
 _OFFSET = re.compile(r"[+-]\d{1,11}\.\d+", re.ASCII)
+
+
+class _Period(Struct, frozen=True):
+    """An offset, with the time by the reference clock and the ID of the peer's event from which it applies."""
+
+    offset_s: float
+    since: float
+    first_id: int = 0
 
 
 def get_clock_offset_s(event: ClusterEvent) -> float:
@@ -44,21 +53,26 @@ def align_clocks(
             records.setdefault(event.subject, []).append(event)
     if not records and not fallback_offsets_s:
         return others
-    periods = {peer: _list_periods(peer_records) for peer, peer_records in records.items()}
+    periods = {peer: _list_periods(items, [e for e in others if e.node == peer]) for peer, items in records.items()}
     aligned = []
     for event in others:
         offset_s = 0.0 if event.node in periods else (fallback_offsets_s or {}).get(event.node, 0.0)
-        for since, period_offset_s in periods.get(event.node, ()):
-            if event.at - period_offset_s >= since:
-                offset_s = period_offset_s
+        for period in periods.get(event.node, ()):
+            if event.at - period.offset_s >= period.since and event.id >= period.first_id:
+                offset_s = period.offset_s
         aligned.append(replace(event, at=event.at - offset_s) if offset_s else event)
     return aligned
 
 
-def _list_periods(records: list[ClusterEvent]) -> list[tuple[float, float]]:
-    """Return (since when, offset) for each of one peer's records, oldest first."""
-    records = sorted(records, key=lambda event: event.at)
-    periods = [(event.at - MEASUREMENT_DELAY_S, get_clock_offset_s(event)) for event in records]
-    if records[0].code == CLOCK_DIFFERS:
-        periods[0] = (float("-inf"), periods[0][1])
+def _list_periods(records: list[ClusterEvent], events: list[ClusterEvent]) -> list[_Period]:
+    """Return a period for each of the records about one peer, oldest first. `events` are that peer's."""
+    periods: list[_Period] = []
+    for record in sorted(records, key=lambda event: event.at):
+        offset_s = get_clock_offset_s(record)
+        since = record.at - MEASUREMENT_DELAY_S
+        if record.code == CLOCK_DIFFERS:
+            periods.append(_Period(offset_s, since if periods else float("-inf")))
+        else:  # a clock that was set back shows the same times again, so only the IDs tell which events are later
+            causes = (event.id for event in events if abs(event.at - offset_s - record.at) <= MEASUREMENT_DELAY_S)
+            periods.append(_Period(offset_s, since, min(causes, default=0)))
     return periods

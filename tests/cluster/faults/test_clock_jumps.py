@@ -7,6 +7,7 @@ the address on the network.
 
 from __future__ import annotations
 
+import json
 import shutil
 import time
 from collections.abc import Iterator
@@ -66,6 +67,10 @@ def test_clock_jumps_cause_no_failover(two: UmlCluster) -> None:
     two.wait_served("two", 30)
     two.run("one", START)
     two.wait_served("one", 60)
+    until(lambda: "clock-differs" in two.event_codes("one"), 60)
+    for name in ("one", "two"):  # the failback is measured across clocks that are days apart
+        move = json.loads(two.run(name, "python -m hbcore.cli.hbctl standby one --dry-run --json"))["effects"][0]
+        assert move["is_measured"] and move["outage_ms"] < 30_000, (name, move)
     two.run("two", "date -s '+4 days'")
     two.power_off("one")
     two.wait_served("two", 30)

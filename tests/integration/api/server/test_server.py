@@ -19,7 +19,7 @@ import weakref
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import ANY, Mock
 
 import msgspec
 import pytest
@@ -117,7 +117,7 @@ async def test_invalid_request_gets_an_error_and_the_connection_stays_usable(
 ) -> None:
     async with raw_client(path) as client:
         assert (await client.request(line))["error"]["data"] == code
-        assert (await client.request('{"id":2,"method":"ping"}')) == {"jsonrpc": "2.0", "id": 2, "result": {}}
+        assert (await client.request('{"id":2,"method":"ping"}')) == {"jsonrpc": "2.0", "id": 2, "result": {"now": ANY}}
     assert cluster.actions == []
 
 

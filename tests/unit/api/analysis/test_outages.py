@@ -94,9 +94,10 @@ def test_move_is_measured_on_one_clock(offset_s: float, was_always_wrong: bool) 
     events = [
         event(now - 100, "node2", "moving", to="node1", why="pinned"),
         event(now - 97 + (offset_s if was_always_wrong else 0), "node1", "group-started"),
-        event(now + 10 + offset_s, "node1", "moving", to="node2", why="pinned"),
-        event(now + 12, "node2", "group-started"),
+        event(now + offset_s, "node1", "moving", to="node2", why="pinned"),
+        event(now + 2, "node2", "group-started"),
     ]
+    events = [replace(item, id=number) for number, item in enumerate(events)]
     assert len(log.events) == 1
     assert [round(item.downtime_s or 0) for item in find_outages([*events, *log.events], RUNNING)] == [3, 2]
 
