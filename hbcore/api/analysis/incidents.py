@@ -27,6 +27,7 @@ from hbcore.api.analysis.alarms import (
     IncidentView,
     get_alarm_kind,
 )
+from hbcore.api.analysis.clocks import align_clocks
 from hbcore.api.analysis.health import WORST_FIRST, HealthProblem, HealthState, describe_alarm, find_status_problems
 from hbcore.api.analysis.node_losses import TAKEN_OVER, NodeLoss, find_node_losses, is_stop_failure
 from hbcore.api.analysis.outages import Outage, find_outages, format_downtime
@@ -114,7 +115,7 @@ def list_incidents(status: ClusterStatus, events: Sequence[ClusterEvent] = ()) -
         status: Normally the merged view. With a single node's status, its peers' alarms lack their details.
         events: The recent events of all nodes, in any order. They supply fencing, failures and downtime.
     """
-    cluster = _Cluster(status, events)
+    cluster = _Cluster(status, align_clocks(events, status.node))
     drafts = _Grouping(cluster).list_drafts()
     ranked = [(_Narrator(cluster, draft).build_incident(), draft.rank) for draft in drafts]
     ranked.sort(key=lambda item: (WORST_FIRST.index(item[0].state), item[1], item[0].key))
